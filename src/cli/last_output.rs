@@ -29,7 +29,7 @@ mod tests {
     use crate::state::history::ContainerEvidence;
 
     #[test]
-    fn what_was_said_is_quoted_and_silence_is_explained() {
+    fn output_is_quoted_and_its_absence_is_explained() {
         let evidence = |output: &[&str], health: &[&str], silent: Option<&str>| ContainerEvidence {
             compose_service: "web".to_owned(),
             output: output.iter().map(|line| (*line).to_owned()).collect(),

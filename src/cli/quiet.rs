@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_is_told_when_it_begins_changes_and_ends() {
+    fn a_problem_is_printed_when_it_begins_changes_and_ends() {
         let bad = |message: &str| Some(Problem::engine(Cause::Exited, message, "look"));
         let waits = |message: &str| {
             let message = format!("not tried again: it failed at 12:05 UTC: {message}");
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_person_saw_the_end_of_is_over_without_a_word() {
+    fn a_recovery_seen_in_an_attended_run_is_not_reported_again() {
         let bad = report(Outcome::Failed, Some(Problem::engine(Cause::Exited, "web", "look")), "a");
         let (_, reported) = compare(&bad, &ReportedProblems::new(), Unattended, at(0));
         let well = report(Outcome::Ok, None, "a");

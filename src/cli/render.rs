@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stopped_every_service_is_said_once() {
+    fn a_problem_of_all_services_is_printed_once() {
         for (names, subject) in [
             (["a"].as_slice(), "a"),
             (&["a", "b"], "a, b"),

@@ -65,7 +65,7 @@ fn pause_and_resume_take_names_or_all() {
 }
 
 #[test]
-fn without_a_word_it_is_the_daemon() {
+fn no_command_means_the_daemon() {
     for text in ["", "run"] {
         assert!(args("run", text).options.is_empty());
     }
@@ -123,7 +123,7 @@ fn wrong_lines_are_told_apart() {
 }
 
 #[test]
-fn help_is_had_in_every_way() {
+fn every_spelling_of_help_is_accepted() {
     for text in ["--help", "-h", "help", "help help", "help -h"] {
         assert_eq!(help_topic(text), None, "{text}");
     }

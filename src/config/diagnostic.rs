@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_not_said_twice() {
+    fn a_diagnostic_names_its_path_once() {
         let mut sink = Sink::default();
         sink.warning(0, "a.b", "\"a.b\" is not acted on");
         sink.warning(0, "a.b", "is odd");

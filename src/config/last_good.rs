@@ -90,7 +90,7 @@ mod tests {
     use super::{likely_state_dirs, load, store};
 
     #[test]
-    fn what_is_stored_is_found_and_written_once() {
+    fn the_last_good_copy_is_found_and_written_once() {
         let dir = tempfile::tempdir().unwrap();
         let state_dir = dir.path().join("state");
         assert_eq!(load(&state_dir), None);

@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken() {
+    fn valid_requests_are_parsed() {
         for (text, method, path) in [
             ("GET /health HTTP/1.1\r\nHost: renew\r\n\r\n", "GET", "/health"),
             ("GET /health HTTP/1.1\r\nhost: LocalHost\r\n\r\n", "GET", "/health"),
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not() {
+    fn malformed_and_oversized_requests_are_refused() {
         let many = format!("GET / HTTP/1.1\r\n{}\r\n", "A: b\r\n".repeat(65));
         let long = format!("GET / HTTP/1.1\r\nA: {}\r\n\r\n", "b".repeat(17_000));
         let blank = format!("{}GET / HTTP/1.1\r\n\r\n", "\r\n".repeat(9_000));

@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "files have the time of the system's clock")]
-    fn what_is_just_being_written_is_looked_at_again() {
+    fn a_file_that_is_being_written_is_checked_again() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("renew.json");
         fs::write(&path, "whole").unwrap();

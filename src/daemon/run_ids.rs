@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_on_being_wrong_is_so_since_it_began() {
+    fn a_lasting_failure_keeps_its_start_time() {
         let mut runs = RunTracker::begin(DateTime::UNIX_EPOCH);
         let [gone, full] =
             ["gone", "full"].map(|reason| Problem::engine(Cause::from_key(reason), reason, "wait"));
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_before_a_run_begins_gets_that_one_and_who_asks_later_the_next() {
+    fn a_request_gets_the_id_of_the_next_run_to_begin() {
         let at = DateTime::UNIX_EPOCH;
         let mut runs = RunTracker::begin(at);
         runs.keep(["app", "side"].into_iter());

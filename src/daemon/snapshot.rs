@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn one_stuck_worker_is_degraded_and_two_of_two_are_the_end() {
+    fn one_stuck_worker_degrades_the_daemon_and_all_stuck_is_fatal() {
         let clock = Arc::new(Set::default());
         let [well, stuck] = [0, 960].map(Duration::from_secs);
         for (runs, state, all) in [
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_main_thread_is_not_well_and_one_that_comes_back_is_since_then() {
+    fn a_silent_main_thread_is_unhealthy_until_it_returns() {
         let clock = Arc::new(Set::default());
         let shared = shared(&clock, &[]);
         let at = |seconds| {

@@ -247,7 +247,7 @@ mod tests {
     };
 
     #[test]
-    fn whoever_fails_or_panics_is_started_again_and_ends_when_it_is_to() {
+    fn a_component_is_restarted_after_a_failure_or_panic_and_ends_on_stop() {
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
         supervisor.patience = (LONG, LONG);
         let components = supervisor.components();
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_does_not_end_is_not_waited_for_for_ever() {
+    fn the_wait_for_a_hung_component_is_bounded() {
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
         supervisor.patience = (LONG, Duration::ZERO);
         let components = supervisor.components();

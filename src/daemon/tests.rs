@@ -148,7 +148,7 @@ fn a_panic_ends_one_run_and_costs_no_worker() {
 }
 
 #[test]
-fn one_that_hangs_keeps_nobody_else_waiting_and_is_cancelled_by_a_stop() {
+fn a_hung_run_blocks_no_other_and_is_cancelled_by_a_stop() {
     let played = Played::begin(&["hangs", "a", "b", "c"], 2, |job| match job.service.as_str() {
         "hangs" => hang(job),
         _ => done(),

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_say_where() {
+    fn errors_give_their_position() {
         let cases = [
             ("", 0, DurationFault::Empty),
             ("1h30", 4, DurationFault::NoUnit("30".into())),

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn both_halves_or_none() {
+    fn a_handover_needs_both_sides() {
         // Columns: handovers, able sides, acting sides. In `1a>2b:80`, `1a` gives 80 to `2b`; in
         // `1a|2b:80` it keeps it.
         for (things, able, expected) in [

@@ -60,7 +60,7 @@ mod tests {
     use super::{gist, goes_on, is_due};
 
     #[test]
-    fn it_is_said_again_after_pauses_that_grow() {
+    fn a_problem_is_repeated_after_growing_pauses() {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
         let (mut reported, mut said) = (0, Vec::new());
         for minute in (0..60 * 24 * 5).step_by(3) {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_the_time_changed_is_the_same() {
+    fn messages_that_differ_only_in_time_are_equal() {
         let id = "0123456789abcdef0123456789abcdef";
         for (one, other, same) in [
             ("web exited with code 3", "web exited with code 3", true),

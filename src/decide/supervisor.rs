@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_of_standing_makes_the_next_crash_a_first_one() {
+    fn a_minute_of_uptime_resets_the_crash_count() {
         let mut supervision = Supervision::begin(Pauses::default(), s(0));
         assert_eq!(supervision.state(s(1)), SupervisedState::Running);
         for at in [10, 20, 30] {

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_made_together_shares_a_wave_where_the_order_allows_it() {
+    fn services_created_together_share_a_wave_if_the_order_allows_it() {
         assert_eq!(cut("nm=x", "nm x"), "nm x");
         assert_eq!(cut("nm=x", "nm"), "nm");
         assert_eq!(cut("a=b b=c", "a b c"), "a b c", "a whole chain");

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn of_nothing() {
+    fn the_digest_of_empty_input_is_pinned() {
         let known = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
         assert_eq!(Digest::of(b"").as_str(), known);
     }

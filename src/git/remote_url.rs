@@ -95,7 +95,7 @@ mod tests {
     use super::{Transport, check_url, is_loopback, transport_of};
 
     #[test]
-    fn ways_are_read() {
+    fn the_transport_is_read_from_the_url() {
         let http = |protocol, host: &str| Transport::Http { protocol, host: host.to_owned() };
         let cases = [
             ("https://git.example/x.git", http("https", "git.example")),

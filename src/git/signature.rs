@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_tools_say_is_understood() {
+    fn the_output_of_the_signature_tools_is_parsed() {
         let ssh = [
             ("No principal matched.", SignatureFlaw::Unknown),
             (

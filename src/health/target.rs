@@ -108,7 +108,7 @@ mod tests {
     use super::HealthUrl;
 
     #[test]
-    fn taken_apart() {
+    fn a_health_url_is_split_into_its_parts() {
         for (text, url, host, shown) in [
             ("http://a:1/health", "http://a:1/health", "a", "http://a:1/health"),
             ("https://Web-1.Lan./x", "https://Web-1.Lan./x", "web-1.lan", "https://Web-1.Lan./x"),

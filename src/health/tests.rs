@@ -51,7 +51,7 @@ fn the_own_address_is_down_after_three_failures_in_a_row_and_not_before() {
 }
 
 #[test]
-fn what_failed_is_said_once() {
+fn failed_probes_are_summarised_in_one_message() {
     let mut host = Host::new(|_, count| if count == 1 { Ok(500) } else { Err(refused()) });
     host.zone.0.insert("localhost.lan.test", "192.0.2.1");
     let LocalUrl::Fails(why) = host.local(UrlHistory::Answered) else {
@@ -95,7 +95,7 @@ fn this_host_drops_itself() {
 }
 
 #[test]
-fn who_cannot_be_told_from_this_host_is_not_asked() {
+fn a_peer_that_may_be_this_host_is_not_asked() {
     let mut host = Host::new(|_, _| Ok(200));
     host.identity.addresses = Err("no /proc".into());
     let peers = host.prober().peers(&[HealthUrl::new("http://web2/")], PATIENCE).unwrap();
@@ -172,7 +172,7 @@ fn peers_are_asked_side_by_side_and_told_in_order() {
 }
 
 #[test]
-fn only_what_the_decision_takes_is_asked() {
+fn only_probes_that_the_decision_needs_are_sent() {
     let up = || vec![Works::Yes];
     let gone = || vec![Works::No("exited".into())];
     let own = "http://192.0.2.1/";

@@ -307,7 +307,7 @@ mod tests {
 
     /// Whose containers renew takes for proven depends on what it believes to have begun last.
     #[test]
-    fn what_failed_is_begun_anew_unless_something_newer_was_cut_off() {
+    fn a_failed_target_is_retried_unless_a_newer_attempt_was_cut_off() {
         let service_record = |text: &str| ServiceRecord {
             definition_sha256: text.to_owned(),
             containers: BTreeSet::from([text.to_owned()]),

@@ -140,7 +140,7 @@ mod tests {
     use super::is_setting;
 
     #[test]
-    fn a_setting_may_be_said_and_a_secret_may_not() {
+    fn settings_are_shown_and_secrets_are_hidden() {
         for (name, value, may) in [
             ("LEVEL", "debug", true),
             ("PORT", "8080", true),

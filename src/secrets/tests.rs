@@ -84,7 +84,7 @@ fn short_values_are_hidden_where_they_stand_alone() {
 }
 
 #[test]
-fn what_overlaps_is_hidden_whole() {
+fn overlapping_secrets_are_hidden_whole() {
     let secrets = of(&["one-and-two-2", "two-2-and-three", "secret", "secret-and-more"]);
     assert_eq!(secrets.hide("a one-and-two-2-and-three b"), "a *** b");
     assert_eq!(secrets.hide("a secret-and-more"), "a ***");
@@ -92,7 +92,7 @@ fn what_overlaps_is_hidden_whole() {
 }
 
 #[test]
-fn a_name_in_git_is_said_though_it_be_a_password() {
+fn a_name_from_git_is_shown_even_if_it_equals_a_password() {
     let mut secrets = of(&["wordpress", "hunter2"]);
     secrets.spare("wordpress");
     assert_eq!(secrets.hide("wordpress: hunter2"), "wordpress: ***");

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_waits_and_something_else_does_not() {
+    fn a_delay_applies_only_to_the_target_that_failed() {
         let start: DateTime<Utc> = "2026-03-01T12:00:00Z".parse().unwrap();
         let at = |seconds: i64| start + TimeDelta::seconds(seconds);
         let problem = Problem::engine(Cause::Exited, "web exited with 1", "look at its logs");

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_registry_did_not_give_is_asked_for_again_after_a_while_or_when_it_means_another() {
+    fn an_undelivered_image_is_retried_after_a_delay_or_for_a_new_digest() {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
         let mut images = Images::default();
         let withheld =
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ran_before_is_remembered_as_far_as_it_is_kept() {
+    fn earlier_images_are_remembered_up_to_the_kept_number() {
         for (n_kept, steps) in [
             (
                 1,

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_gone_and_who_has_another_name() {
+    fn removed_and_renamed_services_are_told_apart() {
         for (before, now, renamed, removed) in [
             ("a=a.yml b=b.yml", "a=a.yml b=b.yml", "", ""),
             ("a=a.yml b=b.yml", "a=a.yml", "", "b"),
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_goes_along_or_is_forgotten() {
+    fn state_follows_a_rename_and_goes_with_a_removal() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::at(&dir.path().join("state"));
         state.prepare().unwrap();

@@ -62,7 +62,7 @@ mod tests {
     const GOLDEN: &str = include_str!("../../tests/golden/troubles-v1.json");
 
     #[test]
-    fn what_goes_on_keeps_its_beginning_and_what_is_over_leaves_nothing() {
+    fn a_lasting_problem_keeps_its_start_and_an_ended_one_is_removed() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::at(dir.path());
         let file = dir.path().join("troubles.json");

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_is_swept_and_nothing_else() {
+    fn only_expired_pauses_are_swept() {
         let dir = tempfile::tempdir().unwrap();
         let (state, clock) = (StateDir::at(&dir.path().join("state")), SystemClock::default());
         assert_eq!(

@@ -256,14 +256,14 @@ mod tests {
     }
 
     #[test]
-    fn who_was_stopped_is_part_of_the_first_format() {
+    fn stopped_containers_are_part_of_the_first_format() {
         let record = Record::parse(STOPPED.as_bytes(), Path::new("golden")).unwrap();
         assert!(record.stopped.contains_key("c1"));
         assert_eq!(String::from_utf8(record.render()).unwrap(), STOPPED);
     }
 
     #[test]
-    fn what_was_accepted_is_part_of_the_first_format() {
+    fn accepted_dangers_are_part_of_the_first_format() {
         let record = Record::parse(ACCEPTED.as_bytes(), Path::new("golden")).unwrap();
         assert_eq!(record.memory().accepted, record.accepted);
         assert_eq!(record.accepted.len(), 2);

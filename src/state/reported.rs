@@ -74,7 +74,7 @@ mod tests {
     const GOLDEN: &str = include_str!("../../tests/golden/said-v1.json");
 
     #[test]
-    fn what_was_told_is_remembered_in_the_first_format() {
+    fn reported_problems_are_stored_in_the_first_format() {
         let dir = tempfile::tempdir().unwrap();
         let (state, file) = (StateDir::at(dir.path()), dir.path().join("said.json"));
         assert!(reported::load(&state).is_empty());

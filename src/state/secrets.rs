@@ -44,7 +44,7 @@ mod tests {
     use crate::state::{Record, StateDir};
 
     #[test]
-    fn a_record_knows_what_of_it_must_not_be_said() {
+    fn a_record_lists_its_secrets() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::at(dir.path());
         state.prepare().unwrap();

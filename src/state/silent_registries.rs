@@ -88,7 +88,7 @@ mod tests {
     const GOLDEN: &str = include_str!("../../tests/golden/silent-registries-v1.json");
 
     #[test]
-    fn who_is_silent_is_left_alone_for_longer_each_time_and_forgotten_when_it_answers() {
+    fn a_silent_registry_is_backed_off_until_it_answers() {
         let at = |seconds| DateTime::UNIX_EPOCH + TimeDelta::seconds(seconds);
         let mut silences = Silences::default();
         let rests = |silences: &Silences, now| silences.resting(at(now)).count();

@@ -32,7 +32,7 @@ mod tests {
     use crate::state::History;
 
     #[test]
-    fn what_goes_on_is_told_with_its_beginning_and_numbers_are_no_news() {
+    fn a_lasting_lookup_failure_keeps_its_start_time() {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
         let one = |image: &str, why: &str, minutes| UncheckedImage {
             image: image.to_owned(),

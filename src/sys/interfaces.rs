@@ -133,7 +133,7 @@ fe8000000000000000fc00fffe000001 04 40 20 80     eth0
 ";
 
     #[test]
-    fn what_is_this_host() {
+    fn own_addresses_are_recognised() {
         let mut blocks = ipv4_blocks(FIB_TRIE);
         blocks.extend(ipv6_blocks(IF_INET6));
         let own = OwnAddresses::from_blocks(blocks);

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_in_whose_way() {
+    fn ports_overlap_by_address_number_and_protocol() {
         for (first, other, meet) in [
             ("", "127.0.0.1", true),
             ("0.0.0.0", "127.0.0.1", true),

@@ -49,7 +49,7 @@ mod tests {
     use super::{named, send};
 
     #[test]
-    fn only_who_is_meant_gets_it() {
+    fn a_signal_reaches_only_its_target() {
         let pid = i32::try_from(std::process::id()).unwrap();
         for (pid, cgroup, signal, expected) in [
             (pid, "/no-such-group", "URG", ErrorKind::NotFound),

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_not_begun_is_cancelled_and_does_not_begin() {
+    fn a_stop_cancels_a_change_that_has_not_begun() {
         let stop = Stop::default();
         assert!(stop.ask());
         assert!(stop.cancel().is_set() && !stop.may_change());

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn only_leftovers_of_the_dead_are_swept() {
+    fn only_leftovers_of_dead_processes_are_swept() {
         let dir = tempfile::tempdir().unwrap();
         let ours = TempDir::create_in(dir.path()).unwrap();
         // No process has an id above the kernel's largest limit, 2^22 (proc(5), `pid_max`).

@@ -105,7 +105,7 @@ mod tests {
     use super::normalize;
 
     #[test]
-    fn the_same_trouble_is_told_in_the_same_words() {
+    fn volatile_parts_are_removed_from_a_message() {
         let id = |digit: &str| digit.repeat(64);
         for (one, other) in [
             (
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_tells_something_stays() {
+    fn meaningful_numbers_and_paths_are_kept() {
         for message in [
             "web exited with code 3",
             "0.0.0.0:80->80/tcp is taken",

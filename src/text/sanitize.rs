@@ -77,7 +77,7 @@ mod tests {
     use super::{one_line, uncoloured};
 
     #[test]
-    fn what_acts_is_shown_as_an_escape() {
+    fn control_characters_are_escaped() {
         for (text, shown) in [
             ("a\nb\u{1b}[31mc", "a\\nb\\u{1b}[31mc"),
             ("plain ünïcode ✓ 日本", "plain ünïcode ✓ 日本"),

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused() {
+    fn malformed_durations_are_refused() {
         for text in [
             "", " ", "5", "m", "5 m", "5min", "1h30", ".s", "1..5s", "-1s", "1M", "1w", "1e3s",
             "٣s",

@@ -103,7 +103,7 @@ mod tests {
     use super::{branch, remote, repository_url};
 
     #[test]
-    fn addresses_git_may_get() {
+    fn safe_addresses_are_accepted() {
         for text in [
             "https://git.example.org/ops/cluster.git",
             "https://user:secret@git.example.org:8443/x",
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_git_never_gets() {
+    fn unsafe_addresses_are_refused() {
         for (text, why) in [
             ("", "empty"),
             ("--upload-pack=touch /tmp/x", "option"),

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_means_nothing_is_told_with_what_was_meant() {
+    fn an_unknown_privilege_is_refused_with_a_suggestion() {
         for (text, hint) in [
             ("priviledged", "did you mean \"privileged\"?"),
             ("docker-socket", "did you mean \"docker_socket\"?"),

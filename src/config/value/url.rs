@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused() {
+    fn malformed_urls_are_refused() {
         for text in [
             "",
             "localhost:80",

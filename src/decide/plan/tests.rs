@@ -135,7 +135,7 @@ pub(super) fn decide(change: impl FnOnce(&mut World)) -> String {
 use ContainerState::{Absent, Exited, Paused, Running, Stopped};
 
 #[test]
-fn one_service_in_every_standing() {
+fn each_container_state_has_its_action() {
     assert_eq!(decide(|_| {}), "none settled");
     assert_eq!(decide(|w| w.observed.containers.clear()), "start missing");
     assert_eq!(decide(|w| w.only(Absent, "new")), "start missing");
@@ -192,7 +192,7 @@ fn definition_and_files_are_compared_with_what_was_recorded() {
 }
 
 #[test]
-fn first_sight_adopts_but_never_looks_away_from_image_and_absence() {
+fn takeover_adopts_but_still_checks_image_and_absence() {
     let forget = |w: &mut World| w.memory.projects.clear();
     assert_eq!(decide(forget), "none adopted");
     assert_eq!(
@@ -238,7 +238,7 @@ fn a_one_shot_that_ended_well_is_left_alone() {
 }
 
 #[test]
-fn what_is_built_is_never_pulled() {
+fn a_built_image_is_never_pulled() {
     let build = |w: &mut World| {
         w.service().build = true;
         w.image().local_id = None;

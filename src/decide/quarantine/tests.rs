@@ -89,7 +89,7 @@ fn now() -> DateTime<Utc> {
 }
 
 #[test]
-fn only_another_target_lifts_it() {
+fn only_another_target_lifts_a_quarantine() {
     type Change = fn(&mut World);
     let table: &[(&str, Change, &str)] = &[
         ("nothing", |_| {}, "db web"),
@@ -187,7 +187,7 @@ fn a_passing_cause_waits_for_its_time_only() {
 }
 
 #[test]
-fn one_of_many_failures_is_enough_and_what_git_no_longer_has_may_have_failed_too() {
+fn any_failed_target_holds_a_service_and_a_removal_can_be_held() {
     let mut world = world();
     world.failed.get_mut(&key("web")).unwrap().push(failed("d7"));
     assert_eq!(waits(&world.failed, &world.desired, None, now()).len(), 2);

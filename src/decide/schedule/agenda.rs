@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_step_moves_everyone_and_drops_who_has_no_time() {
+    fn a_clock_step_reschedules_all_and_drops_entries_without_a_next_time() {
         let mut agenda = Agenda::default();
         for id in 1..=3 {
             agenda.insert(id, at(i64::from(id)));

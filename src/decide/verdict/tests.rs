@@ -75,7 +75,7 @@ fn running(since: i64, begun: i64) -> NeighbourState {
 
 /// The old version started at 900, the change came at 1,000, and the timeout is 120 seconds.
 #[test]
-fn only_a_neighbour_that_the_old_version_did_not_do_without_excuses() {
+fn only_a_neighbour_that_the_old_version_needed_excuses_a_failure() {
     use NeighbourState::{Completed, Crashed, Looping};
     use Relation::{ChangedToo, Dependency, Dependent, Other};
     let stopped = |seconds| NeighbourState::Stopped(at(seconds));

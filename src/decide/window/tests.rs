@@ -165,7 +165,7 @@ fn a_schedule_that_never_meets_a_window_is_seen() {
 }
 
 #[test]
-fn what_is_refused() {
+fn malformed_windows_are_refused() {
     for text in [
         "",
         "Mon",

@@ -159,7 +159,7 @@ fn headers_and_debug() {
 }
 
 #[test]
-fn where_the_configuration_lives() {
+fn the_configuration_folder_is_found() {
     let (config, home) = (Path::new("/c"), Path::new("/h"));
     assert_eq!(default_config_dir(Some(config), home), config);
     assert_eq!(default_config_dir(None, home), Path::new("/h/.docker"));

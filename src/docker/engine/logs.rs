@@ -99,7 +99,7 @@ mod tests {
     use crate::sys::http::fake::answer;
 
     #[test]
-    fn what_a_container_was_given_comes_with_its_words() {
+    fn a_log_tail_includes_the_environment_given_to_the_container() {
         let (_dir, _, engine) = engine("1.41", |asked, out| {
             let body = if asked.line.contains("/images/") {
                 r#"{"Config":{"Env":["PATH=/usr/bin"]}}"#

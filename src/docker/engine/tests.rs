@@ -73,7 +73,7 @@ fn only_absolute_unix_sockets() {
 }
 
 #[test]
-fn trouble_says_what_to_do() {
+fn an_engine_error_has_a_resolution() {
     let missing = Engine::connect(Some("unix:///nonexistent/docker.sock")).unwrap_err();
     let (text, way) = (missing.to_string(), missing.way_out());
     assert!(matches!(missing, EngineError::NotRunning(_)), "{text}");

@@ -71,7 +71,7 @@ fn a_name_of_docker_hub_is_none_of_another_registry_in_short() {
 }
 
 #[test]
-fn what_docker_refuses() {
+fn references_that_docker_refuses_are_refused() {
     let long = |n: usize| "a".repeat(n);
     for text in [
         String::new(),

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn who_wants_rest_gets_it_and_all_others_are_asked() {
+    fn a_rate_limited_mirror_is_skipped_and_the_others_are_asked() {
         let known = Digest::of(b"x");
         let text = known.to_string();
         let limited = |_: &fake::Asked, out: &mut dyn std::io::Write| {
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn who_takes_a_call_and_says_nothing_is_told_apart_and_left_alone() {
+    fn a_silent_registry_is_recognised_and_skipped() {
         // Never accepted: the kernel takes the connection.
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let silent = format!("127.0.0.1:{}", listener.local_addr().unwrap().port());

@@ -123,7 +123,7 @@ fn refusals() {
 }
 
 #[test]
-fn a_registry_may_want_rest_until_a_time_of_its_own_clock() {
+fn a_retry_after_date_counts_by_the_clock_of_the_registry() {
     let now = "Sun, 06 Nov 1994 08:49:37 GMT";
     for (now, wanted, expected) in [
         (now, "Sun, 06 Nov 1994 08:51:00 GMT", Some(83)),
@@ -143,7 +143,7 @@ fn a_registry_may_want_rest_until_a_time_of_its_own_clock() {
 }
 
 #[test]
-fn a_registry_that_wants_rest_gets_it() {
+fn a_rate_limited_registry_is_not_asked_again() {
     let (port, log) = fake::tcp(|_, out| answer(out, 429, &[("Retry-After", "17")], ""));
     let client = client(Wallet(None));
     for image in ["a:t", "b:t"] {
@@ -177,7 +177,7 @@ fn a_dead_registry_is_asked_once_and_others_are() {
 }
 
 #[test]
-fn nobody_there() {
+fn an_unreachable_registry_is_an_error() {
     // The kernel gives this port to no other test.
     let port = 1;
     let found = client(Wallet(None)).digest(&name(&format!("127.0.0.1:{port}/a")));

@@ -90,7 +90,7 @@ fn a_summary_has_no_progress_and_no_variable_names() {
 }
 
 #[test]
-fn compose_foretells_whom_it_touches() {
+fn a_dry_run_of_compose_names_the_affected_containers() {
     for (line, alone) in [
         (" DRY-RUN MODE -  Container p-db-1  Running", true),
         (" DRY-RUN MODE -  Container p-mig-1  Created", true),
@@ -114,7 +114,7 @@ fn compose_foretells_whom_it_touches() {
 }
 
 #[test]
-fn whose_name_is_taken() {
+fn a_name_conflict_is_recognised() {
     let words = "Conflict. The container name \"/8c084e4d193b_p-a-1\" is already in use by \
                      container \"9fa1\". You have to remove (or rename) that container";
     assert_eq!(taken_name(words), Some("8c084e4d193b_p-a-1"));

@@ -282,7 +282,7 @@ mod tests {
     use crate::reconcile::model::Model;
 
     #[test]
-    fn who_is_below() {
+    fn transitive_dependencies_are_found() {
         let on = |names: &[&str]| -> serde_json::Value {
             let on = names.iter().map(|name| ((*name).to_owned(), json!({ "required": true })));
             json!({ "depends_on": serde_json::Map::from_iter(on) })
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_simply_started() {
+    fn containers_that_need_only_a_start_are_selected() {
         let model = json!({
             "services": {
                 "plain": { "secrets": [{ "source": "file" }] },

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_rests_as_long_as_it_wanted_and_no_longer_than_an_hour() {
+    fn retry_after_is_honoured_for_at_most_an_hour() {
         let s = Duration::from_secs;
         let shared = ProcessCache::default();
         assert_eq!(shared.rate_limited(s(0)), []);

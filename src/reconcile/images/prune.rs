@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_anybody_else_needs_stays() {
+    fn images_that_others_need_are_not_pruned() {
         for (tags, in_use, others, names, may_go) in [
             ("", "", "", "", true),
             ("web:1", "", "", "", true),

@@ -88,7 +88,7 @@ mod tests {
     use crate::reconcile::model::Model;
 
     #[test]
-    fn what_a_compose_file_fixes() {
+    fn fixed_addresses_are_read() {
         let whole = json!({
             "name": "p",
             "networks": {"default": {"name": "p_default"}, "back": {"name": "b", "external": true}},

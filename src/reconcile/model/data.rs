@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written() {
+    fn named_volumes_and_binds_that_are_writable_count_as_data() {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("socket");
         let _listens = std::os::unix::net::UnixListener::bind(&socket).unwrap();

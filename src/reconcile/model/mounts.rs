@@ -105,7 +105,7 @@ mod tests {
     use super::{Model, writable};
 
     #[test]
-    fn what_a_model_mounts() {
+    fn the_mounts_of_a_model_are_listed() {
         let model = json!({
             "name": "p",
             "services": {"s": {
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_model_can_write() {
+    fn the_writable_mounts_of_a_model_are_listed() {
         let model = json!({
             "services": {"s": {"volumes": [
                 {"type": "bind", "source": "/no/such", "target": "/a"},

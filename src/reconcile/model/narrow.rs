@@ -81,7 +81,7 @@ mod tests {
     use super::Model;
 
     #[test]
-    fn what_only_others_use_is_left_out() {
+    fn resources_of_other_services_are_left_out() {
         let volume = |name: &str| json!({"type": "volume", "source": name, "target": "/d"});
         let bind = json!({"type": "bind", "source": "/data", "target": "/e"});
         let web = json!({

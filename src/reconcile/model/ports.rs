@@ -31,7 +31,7 @@ mod tests {
     use super::{Port, Protocol, wanted};
 
     #[test]
-    fn what_is_published() {
+    fn published_ports_are_read() {
         let port = |address: &str, number, protocol| Port {
             address: address.parse().ok(),
             number,

@@ -26,7 +26,7 @@ fn definition(web: Value) -> String {
 }
 
 #[test]
-fn the_definition_leaves_out_what_only_says_how_to_get_or_order_it() {
+fn the_definition_omits_fetching_and_ordering_keys() {
     let plain = definition(json!({"image": "a", "command": ["x"]}));
     for same in [
         json!({"image": "b", "command": ["x"]}),
@@ -128,7 +128,7 @@ fn a_difference_names_keys_and_hides_values() {
 }
 
 #[test]
-fn what_a_service_takes_from_others_is_read_as_it_was_written() {
+fn resources_shared_from_other_services_are_read_as_written() {
     let ties = |service: Value| -> String {
         let words = super::sharing::ties(&service).into_iter().map(|tie| {
             let parent = match tie.parent {
@@ -160,7 +160,7 @@ fn what_a_service_takes_from_others_is_read_as_it_was_written() {
 }
 
 #[test]
-fn who_calls_a_service_by_the_name_of_its_container_waits_for_it() {
+fn a_reference_by_container_name_is_a_dependency() {
     let waits = |web: Value, db: Value| {
         let mut whole = shop(web);
         whole["services"]["db"] = db;

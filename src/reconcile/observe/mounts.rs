@@ -118,7 +118,7 @@ mod tests {
     use crate::reconcile::model::mounts::clean;
 
     #[test]
-    fn what_of_a_container_may_hold_data() {
+    fn mounts_that_may_hold_data_are_found() {
         let dir = tempfile::tempdir().unwrap();
         let top = real(dir.path());
         std::fs::create_dir(top.join("data")).unwrap();

@@ -108,7 +108,7 @@ mod tests {
     use super::{Network, State, asked_for, missing};
 
     #[test]
-    fn what_a_definition_asks_for() {
+    fn the_networks_of_a_definition_are_read() {
         let networks = json!({
             "default": {"name": "p_default"}, "back": {}, "out": {"name": "a$$b", "external": true},
             "again": {"name": "p_default"},
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost() {
+    fn lost_networks_are_found() {
         let network = |text: &str| {
             let (name, is_connected) = match text.strip_suffix('!') {
                 Some(name) => (name, false),

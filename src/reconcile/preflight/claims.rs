@@ -157,7 +157,7 @@ mod tests {
     use crate::reconcile::model::addresses::Address;
 
     #[test]
-    fn who_lets_go_of_an_address() {
+    fn a_released_address_is_detected() {
         let whole = json!({"name": "p", "networks": {"back": {"name": "p_back"}, "other": null}});
         let address = Address::Ip("10.0.0.5".parse().unwrap());
         let claim = Claim::Address("p_back".to_owned(), address);

@@ -114,7 +114,7 @@ mod tests {
     use super::{cdi_devices, wants_gpu};
 
     #[test]
-    fn what_is_asked_of_drivers() {
+    fn required_drivers_are_found() {
         let reserved = |one| json!({"deploy": {"resources": {"reservations": {"devices": [one]}}}});
         for (declared, gpu, devices) in [
             (json!({}), false, ""),

@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_change_makes_no_sense_without() {
+    fn a_change_is_bound_to_its_handover_partners() {
         for (needs, taken, of, bound) in [
             ("", "", "a", ""),
             ("web>db mail>web", "", "db", "mail web"),

@@ -135,7 +135,7 @@ mod tests {
     use super::needs;
 
     #[test]
-    fn what_is_needed_of_containers_with_a_name() {
+    fn references_to_named_containers_are_found() {
         for (declared, expected) in [
             (json!({}), ""),
             (json!({"network_mode": "service:x", "volumes_from": ["x"]}), ""),

@@ -20,7 +20,7 @@ fn versions_of_compose_are_compared_by_number() {
 }
 
 #[test]
-fn which_images_run() {
+fn image_platforms_are_checked_against_the_host() {
     for (machine, made_for, runs_here) in [
         ("x86_64", "amd64", true),
         ("x86_64", "386", true),

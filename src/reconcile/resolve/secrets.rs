@@ -65,7 +65,7 @@ mod tests {
     use super::of_env_file;
 
     #[test]
-    fn what_an_env_file_sets_is_hidden_and_settings_are_not() {
+    fn secrets_of_an_env_file_are_hidden_and_settings_are_not() {
         let secrets = of_env_file(
             "# a comment on two containers\n#OLD=hunter3\nTOKEN=hunter2\nexport A='quoted word'\nYAML: style-value\n\
              NOTED=with-a-note # a note\nOPEN=\"half\nON=1\nTAG=latest\nPORT=8080\nPIN=123\n\

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_registry_says_now_counts_more_than_what_failed_before() {
+    fn a_fresh_registry_answer_overrides_an_earlier_failure() {
         let problem = |reason, message: &str| Problem::engine(reason, message, "wait");
         let mut before = UnavailableImages::new();
         for image in ["gone:1", "down:1", "known:1"] {

@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_move_is_recorded_as_it_was() {
+    fn unmoved_files_keep_their_recorded_state() {
         let files = |list: &[(&str, &str)]| -> BTreeMap<String, String> {
             list.iter().map(|(path, oid)| ((*path).to_owned(), (*oid).to_owned())).collect()
         };

@@ -107,7 +107,7 @@ mod tests {
     use super::{tokens, without_variables};
 
     #[test]
-    fn only_what_is_written_is_a_name() {
+    fn only_literal_text_counts_as_a_name() {
         let left =
             |text: &str| tokens(&without_variables(text)).map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(left(" \"a/${B:-c}:$D-e\" # $f"), ["a", "e"]);

@@ -186,7 +186,7 @@ mod tests {
     const GOLDEN: &str = include_str!("../../../tests/golden/service-record-v1-former.json");
 
     #[test]
-    fn a_record_of_the_version_before_is_the_same_in_other_words() {
+    fn a_record_of_the_previous_version_is_upgraded_without_a_change() {
         let record = Record::parse(GOLDEN.as_bytes(), Path::new("golden")).unwrap();
         assert_eq!(String::from_utf8(record.render()).unwrap(), GOLDEN, "and not written anew");
         let [db, web] =
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_known_is_as_it_is_now() {
+    fn missing_fields_take_their_present_values() {
         let of_now = files(&[("run.sh", "1+x"), ("conf", "2"), ("behind/conf", "3")]);
         let definition = json!({ "service": { "command": ["a"] } });
         let known = PresentService { definition: &definition, files: &of_now, top: top() };

@@ -84,7 +84,7 @@ fn a_newer_format_is_refused_and_a_broken_file_is_lost() {
 }
 
 #[test]
-fn only_what_differs_in_more_than_its_time_is_news() {
+fn an_entry_that_differs_only_in_time_is_a_repeat() {
     let mut history = History::default();
     history.end(standing("failed", "code 3", 1), RunEnding::Failure);
     let first = history.clone();
@@ -103,7 +103,7 @@ fn only_what_differs_in_more_than_its_time_is_news() {
 }
 
 #[test]
-fn what_repeats_itself_pushes_nothing_out() {
+fn repeated_entries_displace_no_history() {
     let mut history = History::default();
     history.add(entry("a", "failed", 1), RunEnding::Failure);
     let first = history.clone();

@@ -33,7 +33,7 @@ fn the_system_knows_localhost_and_no_such_name() {
 }
 
 #[test]
-fn what_the_resolver_says_is_handed_on() {
+fn answers_and_errors_of_the_resolver_are_passed_on() {
     let names = BoundedResolver::new(
         |name| match name {
             "a" => Ok(address("192.0.2.1")),
@@ -80,7 +80,7 @@ fn a_resolver_that_never_answers_costs_a_bounded_number_of_threads() {
 }
 
 #[test]
-fn what_a_host_is_called() {
+fn host_names_come_from_hostname_hosts_and_resolv_conf() {
     let hosts = "127.0.0.1 localhost\n\
                  127.0.1.1 web1.lan web1 # web1.comment\n\
                  10.0.0.2 web2.lan web2\n\

@@ -69,7 +69,7 @@ fn one_stream_has_everything_in_order_and_keeps_its_end() {
 }
 
 #[test]
-fn what_a_late_child_said_is_told() {
+fn a_timeout_keeps_the_output_of_the_child() {
     let mut job = sh("echo waiting for sessions; sleep 60", 3_000);
     job.output = Output::Together;
     let Err(ExecError::Deadline(_, _, said)) = run(&job) else { panic!("it is late") };

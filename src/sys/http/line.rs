@@ -80,7 +80,7 @@ mod tests {
     use super::OpenConnection;
 
     #[test]
-    fn it_stands_until_the_other_side_ends() {
+    fn a_connection_is_alive_until_the_server_closes_it() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
         let listener = UnixListener::bind(&path).unwrap();

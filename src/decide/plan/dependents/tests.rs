@@ -122,7 +122,7 @@ fn decide(text: &str) -> String {
 }
 
 #[test]
-fn who_shares_with_what_is_replaced_is_replaced_too() {
+fn a_dependent_is_replaced_with_its_parent() {
     for what in ["network", "ipc", "pid", "volumes"] {
         let text = format!("x! a:{what}=x other");
         assert_eq!(decide(&text), "x recreate image; a recreate dependent", "{what}");
@@ -163,7 +163,7 @@ fn the_detail_names_the_parent_and_how() {
 }
 
 #[test]
-fn a_start_takes_along_who_has_to_join_anew() {
+fn starting_a_parent_includes_dependents_that_must_rejoin() {
     assert_eq!(decide("x. a:network=x"), "x start+ stopped; a start+ dependent");
     assert_eq!(
         decide("x. a.:pid=x"),
@@ -181,7 +181,7 @@ fn a_start_takes_along_who_has_to_join_anew() {
 }
 
 #[test]
-fn what_outlived_its_parent_is_repaired_by_what_happened_to_it() {
+fn the_repair_of_a_dependent_matches_the_change_of_its_parent() {
     assert_eq!(decide("x a:network=x/gone"), "a recreate dependent");
     assert_eq!(decide("x a:volumes=x/gone"), "a recreate dependent");
     assert_eq!(decide("x a.:pid=x/gone"), "a recreate+ dependent", "a start would find nobody");
@@ -246,7 +246,7 @@ fn parents_and_dependents_stay_or_go_together() {
 }
 
 #[test]
-fn what_the_gate_refused_takes_its_dependents_along() {
+fn a_refusal_by_the_gate_covers_the_dependents() {
     let world = read("x! a.:network=x other!");
     let mut actions = planned(&world);
     (actions[0].step, actions[0].reason) = (Step::Nothing, Reason::Refused);

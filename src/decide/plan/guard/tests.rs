@@ -100,7 +100,7 @@ fn an_image_may_not_move_its_volume_away_from_the_mount() {
 }
 
 #[test]
-fn only_a_recreate_of_what_ran_loses_data() {
+fn only_recreating_a_container_that_ran_loses_data() {
     let moves = |w: &mut World| {
         has(w, volume("a"));
         declares(w, volume("b"));
@@ -122,7 +122,7 @@ fn only_a_recreate_of_what_ran_loses_data() {
 }
 
 #[test]
-fn what_stands_still_is_started_as_it_was() {
+fn a_stopped_container_is_started_unchanged_after_a_refusal() {
     let mut world = world();
     world.only(Exited(1), "old");
     has(&mut world, volume("a"));
@@ -142,7 +142,7 @@ fn what_stands_still_is_started_as_it_was() {
 }
 
 #[test]
-fn what_another_service_lends_is_its_own_matter() {
+fn a_borrowed_volume_is_guarded_by_its_lender() {
     let borrows = |w: &mut World| {
         w.service().definition = "e".into();
         w.service().mounts.borrowed_from.insert("db".into());
@@ -195,7 +195,7 @@ fn accepted(first: impl FnOnce(&mut World), then: impl FnOnce(&mut World)) -> St
 }
 
 #[test]
-fn what_is_accepted_is_done_and_nothing_else() {
+fn only_the_accepted_danger_is_applied() {
     let moves = |w: &mut World| {
         w.service().definition = "e".into();
         has(w, volume("a"));
@@ -329,7 +329,7 @@ fn an_accepted_network_takes_everything_on_it_along_or_nothing() {
 }
 
 #[test]
-fn what_was_made_otherwise_is_not_dropped() {
+fn a_container_from_other_settings_is_not_replaced_until_accepted() {
     let unlike = |w: &mut World| w.past().unlike = "from mine.yaml".into();
     let accept = |w: &mut World| {
         let found = dangers(&w.desired, &w.memory, &w.observed).into_iter();
@@ -360,7 +360,7 @@ fn what_was_made_otherwise_is_not_dropped() {
 }
 
 #[test]
-fn how_it_was_made_is_told() {
+fn a_refusal_says_how_the_container_was_created() {
     let detail = |change: fn(&mut World)| {
         let mut world = world();
         world.past().unlike = "from mine.yaml".into();

@@ -36,7 +36,7 @@ fn a_rotation_recreates_whatever_recreate_on_says() {
 }
 
 #[test]
-fn what_is_seen_for_the_first_time_or_not_named_any_more_has_not_changed() {
+fn a_new_or_dropped_env_file_is_no_rotation() {
     assert_eq!(decide(|w| w.past().env = None), "none settled");
     assert_eq!(decide(|w| w.service().env = None), "none settled");
     let unseen = |w: &mut World| {
@@ -47,7 +47,7 @@ fn what_is_seen_for_the_first_time_or_not_named_any_more_has_not_changed() {
 }
 
 #[test]
-fn a_rotation_leaves_alone_what_has_it_already_or_has_ended() {
+fn a_rotation_skips_current_and_ended_containers() {
     let by_hand = |w: &mut World| {
         rotated(w);
         w.service().definition = "e".into();

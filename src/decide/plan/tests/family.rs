@@ -62,7 +62,7 @@ fn a_dependent_follows_its_parent_unless_something_stands_against_it() {
 }
 
 #[test]
-fn what_is_not_healed_is_not_repaired_but_follows() {
+fn an_unhealed_dependent_is_not_repaired_but_follows_its_parent() {
     let unhealed = |w: &mut World| {
         family(w);
         n(w).policy.heal = Heal::Nothing;

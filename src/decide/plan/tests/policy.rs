@@ -28,7 +28,7 @@ fn hup() -> FilesAction {
 }
 
 #[test]
-fn changed_files_lead_to_what_was_chosen() {
+fn changed_files_trigger_the_configured_action() {
     let told = |state, more: fn(&mut World)| {
         decide(|w| {
             file(w);
@@ -69,7 +69,7 @@ fn changed_files_lead_to_what_was_chosen() {
 }
 
 #[test]
-fn who_is_down_is_started_as_far_as_it_is_to_be_healed() {
+fn a_stopped_container_is_started_if_heal_allows_it() {
     let [all, crashed, none] = [Heal::All, Heal::Crashed, Heal::Nothing];
     for (heal, state, image, expected) in [
         (all, Stopped(0), "new", "start stopped"),
@@ -108,7 +108,7 @@ fn who_is_down_is_started_as_far_as_it_is_to_be_healed() {
 }
 
 #[test]
-fn who_is_gone_is_made_again_as_far_as_it_is_to_be_healed() {
+fn a_missing_container_is_created_if_heal_allows_it() {
     for heal in [Heal::Crashed, Heal::Nothing] {
         let gone = |more: fn(&mut World)| {
             decide(|w| {
@@ -135,7 +135,7 @@ fn who_is_gone_is_made_again_as_far_as_it_is_to_be_healed() {
 }
 
 #[test]
-fn what_fails_its_health_check_is_replaced_where_that_is_wanted() {
+fn an_unhealthy_container_is_replaced_if_configured() {
     let sick = |w: &mut World| w.observed.unhealthy = ["c-s".to_owned()].into();
     assert_eq!(decide(sick), "none settled");
     let acts = |more: fn(&mut World)| {
@@ -270,7 +270,7 @@ fn outside_its_windows_a_service_is_only_healed() {
 }
 
 #[test]
-fn outside_its_windows_what_is_gone_is_made_as_it_was() {
+fn outside_its_windows_a_missing_container_is_created_as_recorded() {
     let gone = |w: &mut World| {
         w.service().image = "j".into();
         w.observed.images.insert("j".into(), ImageFact::default());
@@ -294,7 +294,7 @@ fn outside_its_windows_what_is_gone_is_made_as_it_was() {
 }
 
 #[test]
-fn what_asks_for_too_much_of_the_host_is_not_made() {
+fn a_service_with_denied_privileges_is_not_created() {
     let asks = |w: &mut World| w.service().policy.beyond = vec!["privileged".to_owned()];
     let changed = |w: &mut World| {
         asks(w);
@@ -318,7 +318,7 @@ fn what_asks_for_too_much_of_the_host_is_not_made() {
 }
 
 #[test]
-fn what_is_observed_is_told_and_not_done() {
+fn an_observed_service_has_its_actions_reported_only() {
     for (wish, now, _) in wishes() {
         let then = |w: &mut World| {
             wish(w);

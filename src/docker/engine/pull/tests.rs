@@ -98,7 +98,7 @@ fn a_pull_to_its_end() {
 }
 
 #[test]
-fn what_is_asked_for() {
+fn a_pull_requests_the_image_by_tag_or_digest() {
     let digest = format!("sha256:{}", "a".repeat(64));
     for (reference, query) in [
         ("h:5/a/b:t".to_owned(), "fromImage=h%3A5%2Fa%2Fb&tag=t".to_owned()),
@@ -143,7 +143,7 @@ fn a_stream_cut_short_is_an_error() {
 }
 
 #[test]
-fn silence_and_talk_without_progress_both_stall() {
+fn a_pull_stalls_on_silence_and_on_lines_without_progress() {
     for line in ["", r#"{"status":"Retrying in NUMBER seconds","id":"a"}"#] {
         let mut played = Played::start();
         for seconds in [0, 30, 60] {
@@ -169,7 +169,7 @@ fn slow_is_not_stalled() {
 }
 
 #[test]
-fn a_request_to_stop_ends_it() {
+fn a_request_to_stop_ends_a_pull() {
     let cancel = Cancel::default();
     cancel.set();
     let error = Played::start().pull.poll(Duration::ZERO, STALL, &cancel).unwrap_err();
@@ -188,7 +188,7 @@ fn kind(message: &str, image: &str) -> &'static str {
 }
 
 #[test]
-fn the_engines_words() {
+fn pull_errors_of_the_engine_are_classified() {
     for (message, wanted) in [
         ("manifest for h/a:x not found: manifest unknown: manifest unknown", "not found"),
         ("failed to resolve reference \"h/a:x\": h/a:x: not found", "not found"),

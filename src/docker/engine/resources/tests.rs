@@ -7,7 +7,7 @@ use crate::docker::reference::Reference;
 use crate::sys::http::fake::answer;
 
 #[test]
-fn a_holder_has_nothing_of_its_own() {
+fn a_retaining_container_inherits_no_labels_or_volumes() {
     let (_dir, log, engine) = engine("1.41", |asked, out| match asked.line.contains("create") {
         true => answer(out, 201, &[], r#"{"Id":"h","Warnings":[]}"#),
         false => answer(

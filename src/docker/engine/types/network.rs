@@ -81,7 +81,7 @@ mod tests {
     use super::AddressPool;
 
     #[test]
-    fn who_has_an_address_that_no_container_gets() {
+    fn a_pool_reserves_its_gateway_and_auxiliary_addresses() {
         for (subnet, range, gateway, reserved) in [
             ("10.1.2.0/24", "", "", "10.1.2.1"),
             ("10.1.2.7/24", "10.1.2.0/25", "", "10.1.2.1"),

@@ -6,7 +6,7 @@ use super::{TokenServer, is_own};
 use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 
 #[test]
-fn whose_token_server_it_is() {
+fn a_token_server_is_matched_to_its_registry() {
     for (registry, server, own) in [
         ("registry-1.docker.io", "auth.docker.io", true),
         ("registry.gitlab.com", "gitlab.com", true),

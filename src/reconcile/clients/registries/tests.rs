@@ -40,7 +40,7 @@ fn name(text: &str) -> Named {
 }
 
 #[test]
-fn mirrors_are_asked_while_the_hub_wants_rest() {
+fn mirrors_are_asked_while_the_hub_is_rate_limited() {
     let known = Digest::of(b"x");
     let text = known.to_string();
     let (mirror, log) =
@@ -79,7 +79,7 @@ fn registry(asked: &Asked, out: &mut dyn Write) {
 }
 
 #[test]
-fn what_a_pull_would_find_out_is_foreseen() {
+fn a_refused_pull_is_predicted() {
     let (port, _) = fake::tcp(registry);
     let (dir, clock) = (tempfile::tempdir().unwrap(), SystemClock::default());
     let about = serde_json::json!({ "OSType": "linux", "Architecture": "x86_64" });

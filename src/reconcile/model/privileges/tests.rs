@@ -28,7 +28,7 @@ fn check(cases: &[(Value, &[&str])]) {
 }
 
 #[test]
-fn what_is_about_the_container_alone_is_nobodys_business() {
+fn keys_that_affect_only_the_container_need_no_privilege() {
     for key in HARMLESS {
         assert_eq!(asked(&json!({ (*key): { "any": ["thing"] } }), &json!({})), [""; 0], "{key}");
     }
@@ -42,7 +42,7 @@ fn what_is_about_the_container_alone_is_nobodys_business() {
 }
 
 #[test]
-fn what_no_table_has_is_asked_for_by_its_name() {
+fn an_unknown_key_needs_a_privilege_of_its_name() {
     check(&[
         (json!({ "teleport": { "to": "host" } }), &["key:teleport"]),
         (json!({ "cgroup_parent": "/system.slice" }), &["key:cgroup_parent"]),

@@ -73,7 +73,7 @@ fn names(actions: &[Action]) -> String {
 }
 
 #[test]
-fn what_is_possible() {
+fn impossible_actions_are_blocked() {
     let desired = desired(&["a", "b"]);
     let problem = Problem::setup(Cause::UnsetVariable, "X", "");
     let files = BTreeMap::from([("b".to_owned(), "1".to_owned())]);
@@ -174,7 +174,7 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
 }
 
 #[test]
-fn what_needs_no_pull_does_not_wait_for_one() {
+fn an_action_without_a_pull_does_not_wait_for_one() {
     let planned =
         [again("a"), action("b", Step::Start), action("c", Step::Start), pulling("d", Step::Start)];
     let on = |name: &str| BTreeMap::from([(name.to_owned(), Condition::Started)]);

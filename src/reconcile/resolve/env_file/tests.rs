@@ -105,7 +105,7 @@ fn a_file_is_read_when_nobody_writes_it() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told_apart() {
+fn read_failures_have_distinct_causes() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     let clock = SystemClock::default();
@@ -135,7 +135,7 @@ fn what_cannot_be_read_is_told_apart() {
 }
 
 #[test]
-fn who_waits_can_be_asked_to_stop() {
+fn a_stop_ends_the_wait_for_an_env_file() {
     let cancel = Cancel::default();
     cancel.set();
     let written = || Ok(Sample { content: b"A=1".to_vec(), changed_ns: None });

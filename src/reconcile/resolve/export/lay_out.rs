@@ -173,7 +173,7 @@ mod tests {
     use crate::git::{EntryKind, TreeEntry};
 
     #[test]
-    fn what_is_laid_out_has_a_limit_that_is_told() {
+    fn the_size_limit_of_a_layout_is_enforced_and_reported() {
         let file = |path, size| TreeEntry { path, kind: EntryKind::File, oid: "aa", size };
         let files = [file("a", 1), file("large", 1 << 20), file("b", 0)];
         let bytes = (1 << 20) + 1;

@@ -198,7 +198,7 @@ mod tests {
     use super::{Variables, interpolated, mounted, named_files, without_mounted};
 
     #[test]
-    fn what_a_container_opens_was_not_read_by_compose() {
+    fn a_mounted_file_that_was_opened_is_no_input() {
         let model = json!({"services": {"s": {"volumes": [
             {"type": "bind", "source": "/srv/data", "target": "/srv/other"},
         ]}}});

@@ -190,7 +190,7 @@ mod tests {
     use crate::state::SavedWorkEntry;
 
     #[test]
-    fn what_a_program_writes_does_not_drive_out_what_a_person_did() {
+    fn generated_changes_do_not_displace_saved_manual_work() {
         let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000);
         let entry = |days: i64, file: &str, commits: &[&str]| SavedWorkEntry {
             reference: format!("refs/renew/saved/{days}-{file}"),

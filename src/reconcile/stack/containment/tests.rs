@@ -76,7 +76,7 @@ fn paths_are_judged_by_where_they_lead() {
 }
 
 #[test]
-fn what_the_stacks_make_is_their_own() {
+fn resources_that_the_stacks_create_are_allowed() {
     let dir = tempfile::tempdir().unwrap();
     let contained = tree(dir.path());
     for (service, expected) in [
@@ -92,7 +92,7 @@ fn what_the_stacks_make_is_their_own() {
 }
 
 #[test]
-fn what_compose_read_elsewhere_counts_for_those_who_need_it() {
+fn an_outside_file_counts_for_the_services_that_need_it() {
     let dir = tempfile::tempdir().unwrap();
     let closed = Contained { has_scripts: true, ..tree(dir.path()) };
     let allow = vec![Ask::One(Thing::Path, "/etc/all.yml".to_owned())];
