@@ -38,20 +38,20 @@ fn services(dir: &Path, names: &[&str], workers: usize) -> Config {
 }
 
 /// A daemon in a thread of its own, and what its workers tell.
-struct Played {
+struct TestDaemon {
     inbox: SyncSender<Message>,
     told: Receiver<String>,
     thread: std::thread::JoinHandle<bool>,
     dir: tempfile::TempDir,
 }
 
-impl Played {
+impl TestDaemon {
     fn begin(
         names: &'static [&'static str],
         workers: usize,
         work: impl Fn(&RunJob) -> JobResult + Send + Sync + 'static,
-    ) -> Played {
-        Played::by(names, workers, Arc::new(SystemClock::default()), work)
+    ) -> TestDaemon {
+        TestDaemon::by(names, workers, Arc::new(SystemClock::default()), work)
     }
 
     fn by(
@@ -59,7 +59,7 @@ impl Played {
         workers: usize,
         clock: Arc<dyn Clock>,
         work: impl Fn(&RunJob) -> JobResult + Send + Sync + 'static,
-    ) -> Played {
+    ) -> TestDaemon {
         let dir = tempfile::tempdir().unwrap();
         let config = services(dir.path(), names, workers);
         let inbox = Setup::inbox();
@@ -87,7 +87,7 @@ impl Played {
             };
             run(setup).is_ok()
         });
-        Played { inbox: sender, told, thread, dir }
+        TestDaemon { inbox: sender, told, thread, dir }
     }
 
     #[track_caller]
@@ -137,60 +137,62 @@ fn hang(job: &RunJob) -> JobResult {
 
 #[test]
 fn a_panic_ends_one_run_and_costs_no_worker() {
-    let played = Played::begin(&["bad", "good", "other"], 1, |job| match job.service.as_str() {
-        "bad" => std::panic::panic_any("no luck"),
-        _ => done(),
-    });
-    let ran: Vec<String> = (0..3).map(|_| played.next()).collect();
+    let daemon =
+        TestDaemon::begin(&["bad", "good", "other"], 1, |job| match job.service.as_str() {
+            "bad" => std::panic::panic_any("no luck"),
+            _ => done(),
+        });
+    let ran: Vec<String> = (0..3).map(|_| daemon.next()).collect();
     assert_eq!(ran, ["bad", "good", "other"]);
-    played.stop();
-    assert!(played.thread.join().unwrap());
+    daemon.stop();
+    assert!(daemon.thread.join().unwrap());
 }
 
 #[test]
 fn a_hung_run_blocks_no_other_and_is_cancelled_by_a_stop() {
-    let played = Played::begin(&["hangs", "a", "b", "c"], 2, |job| match job.service.as_str() {
-        "hangs" => hang(job),
-        _ => done(),
-    });
-    let mut ran: Vec<String> = (0..4).map(|_| played.next()).collect();
+    let daemon =
+        TestDaemon::begin(&["hangs", "a", "b", "c"], 2, |job| match job.service.as_str() {
+            "hangs" => hang(job),
+            _ => done(),
+        });
+    let mut ran: Vec<String> = (0..4).map(|_| daemon.next()).collect();
     ran.sort();
     assert_eq!(ran, ["a", "b", "c", "hangs"]);
-    played.stop();
-    assert!(played.thread.join().unwrap());
+    daemon.stop();
+    assert!(daemon.thread.join().unwrap());
 }
 
 /// A daemon that was told to stop during a change, and the handle of that change.
-fn stopping_in_a_change(clock: &Arc<Set>) -> (Played, Stop) {
+fn stopping_in_a_change(clock: &Arc<Set>) -> (TestDaemon, Stop) {
     let (begun, has_begun) = channel();
-    let played = Played::by(&["changes"], 1, Arc::clone(clock) as _, move |job| {
+    let daemon = TestDaemon::by(&["changes"], 1, Arc::clone(clock) as _, move |job| {
         assert!(job.stop.may_change());
         begun.send(job.stop.clone()).unwrap();
         hang(job)
     });
     let change = has_begun.recv_timeout(PATIENCE).expect("a change");
-    played.stop();
-    wait_for("the stop", || played.live().filter(|live| live.stopping));
-    (played, change)
+    daemon.stop();
+    wait_for("the stop", || daemon.live().filter(|live| live.stopping));
+    (daemon, change)
 }
 
 #[test]
 fn a_change_that_has_begun_is_waited_for_until_the_second_stop() {
     let clock = Set::new();
-    let (played, change) = stopping_in_a_change(&clock);
-    played.take_turns(&clock);
+    let (daemon, change) = stopping_in_a_change(&clock);
+    daemon.take_turns(&clock);
     assert!(!change.cancel().is_set(), "the change goes on");
-    played.stop();
-    assert!(played.thread.join().unwrap());
+    daemon.stop();
+    assert!(daemon.thread.join().unwrap());
 }
 
 #[test]
 fn a_file_that_does_not_load_changes_nothing() {
-    let played = Played::begin(&["a"], 1, |_| done());
-    assert_eq!(played.next(), "a");
-    played.inbox.send(Message::Reload).unwrap();
-    played.stop();
-    assert!(played.thread.join().unwrap());
+    let daemon = TestDaemon::begin(&["a"], 1, |_| done());
+    assert_eq!(daemon.next(), "a");
+    daemon.inbox.send(Message::Reload).unwrap();
+    daemon.stop();
+    assert!(daemon.thread.join().unwrap());
 }
 
 /// A clock that is set by hand; the monotonic one goes by itself, or is moved on.
@@ -228,41 +230,41 @@ impl Clock for Set {
 #[test]
 fn a_clock_that_is_wrong_at_the_start_and_set_later_costs_one_run_and_no_wait() {
     let clock = Set::new();
-    let played = Played::by(&["a", "b"], 2, Arc::clone(&clock) as _, |_| done());
-    let mut at_start = [played.next(), played.next()];
+    let daemon = TestDaemon::by(&["a", "b"], 2, Arc::clone(&clock) as _, |_| done());
+    let mut at_start = [daemon.next(), daemon.next()];
     at_start.sort();
     assert_eq!(at_start, ["a", "b"], "run_on_start does not ask what time it is");
     let set = |number: u32, to: &str| {
         // A tick that comes while a run has not ended is skipped.
-        wait_for("the end of the runs", || played.has_ended(number).then_some(()));
+        wait_for("the end of the runs", || daemon.has_ended(number).then_some(()));
         clock.wall.lock().unwrap().0 = to.parse().unwrap();
-        played.take_turns(&clock);
+        daemon.take_turns(&clock);
     };
     // The time arrives: 56 new years were left out.
     set(2, "2026-11-21T12:00:00Z");
-    let mut then = [played.next(), played.next()];
+    let mut then = [daemon.next(), daemon.next()];
     then.sort();
     assert_eq!(then, ["a", "b"]);
     // Set back, nobody waits until it has caught up: the next one is the new year of that time.
     set(4, "1999-12-31T23:59:50Z");
     set(4, "2000-01-01T00:00:00Z");
-    let mut back = [played.next(), played.next()];
+    let mut back = [daemon.next(), daemon.next()];
     back.sort();
     assert_eq!(back, ["a", "b"]);
-    played.stop();
-    assert!(played.told.recv_timeout(PATIENCE).is_err(), "and nobody runs twice");
-    assert!(played.thread.join().unwrap());
+    daemon.stop();
+    assert!(daemon.told.recv_timeout(PATIENCE).is_err(), "and nobody runs twice");
+    assert!(daemon.thread.join().unwrap());
 }
 
 #[test]
 fn a_change_that_takes_too_long_is_cancelled_at_its_deadline() {
     let clock = Set::new();
-    let (played, change) = stopping_in_a_change(&clock);
+    let (daemon, change) = stopping_in_a_change(&clock);
     clock.ahead_s.store(30, Ordering::SeqCst);
-    played.take_turns(&clock);
+    daemon.take_turns(&clock);
     assert!(!change.cancel().is_set(), "it has time left");
     clock.ahead_s.store(76, Ordering::SeqCst);
     // The daemon may have ended already.
-    let _ = played.inbox.send(Message::Reload);
-    assert!(played.thread.join().unwrap());
+    let _ = daemon.inbox.send(Message::Reload);
+    assert!(daemon.thread.join().unwrap());
 }

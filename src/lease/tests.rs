@@ -1,5 +1,5 @@
-//! The FleetLock client and the journal against recorded and scripted answers. The stories in
-//! `tests/engine/lease.rs` have the real etcd.
+//! The FleetLock client and the journal against recorded and scripted answers. The tests in
+//! `tests/engine/fleet/lease.rs` have the real etcd.
 
 use std::io::Write;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Tables for the pure parts of self-update. The stories are in `tests/engine/self_update`.
+//! Tables for the pure parts of self-update. The engine tests are in `tests/engine/self_update`.
 
 use std::time::Duration;
 

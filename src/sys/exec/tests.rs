@@ -1,4 +1,4 @@
-//! Children that do not behave, played by real shells.
+//! Tests with real shells as children that misbehave.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The rule on real files, with a second user. Only root can play these.
+//! The rule on real files, with a second user. Only root can run these.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, lchown, symlink};

@@ -38,15 +38,15 @@ fn pull(
 }
 
 /// A pull whose engine sends the lines that the test hands it.
-struct Played {
+struct ScriptedPull {
     pull: ImagePull,
     lines: Sender<String>,
     written: Receiver<()>,
     _dir: tempfile::TempDir,
 }
 
-impl Played {
-    fn start() -> Played {
+impl ScriptedPull {
+    fn start() -> ScriptedPull {
         let ((lines, to_write), (done, written)) = (channel::<String>(), channel());
         let to_write = Mutex::new(to_write);
         let (_dir, _, engine) = engine("1.41", move |_, out| {
@@ -59,7 +59,7 @@ impl Played {
         let reference = Reference::parse("a").unwrap();
         let named = reference.named().unwrap();
         let pull = ImagePull::start(&engine.unwrap(), named, None, Duration::ZERO).unwrap();
-        Played { pull, lines, written, _dir }
+        ScriptedPull { pull, lines, written, _dir }
     }
 
     /// Has the engine send a line, and polls at `seconds`.
@@ -145,34 +145,34 @@ fn a_stream_cut_short_is_an_error() {
 #[test]
 fn a_pull_stalls_on_silence_and_on_lines_without_progress() {
     for line in ["", r#"{"status":"Retrying in NUMBER seconds","id":"a"}"#] {
-        let mut played = Played::start();
+        let mut scripted = ScriptedPull::start();
         for seconds in [0, 30, 60] {
             let line = line.replace("NUMBER", &seconds.to_string());
-            assert!(matches!(played.poll_after(&line, seconds), Ok(false)), "{line}");
+            assert!(matches!(scripted.poll_after(&line, seconds), Ok(false)), "{line}");
         }
-        let late = played.poll_after(line, 61);
+        let late = scripted.poll_after(line, 61);
         assert!(matches!(late, Err(PullFailure::Stalled(_))), "{late:?}");
     }
 }
 
 #[test]
 fn slow_is_not_stalled() {
-    let mut played = Played::start();
+    let mut scripted = ScriptedPull::start();
     for bytes in 1..8 {
         let line = format!(
             "{{\"status\":\"Downloading\",\"id\":\"aaaaaaaaaaaa\",\
              \"progressDetail\":{{\"current\":{bytes},\"total\":9}}}}"
         );
-        assert!(matches!(played.poll_after(&line, 50 * bytes), Ok(false)));
+        assert!(matches!(scripted.poll_after(&line, 50 * bytes), Ok(false)));
     }
-    assert_eq!(played.pull.progress().bytes, 7);
+    assert_eq!(scripted.pull.progress().bytes, 7);
 }
 
 #[test]
 fn a_request_to_stop_ends_a_pull() {
     let cancel = Cancel::default();
     cancel.set();
-    let error = Played::start().pull.poll(Duration::ZERO, STALL, &cancel).unwrap_err();
+    let error = ScriptedPull::start().pull.poll(Duration::ZERO, STALL, &cancel).unwrap_err();
     assert!(matches!(error.failure, PullFailure::Cancelled), "{error}");
 }
 

@@ -16,7 +16,7 @@ use crate::sys::exec::Cancel;
 
 /// A simulated clock and a file that follows it: the times of a real file would depend on the speed
 /// of the machine. The writer gets one turn during each wait.
-struct Played<W> {
+struct SimulatedFile<W> {
     begin: DateTime<Utc>,
     waits: AtomicU32,
     /// The content and the time at which it was written.
@@ -31,7 +31,7 @@ enum Turn {
     Removes,
 }
 
-impl<W: Fn(u32) -> Turn + Send + Sync> Clock for Played<W> {
+impl<W: Fn(u32) -> Turn + Send + Sync> Clock for SimulatedFile<W> {
     fn now(&self) -> DateTime<Utc> {
         self.begin + TimeDelta::from_std(self.monotonic()).unwrap()
     }
@@ -51,7 +51,7 @@ impl<W: Fn(u32) -> Turn + Send + Sync> Clock for Played<W> {
     }
 }
 
-impl<W> Played<W> {
+impl<W> SimulatedFile<W> {
     fn sample(&self) -> io::Result<Sample> {
         let file = self.file.lock().unwrap();
         let (text, at) = file.clone().ok_or(io::ErrorKind::NotFound)?;
@@ -64,7 +64,7 @@ impl<W> Played<W> {
 fn read(age_ms: i64, writer: impl Fn(u32) -> Turn + Send + Sync) -> (String, u32) {
     let begin = DateTime::from_timestamp(1_000_000_000, 0).unwrap();
     let file = Mutex::new(Some(("A=1".to_owned(), begin - TimeDelta::milliseconds(age_ms))));
-    let clock = Played { begin, waits: AtomicU32::new(0), file, writer };
+    let clock = SimulatedFile { begin, waits: AtomicU32::new(0), file, writer };
     let read = read_when_stable(Path::new("/e"), || clock.sample(), &clock, &Cancel::default());
     (content_or_cause(read), clock.waits.into_inner())
 }
