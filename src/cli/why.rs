@@ -1,7 +1,7 @@
 //! `renew why`: explains the last change of a service, and later incidents that renew did not
 //! cause. Reads stored state, and asks docker if it is reachable.
 
-mod story;
+mod explanation;
 mod text;
 
 use serde::Serialize;
@@ -20,7 +20,7 @@ use crate::state::StateDir;
 use crate::state::history::StoredProblem;
 use crate::status::{HostStatus, ServicePart};
 use crate::sys::clock::SystemClock;
-use story::Story;
+use explanation::Explanation;
 
 /// The `why` command.
 pub(super) const COMMAND: Command = Command {
@@ -57,7 +57,7 @@ struct Document<'s> {
     #[serde(flatten)]
     service: Option<ServicePart<'s>>,
     #[serde(flatten)]
-    story: Option<Story<'s>>,
+    explanation: Option<Explanation<'s>>,
     errors: Vec<StoredProblem>,
 }
 
@@ -68,29 +68,36 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let signals = Signals::listen();
     let read = load::load(file).and_then(|usable| Ok((status::read(&usable, &names)?, usable)));
     let code = match read {
-        Ok((host, usable)) => print(args, story(&usable, &host, &signals), &host),
+        Ok((host, usable)) => print(args, explanation(&usable, &host, &signals), &host),
         Err(problems) => print(args, None, &HostStatus { problems, ..HostStatus::default() }),
     };
     Ok(signals.exit_code().unwrap_or(code))
 }
 
-/// The story of the one service of `host`; `None` if its state cannot be read.
-fn story<'s>(usable: &UsableConfig, host: &'s HostStatus, signals: &Signals) -> Option<Story<'s>> {
+/// The explanation of the one service of `host`; `None` if its state cannot be read.
+fn explanation<'s>(
+    usable: &UsableConfig,
+    host: &'s HostStatus,
+    signals: &Signals,
+) -> Option<Explanation<'s>> {
     let service = host.services.first()?;
     let clock = SystemClock::default();
     let clients = clients(&clock, &usable.config, signals.stop.clone());
     let found = find_incidents(&clients, &service.record);
-    Some(Story::new(&StateDir::at(&usable.config.state_dir), service, found))
+    Some(Explanation::new(&StateDir::at(&usable.config.state_dir), service, found))
 }
 
-fn print(args: &Args, story: Option<Story<'_>>, host: &HostStatus) -> u8 {
+fn print(args: &Args, explanation: Option<Explanation<'_>>, host: &HostStatus) -> u8 {
     let problems: Vec<Problem> = host.problems.clone();
     if !args.has(JSON) {
-        let text = story.map(|story| text::explain(&story, host.at, Screen::of_stdout()));
+        let text = explanation
+            .map(|explanation| text::explain(&explanation, host.at, Screen::of_stdout()));
         return output::print_text(&text.unwrap_or_default(), problems);
     }
-    let service = story.as_ref().map(|story| story.service.part(host.next_of(story.service)));
+    let service = explanation
+        .as_ref()
+        .map(|explanation| explanation.service.part(host.next_of(explanation.service)));
     let errors = problems.iter().map(StoredProblem::from).collect();
     let code = if problems.is_empty() { 0 } else { EXIT_SETUP };
-    output::print_json(&Document { service, story, errors }, code)
+    output::print_json(&Document { service, explanation, errors }, code)
 }

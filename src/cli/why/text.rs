@@ -1,8 +1,8 @@
-//! The story of a service as text.
+//! The explanation of a service as text.
 
 use chrono::{DateTime, Utc};
 
-use super::story::{LaterIncident, Story};
+use super::explanation::{Explanation, LaterIncident};
 use crate::cli::history::images;
 use crate::cli::screen::Screen;
 use crate::cli::{last_output, releases, untrusted_text};
@@ -15,23 +15,23 @@ use crate::status::ServiceStatus;
 use crate::status::time::{ago, minute, took};
 
 /// Renders the state, the incidents, the last change and the releases.
-pub fn explain(story: &Story<'_>, now: DateTime<Utc>, screen: Screen) -> String {
-    let service = story.service;
+pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>, screen: Screen) -> String {
+    let service = explanation.service;
     let mut lines = Vec::new();
     push_state(service, now, &mut lines);
     for (name, how) in service.record.unlike() {
         lines.push(format!("  {name} was made {how}: not as git declares"));
     }
-    lines.extend(story.incidents.iter().map(|found| incident(found, now)));
-    if let Some(problem) = &story.incidents_unknown {
+    lines.extend(explanation.incidents.iter().map(|found| incident(found, now)));
+    if let Some(problem) = &explanation.incidents_unknown {
         lines.push(format!("What happened since is not known: {}", problem.message));
     }
-    if story.change.is_none() {
+    if explanation.change.is_none() {
         lines.push("No run has changed anything yet.".to_owned());
     }
     let mut text = screen.say(&lines);
-    let failed = story.failed_change.iter().chain(&story.other_failed_changes);
-    let last = story.change.iter().map(|entry| ("Last change", entry));
+    let failed = explanation.failed_change.iter().chain(&explanation.other_failed_changes);
+    let last = explanation.change.iter().map(|entry| ("Last change", entry));
     for (heading, entry) in last.chain(failed.map(|entry| ("Failed change", entry))) {
         let HistoryEntry { at, trigger, result, .. } = entry;
         let mut lines = vec![format!("{heading}: {}, by {trigger}: {result}", minute(*at))];
@@ -47,7 +47,11 @@ pub fn explain(story: &Story<'_>, now: DateTime<Utc>, screen: Screen) -> String 
         text.push_str(&screen.say(&lines));
         text.push_str(&screen.quote(&last_output::lines(&entry.evidence, "  ")));
     }
-    text + &screen.say(&releases::lines(&service.name, service.record.release, &story.releases))
+    text + &screen.say(&releases::lines(
+        &service.name,
+        service.record.release,
+        &explanation.releases,
+    ))
 }
 
 fn incident(found: &LaterIncident, now: DateTime<Utc>) -> String {

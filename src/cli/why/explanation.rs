@@ -14,7 +14,7 @@ use crate::status::{KeptRelease, ServiceStatus};
 
 /// The explanation of a service's state.
 #[derive(Serialize)]
-pub struct Story<'s> {
+pub struct Explanation<'s> {
     /// The stored status.
     #[serde(skip)]
     pub service: &'s ServiceStatus,
@@ -45,13 +45,13 @@ pub struct LaterIncident {
     pub by_renew: Option<&'static str>,
 }
 
-impl<'s> Story<'s> {
+impl<'s> Explanation<'s> {
     /// Combines the stored state with the incidents that docker reports.
     pub fn new(
         state: &StateDir,
         service: &'s ServiceStatus,
         found: Result<Vec<Incident>, Problem>,
-    ) -> Story<'s> {
+    ) -> Explanation<'s> {
         let ServiceStatus { name, record, history, .. } = service;
         let change = service.last_change();
         let mut incidents = Vec::new();
@@ -74,7 +74,7 @@ impl<'s> Story<'s> {
             failed.or_else(|| history.entries.iter().rfind(|entry| !entry.evidence.is_empty()));
         let mut others = still_quarantined(service);
         others.retain(|entry| ![change, failed.filter(|_| is_quarantined)].contains(&Some(entry)));
-        Story {
+        Explanation {
             service,
             other_failed_changes: others,
             change,
