@@ -59,7 +59,7 @@ fn incident(found: &LaterIncident, now: DateTime<Utc>) -> String {
     let what = format!("{}: {}{}", found.compose_service, found.message, at.unwrap_or_default());
     match found.by_renew {
         Some(why) => format!("Since then: {what}; {why}"),
-        None => format!("Not renew: {what}"),
+        None => format!("Not caused by renew: {what}"),
     }
 }
 
