@@ -1,6 +1,7 @@
 //! Brings services in step with git. Knows nothing of the daemon.
 //!
-//! The modules from the top down. Each imports only from later lines (`tests/repo/tidy/imports.rs`):
+//! The modules from the top down. Each imports only from later lines, which
+//! `tests/repo/tidy/imports.rs` checks:
 //!
 //! - `operator`: the commands accept, follow, retry and rollback.
 //! - `engine_events`: reports containers that may need healing.

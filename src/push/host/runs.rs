@@ -1,5 +1,5 @@
-//! Lets one push work at a time, on a thread of its own, and keeps its answer. A run never depends on
-//! the connection that asked for it, and continues after a restart.
+//! Lets one push work at a time, on a thread of its own, and keeps its answer. A run never depends
+//! on the connection that asked for it, and continues after a restart.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex};
@@ -95,8 +95,8 @@ impl PushHost {
         StateDir::at(&self.config().state_dir)
     }
 
-    /// Gives a new run the permit. Returns `None` if the run is known, so that a repeated request has
-    /// no second effect.
+    /// Gives a new run the permit. Returns `None` if the run is known, so that a repeated request
+    /// has no second effect.
     pub(super) fn admit(
         self: &Arc<Self>,
         run: &PushRun,

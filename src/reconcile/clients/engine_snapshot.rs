@@ -21,7 +21,8 @@ use crate::sys::mutex::locked;
 pub struct LatestEngineSnapshot(Mutex<Option<Arc<EngineSnapshot>>>);
 
 impl LatestEngineSnapshot {
-    /// Returns the snapshot, or begins a new one if it is older than `age_max` or a request has failed.
+    /// Returns the snapshot, or begins a new one if it is older than `age_max` or a request has
+    /// failed.
     pub fn get(&self, age_max: Duration, clock: &dyn Clock) -> Arc<EngineSnapshot> {
         let mut latest = locked(&self.0);
         let began = clock.monotonic();
@@ -98,7 +99,8 @@ impl EngineSnapshot {
         answer.get_or_init(ask).clone()
     }
 
-    /// Ends the snapshot after a failure, so that only the runs which waited for the answer share it.
+    /// Ends the snapshot after a failure, so that only the runs which waited for the answer share
+    /// it.
     fn checked<'a, T>(&self, answer: &'a Result<T, Problem>) -> Result<&'a T, Problem> {
         self.failed.fetch_or(answer.is_err(), Ordering::SeqCst);
         answer.as_ref().map_err(Problem::clone)

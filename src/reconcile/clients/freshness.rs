@@ -58,8 +58,8 @@ impl Sharing {
         self.is_in_pass.set(true);
     }
 
-    /// Chooses the snapshot of the engine for a run whose state was last `written` at this time. A snapshot
-    /// that is older would take back what a later run has found.
+    /// Chooses the snapshot of the engine for a run whose state was last `written` at this time. A
+    /// snapshot that is older would take back what a later run has found.
     pub fn begin_run(&self, written: Option<DateTime<Utc>>, clock: &dyn Clock) {
         let latest = self.latest.borrow();
         let mut snapshot = latest.as_ref().map(|latest| latest.get(self.age_max.get(), clock));

@@ -17,8 +17,8 @@ static DOWNLOADS: AtomicU64 = AtomicU64::new(0);
 pub(super) struct PullPermit(String);
 
 impl PullPermit {
-    /// Takes a permit, unless all are taken, the image is being pulled already, or the pulls together
-    /// would need more than `spare_bytes`.
+    /// Takes a permit, unless all are taken, the image is being pulled already, or the pulls
+    /// together would need more than `spare_bytes`.
     pub fn take(image: &str, size_bytes: u64, spare_bytes: u64) -> Option<PullPermit> {
         let mut pulling = locked(&PULLING);
         let together = pulling.iter().map(|pull| pull.1).fold(size_bytes, u64::saturating_add);

@@ -31,8 +31,8 @@ use crate::sys::mutex::{Turnstile, locked};
 const PERIOD_PARTS: u32 = 5;
 /// No service uses an older snapshot.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// The longest wait for the snapshot of another pass. After it a pass waits for the repository lock,
-/// which has its own timeout and can be cancelled.
+/// The longest wait for the snapshot of another pass. After it a pass waits for the repository
+/// lock, which has its own timeout and can be cancelled.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The longest wait for another settled run, which takes a millisecond unless it asks a registry.
@@ -60,8 +60,8 @@ pub struct Round {
     repository: Mutex<Latest>,
     published: Condvar,
     engine: Arc<LatestEngineSnapshot>,
-    /// Runs on shared snapshots only compute. Side by side they would contend for the allocator's one
-    /// lock, which costs a quarter more processor time.
+    /// Runs on shared snapshots only compute. Side by side they would contend for the allocator's
+    /// one lock, which costs a quarter more processor time.
     turnstile: Turnstile,
 }
 
@@ -123,8 +123,8 @@ impl Round {
         (!sharing.begin_repeat()).then_some(report)
     }
 
-    /// Returns a snapshot that is recent enough, and waits for one that is being taken. After `None`,
-    /// other passes wait for the snapshot of the caller.
+    /// Returns a snapshot that is recent enough, and waits for one that is being taken. After
+    /// `None`, other passes wait for the snapshot of the caller.
     fn recent_snapshot(&self, clients: &Clients<'_>) -> Option<Arc<RepositorySnapshot>> {
         let now = clients.clock.monotonic();
         let oldest = now.saturating_sub(clients.round.age_max.get());
@@ -144,7 +144,8 @@ impl Round {
         snapshot
     }
 
-    /// Shares the snapshot of a pass. The caller holds the repository lock, which keeps snapshots in order.
+    /// Shares the snapshot of a pass. The caller holds the repository lock, which keeps snapshots
+    /// in order.
     pub(super) fn publish(&self, cx: &Context<'_>, compose: &Compose<'_>, fetched: &Fetched) {
         let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
         self.replace(Some(RepositorySnapshot {
@@ -165,7 +166,8 @@ impl Round {
         self.published.notify_all();
     }
 
-    /// Has every pass read the repository itself, because one has met a problem or a new configuration.
+    /// Has every pass read the repository itself, because one has met a problem or a new
+    /// configuration.
     pub(super) fn withdraw(&self) {
         self.replace(None);
     }

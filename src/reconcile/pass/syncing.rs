@@ -79,7 +79,7 @@ impl Pass {
             match turn {
                 Ok(synced) => break Ok(synced),
                 Err(Halt::Failed(problem)) => break Err(problem),
-                // Shared facts showed work. A pass with facts of its own is not repeated, so this ends.
+                // A pass with facts of its own is never repeated, so the loop ends.
                 Err(Halt::Repeat(freshness)) => {
                     clients.round.repeat_with(freshness);
                     turn = self.open(clients, request);

@@ -10,8 +10,8 @@
 //!
 //! The other modules use these answers:
 //!
-//! - [`outside_paths`] runs the survey, completes the export, and lists the paths outside the commit
-//!   for `contained`.
+//! - [`outside_paths`] runs the survey, completes the export, and lists the paths outside the
+//!   commit for `contained`.
 //! - [`detour`] points variables at the export, where they would lead compose to the working tree.
 //! - [`host_files`] joins the answers into the list of files whose change outdates a cached model.
 
