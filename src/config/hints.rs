@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-use crate::harmless::shell_word;
+use crate::text::sanitize::shell_word;
 
 /// The `--config` of this process, as a shell takes it.
 static CONFIG_OPTION: OnceLock<String> = OnceLock::new();
@@ -21,7 +21,6 @@ pub fn with_config(text: &str) -> String {
 }
 
 /// Adds `--config path` to each command of renew in backquotes, for a reader in any directory.
-#[must_use]
 pub fn with_path(text: &str, path: &Path) -> String {
     with_option(text, &option(&path.to_string_lossy()))
 }

@@ -25,7 +25,6 @@ pub struct RunTracker {
 
 impl RunTracker {
     /// Creates a tracker whose ids begin with the start time, so they differ between processes.
-    #[must_use]
     pub fn begin(at: DateTime<Utc>) -> RunTracker {
         let start = at.format("%Y%m%dT%H%M%SZ").to_string();
         RunTracker { start, count: 0, services: BTreeMap::new(), requested: BTreeMap::new() }
@@ -120,7 +119,6 @@ impl RunTracker {
     }
 
     /// The live status of a service whose next tick is `next`.
-    #[must_use]
     pub fn live(&self, name: &str, next: Option<DateTime<Utc>>) -> LiveService {
         let runs = self.services.get(name).cloned().unwrap_or_default();
         LiveService { name: name.to_owned(), next, ..runs }
@@ -160,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_on_being_wrong_is_so_since_it_began() {
+    fn a_lasting_failure_keeps_its_start_time() {
         let mut runs = RunTracker::begin(DateTime::UNIX_EPOCH);
         let [gone, full] =
             ["gone", "full"].map(|reason| Problem::engine(Cause::from_key(reason), reason, "wait"));
@@ -180,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_before_a_run_begins_gets_that_one_and_who_asks_later_the_next() {
+    fn a_request_gets_the_id_of_the_next_run_to_begin() {
         let at = DateTime::UNIX_EPOCH;
         let mut runs = RunTracker::begin(at);
         runs.keep(["app", "side"].into_iter());

@@ -5,6 +5,8 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::text::url::UrlParts;
+
 /// A health URL that the caller has validated. An invalid one is never healthy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HealthUrl {
@@ -17,16 +19,10 @@ pub struct HealthUrl {
 
 impl HealthUrl {
     /// Takes an address apart. `user:password@` in it is sent as Basic authorization (RFC 7617).
-    #[must_use]
     pub fn new(url: &str) -> HealthUrl {
         let url = url.split('#').next().unwrap_or_default();
-        let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-        let end = rest.find(['/', '?']).unwrap_or(rest.len());
-        let (authority, tail) = rest.split_at(end);
-        let (user, place) = match authority.rsplit_once('@') {
-            Some((user, place)) => (Some(user), place),
-            None => (None, authority),
-        };
+        let UrlParts { scheme, user, place, tail } =
+            UrlParts::split(url).unwrap_or_else(|| UrlParts::after_scheme("http", url));
         let shown = match tail.split_once('?') {
             Some((path, _)) => format!("{scheme}://{place}{path}?…"),
             None => format!("{scheme}://{place}{tail}"),
@@ -45,13 +41,11 @@ impl HealthUrl {
     }
 
     /// The address for a request, without credentials.
-    #[must_use]
     pub fn url(&self) -> &str {
         &self.url
     }
 
     /// The host, lower case, without brackets or a last dot.
-    #[must_use]
     pub fn host(&self) -> &str {
         &self.host
     }
@@ -62,7 +56,6 @@ impl HealthUrl {
     }
 
     /// The value of the `Authorization` header, if there is one to send.
-    #[must_use]
     pub fn authorization(&self) -> Option<&str> {
         self.authorization.as_deref()
     }
@@ -115,7 +108,7 @@ mod tests {
     use super::HealthUrl;
 
     #[test]
-    fn taken_apart() {
+    fn a_health_url_is_split_into_its_parts() {
         for (text, url, host, shown) in [
             ("http://a:1/health", "http://a:1/health", "a", "http://a:1/health"),
             ("https://Web-1.Lan./x", "https://Web-1.Lan./x", "web-1.lan", "https://Web-1.Lan./x"),

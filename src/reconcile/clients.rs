@@ -1,11 +1,11 @@
 //! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
-pub mod engine_look;
+pub mod engine_snapshot;
+pub mod freshness;
 mod lookup_failure;
 pub mod process_cache;
 mod registries;
 pub mod remote;
-pub mod sharing;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,9 +33,9 @@ use crate::sys::doorbell::Doorbell;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::overlap::overlap;
 use crate::sys::stop::Stop;
+use freshness::{Freshness, Sharing};
 use process_cache::ProcessCache;
 use remote::RemoteRequests;
-use sharing::{Freshness, Sharing};
 
 pub use lookup_failure::LookupFailure;
 
@@ -104,7 +104,6 @@ pub struct Urgency {
 
 impl Urgency {
     /// Returns true if the back-offs of earlier runs do not count.
-    #[must_use]
     pub fn skips_backoff(self) -> bool {
         self.asked_at.is_some()
     }
@@ -151,7 +150,6 @@ pub struct Clients<'a> {
 
 impl<'a> Clients<'a> {
     /// Creates the clients without connecting to anything.
-    #[must_use]
     pub fn new(
         exec: Arc<dyn Exec>,
         clock: &'a dyn Clock,
@@ -188,30 +186,30 @@ impl<'a> Clients<'a> {
     /// Fails if the engine cannot be reached. The first result is kept for the whole pass.
     pub fn engine(&self) -> Result<&Engine, Problem> {
         let engine = self.engine.get_or_init(|| match self.round.engine_look() {
-            Some(look) => look.engine(|| self.connect_engine()),
+            Some(snapshot) => snapshot.engine(|| self.connect_engine()),
             None => self.connect_engine(),
         });
         engine.as_ref().map_err(Problem::clone)
     }
 
-    /// The containers of a project, from the round's look while the run uses that.
+    /// The containers of a project, from the round's snapshot while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_containers(&self, project: &str) -> Result<Vec<Container>, Problem> {
         match self.round.engine_look() {
-            Some(look) => look.containers(self.engine()?, project),
+            Some(snapshot) => snapshot.containers(self.engine()?, project),
             None => Ok(self.engine()?.containers(project)?),
         }
     }
 
-    /// The local image of a reference, from the round's look while the run uses that.
+    /// The local image of a reference, from the round's snapshot while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_image(&self, reference: &Reference) -> Result<Option<Image>, Problem> {
         match self.round.engine_look() {
-            Some(look) => look.image(self.engine()?, reference),
+            Some(snapshot) => snapshot.image(self.engine()?, reference),
             None => Ok(self.engine()?.image(reference)?),
         }
     }
@@ -236,7 +234,7 @@ impl<'a> Clients<'a> {
     pub fn info(&self) -> Option<&Info> {
         let ask = || self.engine().ok()?.info().ok();
         let info = self.info.get_or_init(|| match self.round.engine_look() {
-            Some(look) => look.info.get_or_init(ask).clone(),
+            Some(snapshot) => snapshot.info.get_or_init(ask).clone(),
             None => ask(),
         });
         info.as_ref()
@@ -268,14 +266,12 @@ impl<'a> Clients<'a> {
     }
 
     /// Returns the daemon's requests to the remote, and the monotonic start time of this pass.
-    #[must_use]
     pub fn remote(&self) -> Option<(&Arc<RemoteRequests>, Duration)> {
         self.shared.as_ref().map(|(cache, began)| (&cache.remote, *began))
     }
 
     /// Returns true if an event of the engine woke this pass. A container is down, and healing it
     /// needs no news from the remote or a registry.
-    #[must_use]
     pub fn is_healing(&self) -> bool {
         self.trigger == Trigger::Engine.name()
     }
@@ -292,20 +288,17 @@ impl<'a> Clients<'a> {
     }
 
     /// The engine's address.
-    #[must_use]
     pub fn docker_host(&self) -> &str {
         self.place.host.as_str()
     }
 
     /// Returns the lease slot of a service, which may have left the configuration.
-    #[must_use]
     pub fn slot<'s>(&'s self, config: &'s Config, state: &'s StateDir, name: &'s str) -> Slot<'s> {
         let lease = config.service(name).and_then(|service| service.lease.as_ref());
         Slot { state, name, lease, clock: self.clock, cancel: &self.cancel }
     }
 
     /// The variables that point a docker command at the same engine and configuration.
-    #[must_use]
     pub fn docker_env(&self) -> [(&'static str, OsString); 2] {
         let config_dir = self.place.config_dir.clone().into_os_string();
         [("DOCKER_HOST", self.docker_host().into()), ("DOCKER_CONFIG", config_dir)]

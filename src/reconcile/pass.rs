@@ -38,13 +38,12 @@ pub struct PassRequest<'a> {
     /// Set once any pass with this configuration has replaced its file. Accessed under the
     /// repository lock. Later passes need it, because they find nothing left to move.
     pub moved: Arc<AtomicBool>,
-    /// The looks that the passes of a daemon share.
+    /// The snapshots that the passes of a daemon share.
     pub round: Option<Arc<Round>>,
 }
 
 impl PassRequest<'_> {
     /// A request for all services of this host that does not restart.
-    #[must_use]
     pub fn for_all(config: &Config) -> PassRequest<'_> {
         let services = config.here().collect();
         PassRequest { config, services, restart: Restart::Done, moved: Arc::default(), round: None }

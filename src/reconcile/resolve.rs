@@ -1,19 +1,14 @@
 //! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
 //! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
-mod detour;
 pub mod encrypted;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
-mod inputs;
-mod mounted;
-mod outside_paths;
+pub(crate) mod inputs;
 pub mod profiles;
-pub mod referenced_files;
 pub mod secrets;
 pub mod spec;
-pub mod survey;
 mod unset_uses;
 pub mod unset_variables;
 
@@ -41,11 +36,12 @@ use crate::state::{Resolved, StateDir, UnsetVariable};
 use crate::sys::mutex::locked;
 use crate::sys::overlap::overlap;
 use crate::sys::sha256::sha256;
-use detour::Detour;
 use env_file::Env;
 use export::selection::Selection;
 use export::{Export, Opened};
-use mounted::MountedPaths;
+use inputs::detour::Detour;
+use inputs::mounted::MountedPaths;
+use inputs::referenced_files;
 use profiles::may_hide_services;
 use spec::{DEADLINE, StackSpec};
 use unset_uses::UnsetSearch;
@@ -98,7 +94,6 @@ impl ResolverMemory {
 impl<'a> Resolver<'a> {
     /// Creates a resolver that writes its temporary files below `temp`. With a `repository`, it
     /// repairs damage that it meets during the export.
-    #[must_use]
     pub fn new(
         git: &'a Git<'a>,
         repository: Option<Repository<'a>>,
@@ -112,13 +107,11 @@ impl<'a> Resolver<'a> {
     }
 
     /// The repository.
-    #[must_use]
     pub fn git(&self) -> &'a Git<'a> {
         self.git
     }
 
     /// The folder for temporary files.
-    #[must_use]
     pub fn temp(&self) -> &Path {
         &self.temp
     }
@@ -131,7 +124,6 @@ impl<'a> Resolver<'a> {
     }
 
     /// The cache key of a stack. It is stored, so its text must not change.
-    #[must_use]
     pub fn key(&self, spec: &StackSpec, env: &Env) -> String {
         let parts = [
             FORMAT.to_string(),

@@ -125,13 +125,11 @@ impl Record {
     }
 
     /// The bytes of the file.
-    #[must_use]
     pub fn render(&self) -> Vec<u8> {
         file::render(self)
     }
 
     /// Finds a compose service of the current release.
-    #[must_use]
     pub fn service(&self, key: &ServiceKey) -> Option<&ServiceRecord> {
         self.projects.get(&key.project)?.services.get(&key.service)
     }
@@ -152,7 +150,6 @@ impl Record {
     }
 
     /// The unfinished attempt to change one compose service.
-    #[must_use]
     pub fn attempt(&self, key: &ServiceKey) -> Option<&Attempt> {
         self.attempts.get(&key.project)?.get(&key.service)
     }
@@ -182,7 +179,6 @@ impl Record {
     }
 
     /// Hides the secrets of this record in `text`.
-    #[must_use]
     pub fn hide_secrets(&self, text: &str) -> String {
         self.secrets.secrets().hide(text)
     }
@@ -260,14 +256,14 @@ mod tests {
     }
 
     #[test]
-    fn who_was_stopped_is_part_of_the_first_format() {
+    fn stopped_containers_are_part_of_the_first_format() {
         let record = Record::parse(STOPPED.as_bytes(), Path::new("golden")).unwrap();
         assert!(record.stopped.contains_key("c1"));
         assert_eq!(String::from_utf8(record.render()).unwrap(), STOPPED);
     }
 
     #[test]
-    fn what_was_accepted_is_part_of_the_first_format() {
+    fn accepted_dangers_are_part_of_the_first_format() {
         let record = Record::parse(ACCEPTED.as_bytes(), Path::new("golden")).unwrap();
         assert_eq!(record.memory().accepted, record.accepted);
         assert_eq!(record.accepted.len(), 2);

@@ -73,7 +73,6 @@ impl TempDir {
     }
 
     /// The path of the directory.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -142,7 +141,6 @@ fn open_dir(files: Files, path: &Path) -> Option<File> {
 const TEMP_DIR: &str = "renew~";
 
 /// Returns true if a text contains a path into a temporary folder.
-#[must_use]
 pub fn is_in_temp_dir(text: &str) -> bool {
     let mut names = text.split(['/', ':', ' ', ',', '=']);
     names.any(|name| name.starts_with(TEMP_DIR) && creator_pid(name).is_some())
@@ -181,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn only_leftovers_of_the_dead_are_swept() {
+    fn only_leftovers_of_dead_processes_are_swept() {
         let dir = tempfile::tempdir().unwrap();
         let ours = TempDir::create_in(dir.path()).unwrap();
         // No process has an id above the kernel's largest limit, 2^22 (proc(5), `pid_max`).

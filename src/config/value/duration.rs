@@ -31,7 +31,6 @@ pub fn parse(text: &str) -> Result<Duration, ValueError> {
 }
 
 /// The shortest exact text for a duration in whole units of `d`, `h`, `m`, `s`, `ms`.
-#[must_use]
 pub fn show(duration: Duration) -> String {
     let mut rest_ms = duration.as_millis();
     if rest_ms == 0 {
@@ -78,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused() {
+    fn malformed_durations_are_refused() {
         for text in [
             "", " ", "5", "m", "5 m", "5min", "1h30", ".s", "1..5s", "-1s", "1M", "1w", "1e3s",
             "٣s",

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 use crate::config::value::{ValueError, plain};
+use crate::text::url::UrlParts;
 
 /// A checked `http://` or `https://` address.
 #[derive(Clone, PartialEq, Eq)]
@@ -24,13 +25,9 @@ impl HttpUrl {
         if text.chars().any(char::is_whitespace) {
             return Err(ValueError::new("holds a blank", forms));
         }
-        let rest = match text.split_once("://") {
-            Some(("http" | "https", rest)) => rest,
-            _ => return Err(ValueError::new("is not an http or https address", forms)),
+        let Some(UrlParts { scheme: "http" | "https", place, .. }) = UrlParts::split(text) else {
+            return Err(ValueError::new("is not an http or https address", forms));
         };
-        let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-        let authority = &rest[..end];
-        let place = authority.rsplit_once('@').map_or(authority, |(_, place)| place);
         let (host, port, is_host) = match place.strip_prefix('[').and_then(|v6| v6.split_once(']'))
         {
             Some((host, after)) => {
@@ -68,13 +65,11 @@ impl HttpUrl {
     }
 
     /// The whole address, for the request itself.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
     /// The scheme with the authority, the path without a final slash, and the query with its `?`.
-    #[must_use]
     pub fn parts(&self) -> (&str, &str, &str) {
         let text = self.text.split('#').next().unwrap_or_default();
         let (base, query) = text.split_at(text.find('?').unwrap_or(text.len()));
@@ -84,7 +79,6 @@ impl HttpUrl {
     }
 
     /// The value of a query parameter as it is written, unless it is empty.
-    #[must_use]
     pub fn parameter(&self, name: &str) -> Option<&str> {
         let mut pairs = self.parts().2.split(['?', '&']);
         pairs
@@ -93,13 +87,11 @@ impl HttpUrl {
     }
 
     /// The host, lower case, without brackets.
-    #[must_use]
     pub fn host(&self) -> &str {
         &self.host
     }
 
     /// Returns true if the host is `localhost`, in 127.0.0.0/8, or `::1`.
-    #[must_use]
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
     }
@@ -132,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused() {
+    fn malformed_urls_are_refused() {
         for text in [
             "",
             "localhost:80",

@@ -19,7 +19,6 @@ use crate::sys::fs::real;
 
 /// The mounts of a container that may hold the only copy of data: writable, and not a tracked
 /// file, a socket or a device. `files` are the mounted paths of the repository at `top`.
-#[must_use]
 pub fn observed(
     mounts: &[engine::ContainerMount],
     top: &Path,
@@ -119,7 +118,7 @@ mod tests {
     use crate::reconcile::model::mounts::clean;
 
     #[test]
-    fn what_of_a_container_may_hold_data() {
+    fn mounts_that_may_hold_data_are_found() {
         let dir = tempfile::tempdir().unwrap();
         let top = real(dir.path());
         std::fs::create_dir(top.join("data")).unwrap();

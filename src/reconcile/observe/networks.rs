@@ -18,7 +18,6 @@ use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
 
 /// The engine's names of the networks that a [`Model::definition`] asks for.
-#[must_use]
 pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {
     let service = &definition["service"];
     match service["network_mode"].as_str() {
@@ -98,7 +97,6 @@ pub fn lost_by(
 }
 
 /// The networks of `definition` that containers lack at their takeover.
-#[must_use]
 pub fn apart<'c>(definition: &Value, all: impl Iterator<Item = &'c Container>) -> BTreeSet<String> {
     all.flat_map(|c| missing(&asked_for(definition, &c.project), &c.state, &c.networks)).collect()
 }
@@ -110,7 +108,7 @@ mod tests {
     use super::{Network, State, asked_for, missing};
 
     #[test]
-    fn what_a_definition_asks_for() {
+    fn the_networks_of_a_definition_are_read() {
         let networks = json!({
             "default": {"name": "p_default"}, "back": {}, "out": {"name": "a$$b", "external": true},
             "again": {"name": "p_default"},
@@ -134,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost() {
+    fn lost_networks_are_found() {
         let network = |text: &str| {
             let (name, is_connected) = match text.strip_suffix('!') {
                 Some(name) => (name, false),

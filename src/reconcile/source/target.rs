@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::clean_tree;
-use super::news::{self, Fetched};
+use super::fetch::{self, Fetched};
 use super::open::open;
 use super::pushed::{self, PUSH_TRIGGER};
 use super::repository::Repository;
@@ -81,8 +81,8 @@ pub fn fetch_and_choose(
         && (pushed::has_upstream(config, &position)
             || pushed::follows_branch(config, repository.git)?);
     let fetched = match fetches {
-        true => news::fetch(clients, repo, (repository, lock), position.upstream.as_ref()),
-        false => news::without_remote(clients),
+        true => fetch::fetch(clients, repo, (repository, lock), position.upstream.as_ref()),
+        false => fetch::without_remote(clients),
     };
     if clients.cancel.is_set() {
         return Err(Problem::interrupted());
@@ -276,7 +276,6 @@ pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<
 }
 
 /// Returns the path of the configuration file within the repository, if it lies there.
-#[must_use]
 pub fn config_path(config: &Config, git: &Git<'_>) -> Option<PathBuf> {
     let real = std::fs::canonicalize(&config.path).ok()?;
     git.inside(&real).map(Path::to_path_buf)
@@ -296,7 +295,6 @@ fn check_branch(git: &Git<'_>, position: &TreePosition, branch: &str) -> Result<
 }
 
 /// Abbreviates a commit id for display.
-#[must_use]
 pub fn short(id: &str) -> &str {
     id.get(..12).unwrap_or(id)
 }

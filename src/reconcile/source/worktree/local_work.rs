@@ -14,7 +14,6 @@ const FILES_NAMED: usize = 10;
 
 impl Worktree<'_> {
     /// Describes the local work that a sync would save when it moves the paths no service uses.
-    #[must_use]
     pub fn unowned_local_work_notes(&self) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         if self.only_observes() {
@@ -25,7 +24,6 @@ impl Worktree<'_> {
     }
 
     /// Describes the local work that a sync would save when it moves the files of a service.
-    #[must_use]
     pub fn local_work_notes(
         &self,
         service: &Service,
@@ -192,7 +190,7 @@ mod tests {
     use crate::state::SavedWorkEntry;
 
     #[test]
-    fn what_a_program_writes_does_not_drive_out_what_a_person_did() {
+    fn generated_changes_do_not_displace_saved_manual_work() {
         let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000);
         let entry = |days: i64, file: &str, commits: &[&str]| SavedWorkEntry {
             reference: format!("refs/renew/saved/{days}-{file}"),

@@ -1,0 +1,6 @@
+//! Text helpers that know nothing of renew.
+
+pub(crate) mod normalize;
+pub(crate) mod sanitize;
+pub(crate) mod suggest;
+pub(crate) mod url;
