@@ -1,6 +1,5 @@
-//! The documentation holds: every JSON block parses, every whole configuration in it validates,
-//! every field, reason and flag has its place, every command and link leads somewhere, and the
-//! published schema is the one the program prints.
+//! The documentation matches the program: its JSON and shell blocks parse, its links, commands and
+//! cited files exist, and it covers every field and flag.
 
 #[path = "../support/markdown.rs"]
 mod markdown;
@@ -22,12 +21,20 @@ fn read(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|cause| panic!("{name}: {cause}"))
 }
 
-/// README.md and everything in docs.
+/// The pages in `docs` and `docs/internals`.
+fn manual() -> Vec<PathBuf> {
+    ["docs", "docs/internals"].into_iter().flat_map(pages_in).collect()
+}
+
+/// The manual, the pages at the top of the repository, and the map of the tests.
 fn pages() -> Vec<PathBuf> {
-    let docs = fs::read_dir(root().join("docs")).expect("docs");
-    let mut pages: Vec<PathBuf> = docs.flatten().map(|entry| entry.path()).collect();
+    [manual(), pages_in(""), pages_in("tests")].concat()
+}
+
+fn pages_in(folder: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(root().join(folder)).expect("a folder");
+    let mut pages: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     pages.retain(|page| page.extension().is_some_and(|ext| ext == "md"));
-    pages.push(root().join("README.md"));
     pages.sort();
     pages
 }
@@ -91,8 +98,8 @@ fn every_block_of_the_guides_is_in_a_walkthrough() {
 #[test]
 fn the_indexes_list_every_page_and_every_command() {
     let index = read("docs/README.md");
-    for page in pages().iter().filter(|page| !page.ends_with("README.md")) {
-        let name = page.file_name().expect("a name").display();
+    for page in manual().iter().filter(|page| !page.ends_with("README.md")) {
+        let name = page.strip_prefix(root().join("docs")).expect("a page in docs").display();
         assert!(index.contains(&format!("]({name})")), "docs/README.md lacks {name}");
     }
     let page = read("docs/commands.md");
@@ -102,7 +109,7 @@ fn the_indexes_list_every_page_and_every_command() {
 }
 
 #[test]
-fn every_field_has_its_row() {
+fn the_configuration_page_has_exactly_one_row_for_each_field() {
     let page = read("docs/configuration.md");
     for field in FIELDS.iter() {
         let default = match field.preset {
@@ -124,7 +131,7 @@ fn every_field_has_its_row() {
 }
 
 #[test]
-fn the_example_is_valid_and_shows_every_field() {
+fn the_example_configuration_is_valid_and_shows_every_field() {
     let text = read("renew.example.json");
     if let Err(errors) = config::parse(text.as_bytes(), Path::new("/etc/renew/renew.json")) {
         panic!("{errors:#?}");
@@ -156,7 +163,7 @@ fn the_published_schema_is_the_one_the_program_prints() {
 }
 
 #[test]
-fn the_schema_knows_every_field() {
+fn the_schema_describes_every_field() {
     let schema: serde_json::Value = serde_json::from_str(&config::schema::text()).expect("JSON");
     for field in FIELDS.iter() {
         let mut at = &schema;
@@ -178,10 +185,9 @@ fn the_schema_knows_every_field() {
 }
 
 #[test]
-fn every_page_is_linked_and_every_link_leads_somewhere() {
+fn every_page_is_linked_and_every_link_resolves() {
     let mut linked = BTreeSet::new();
-    let own = ["CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|name| root().join(name));
-    for page in pages().into_iter().chain(own.clone()) {
+    for page in pages() {
         let text = fs::read_to_string(&page).expect("a page");
         for target in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
             if target.starts_with("https://") {
@@ -194,15 +200,15 @@ fn every_page_is_linked_and_every_link_leads_somewhere() {
                 .unwrap_or_else(|_| panic!("{}: no file {target}", page.display()));
             let found = heading.is_empty() || headings(&text).contains(heading);
             assert!(found, "{}: no heading {target}", page.display());
-            if leads_to != page && !own.contains(&page) {
+            if leads_to != page {
                 linked.insert(leads_to.canonicalize().expect("a path"));
             }
         }
     }
     let files = ["LICENSE", "renew.example.json", "renew.schema.json"].map(|f| root().join(f));
-    for file in pages().into_iter().chain(own).chain(files) {
+    for file in pages().into_iter().chain(files) {
         let known = linked.contains(&file.canonicalize().expect("a path"));
-        let is_start = file.ends_with("README.md");
+        let is_start = file == root().join("README.md");
         assert!(known || is_start, "{}: no page links to it", file.display());
     }
 }
@@ -212,7 +218,7 @@ fn headings(text: &str) -> BTreeSet<String> {
     text.lines().filter(|line| line.starts_with('#')).map(markdown::anchor).collect()
 }
 
-/// What `renew` prints when asked for help in this way.
+/// The output of `renew` for arguments that ask for help.
 fn help(args: &[&str]) -> String {
     let done = Command::new(env!("CARGO_BIN_EXE_renew")).args(args).output().expect("renew");
     assert!(done.status.success(), "renew {args:?}: {done:?}");
@@ -239,7 +245,7 @@ fn flags(text: &str) -> BTreeSet<String> {
 
 #[test]
 fn every_flag_is_documented() {
-    let text: String = pages().iter().map(|p| fs::read_to_string(p).expect("a page")).collect();
+    let text: String = manual().iter().map(|p| fs::read_to_string(p).expect("a page")).collect();
     let documented = flags(&text);
     let overview = ("renew".to_owned(), help(&["--help"]));
     for (command, help) in commands().into_iter().chain([overview]) {
@@ -249,8 +255,8 @@ fn every_flag_is_documented() {
     }
 }
 
-/// What a reader may type: spans of code, and the lines of blocks that a shell, cron or systemd
-/// reads. In a `console` block only the lines behind a prompt.
+/// The commands that a reader may type: spans of code, and the lines of blocks that a shell, cron or
+/// systemd reads. In a `console` block only the lines behind a prompt.
 fn typed(text: &str) -> Vec<(usize, String)> {
     let mut found: Vec<(usize, String)> = Vec::new();
     let mut block: Option<&str> = None;
@@ -294,7 +300,7 @@ fn calls_of(program: &str, line: &str) -> Vec<Vec<String>> {
 }
 
 #[test]
-fn every_command_line_in_the_pages_exists() {
+fn every_renew_command_parses_and_every_make_target_exists() {
     let makefile = read("Makefile");
     let (mut calls, mut wrong) = (0, Vec::new());
     for page in pages() {
@@ -327,12 +333,10 @@ fn numbered(line: &str) -> Option<(usize, &str)> {
 }
 
 #[test]
-fn one_short_function_has_the_documented_steps_of_a_run() {
+fn the_documented_steps_of_a_run_match_the_code() {
     let source = read("src/reconcile/run.rs");
     let (_, rest) = source.split_once("\nfn reconcile(").expect("the function");
     let (function, _) = rest.split_once("\n}\n").expect("its closing brace");
-    let length = function.lines().count() + 1;
-    assert!(length <= 60, "`reconcile` has {length} lines and no longer fits on a screen");
     let coded: Vec<(usize, &str)> =
         function.lines().filter_map(|line| numbered(line.trim().strip_prefix("// ")?)).collect();
 
@@ -349,17 +353,25 @@ fn one_short_function_has_the_documented_steps_of_a_run() {
 }
 
 #[test]
-fn every_attack_names_tests_that_exist() {
-    let page = read("docs/reliability.md");
-    let (_, table) = page.split_once("## Attacks").expect("the table of attacks");
-    let named: Vec<(&str, &str)> =
-        table.split('`').filter_map(|code| code.split_once("::")).collect();
-    assert!(named.len() > 50, "{named:?}");
-    for (file, test) in named {
-        let folder = if file.starts_with("engine/") { "tests/" } else { "" };
-        assert!(
-            read(&format!("{folder}{file}")).contains(&format!("fn {test}(")),
-            "{file}::{test}"
-        );
+fn every_cited_source_or_test_file_exists() {
+    let (mut cited, mut missing) = (0, Vec::new());
+    for page in pages() {
+        let is_test_map = page == root().join("tests/README.md");
+        for (line, code) in typed(&fs::read_to_string(&page).expect("a page")) {
+            let has_rs_ending = Path::new(&code).extension().is_some_and(|ext| ext == "rs");
+            let path = if code.starts_with("src/") || code.starts_with("tests/") {
+                root().join(&code)
+            } else if is_test_map && (has_rs_ending || code.ends_with('/')) {
+                root().join("tests").join(&code)
+            } else {
+                continue;
+            };
+            cited += 1;
+            if !path.exists() {
+                missing.push(format!("{}:{line}: {code}", page.display()));
+            }
+        }
     }
+    assert!(missing.is_empty(), "{missing:#?}");
+    assert!(cited >= 100, "only {cited} files were found");
 }

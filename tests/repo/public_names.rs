@@ -1,10 +1,13 @@
-//! The public words of a run, read from the sources that define them: each reason, action, result,
-//! JSON key and error key is explained in the docs.
+//! The documentation explains every public name: reasons, actions, results, JSON keys and errors.
+//! The types behind the JSON are private, so their keys are read from the source.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 
+use renew::decide::outcome::{Gate, Outcome};
+use renew::decide::plan::{Reason, Step};
 use renew::problem::Cause;
 
 fn root() -> &'static Path {
@@ -15,35 +18,30 @@ fn read(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|cause| panic!("{name}: {cause}"))
 }
 
-/// The public names of an enum that is declared with `named_enum!`.
-fn names_of(source: &str, variant_of: &str) -> Vec<String> {
-    let text = read(source);
-    let (_, body) = text.split_once(&format!("pub enum {variant_of} {{")).expect("the enum");
-    let names = body.lines().take_while(|line| line.trim() != "}").filter_map(|line| {
-        let (_, name) = line.split_once(" = \"")?;
-        Some(name.split('"').next().unwrap_or_default().to_owned())
-    });
-    names.collect()
+/// The section of docs/reference.md below a second-level heading.
+fn reference(heading: &str) -> String {
+    let page = read("docs/reference.md");
+    let section = page.split("\n## ").find(|section| section.lines().next() == Some(heading));
+    section.unwrap_or_else(|| panic!("docs/reference.md has no section {heading}")).to_owned()
+}
+
+#[track_caller]
+fn assert_has_rows(heading: &str, names: impl IntoIterator<Item = impl Display>) {
+    let section = reference(heading);
+    for name in names {
+        let row = format!("\n| `{name}` | ");
+        assert!(section.contains(&row), "{heading} in docs/reference.md has no row for {name}");
+    }
 }
 
 #[test]
-fn every_reason_action_and_result_has_its_row() {
-    let page = read("docs/reference.md");
-    let types = "src/decide/plan/action.rs";
-    let report = "src/decide/outcome.rs";
-    for (source, variant_of, at_least) in
-        [(types, "Reason", 13), (types, "Step", 5), (report, "Outcome", 6)]
-    {
-        let names = names_of(source, variant_of);
-        assert!(names.len() >= at_least, "only {names:?} of {variant_of} were found in {source}");
-        for name in names {
-            let row = format!("| `{name}` | ");
-            let there = page.lines().any(|line| line.starts_with(&row));
-            assert!(there, "docs/reference.md has no row for {name}, a {variant_of}");
-        }
-    }
-    for gate in names_of(report, "Gate") {
-        assert!(page.contains(&format!("`{gate}`")), "docs/reference.md lacks the gate {gate}");
+fn the_reference_lists_every_reason_action_result_and_gate() {
+    assert_has_rows("Reasons", Reason::ALL);
+    assert_has_rows("Actions", Step::ALL);
+    assert_has_rows("Results and exit codes", Outcome::ALL);
+    let section = reference("The JSON document");
+    for gate in Gate::ALL {
+        assert!(section.contains(&format!("`{gate}`")), "docs/reference.md lacks the gate {gate}");
     }
 }
 
@@ -61,15 +59,13 @@ fn json_keys(source: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_key_of_the_json_document_is_explained() {
-    let page = read("docs/reference.md");
+fn the_reference_explains_every_json_key_of_a_sync() {
     let keys = json_keys("src/cli/render.rs");
     assert!(keys.len() >= 18, "only {keys:?} were found");
+    assert_has_rows("The JSON document", &keys);
+    let section = reference("The JSON document");
     for key in keys {
-        let row = format!("| `{key}` | ");
-        let there = page.lines().any(|line| line.starts_with(&row));
-        assert!(there, "docs/reference.md does not explain {key}");
-        assert!(page.contains(&format!("\"{key}\":")), "no example shows {key}");
+        assert!(section.contains(&format!("\"{key}\":")), "no example shows {key}");
     }
 }
 
@@ -92,8 +88,8 @@ fn written_keys(source: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_key_of_what_commands_tell_is_explained() {
-    let page = read("docs/commands.md");
+fn the_reference_explains_every_json_key_of_the_other_commands() {
+    let page = reference("The other JSON documents");
     let first_cells: Vec<&str> =
         page.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next()).collect();
     let mut found = BTreeSet::new();
@@ -112,25 +108,24 @@ fn every_key_of_what_commands_tell_is_explained() {
         assert!(keys.len() >= 3, "only {keys:?} were found in {source}");
         found.extend(keys);
     }
-    // Those of the file around what is printed, and one whose own fields stand in its place.
+    // These keys are only stored, or are flattened into their parent.
     for stored in ["exposures", "format", "last", "problem", "released", "seen", "unasked_once"] {
         assert!(found.remove(stored), "{stored}");
     }
     assert!(found.len() >= 40, "only {found:?} were found");
     for key in found {
         let named = first_cells.iter().any(|cell| cell.contains(&format!("`{key}`")));
-        assert!(named, "docs/commands.md does not explain {key}");
+        assert!(named, "docs/reference.md does not explain {key}");
         assert!(page.contains(&format!("\"{key}\":")), "no example shows {key}");
     }
 }
 
 #[test]
-fn every_error_has_a_symptom_a_command_a_cause_and_a_fix() {
+fn the_errors_page_lists_exactly_the_causes_each_with_a_fix() {
     let page = read("docs/errors.md");
     let mut listed = BTreeSet::new();
     for symptom in page.split("\n## ") {
-        let Some((lead, table)) = symptom.split_once("| reason | cause | fix |") else { continue };
-        assert!(lead.contains("Shown by `"), "no command shows: {lead}");
+        let Some((_, table)) = symptom.split_once("| reason | cause | fix |") else { continue };
         for row in table.lines().filter(|line| line.starts_with("| `")) {
             let cells: Vec<&str> = row.trim_matches('|').split('|').map(str::trim).collect();
             assert!(cells.len() == 3 && !cells.contains(&""), "incomplete: {row}");

@@ -1,6 +1,6 @@
-# Prepares a booted machine, and defines the functions of the walk-throughs. Its engine pulls busybox
+# Prepares a booted machine, and defines the functions of the walkthroughs. Its engine pulls busybox
 # from a mirror on loopback, and git.example.org is its own sshd, so the pages' commands run unchanged.
-# tests/engine/walkthroughs.rs fills the folder $SANDBOX.
+# tests/engine/install/walkthroughs.rs fills the folder $SANDBOX.
 set -eEu
 trap 'echo "FAILED: $BASH_COMMAND, in ${BASH_SOURCE[*]##*/} at $LINENO ${BASH_LINENO[*]}" >&3' ERR
 exec 3>&2

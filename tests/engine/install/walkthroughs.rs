@@ -1,7 +1,7 @@
 //! Follows the guides of the documentation on a booted machine. Each script in `tests/walkthroughs`
-//! sets a scene, runs code blocks of the pages unchanged, and checks what the text promises.
+//! prepares a host, runs code blocks of the pages unchanged, and checks what the text promises.
 
-#[allow(dead_code, reason = "tests/docs.rs uses the rest")]
+#[allow(dead_code, reason = "tests/repo/docs.rs uses the rest")]
 #[path = "../../support/markdown.rs"]
 mod markdown;
 
@@ -60,41 +60,41 @@ fn supply(sandbox: &Sandbox) {
 }
 
 #[test]
-fn the_quick_start() {
+fn the_quick_start_deploys_and_rolls_back() {
     walk("quick-start");
 }
 
 #[test]
-fn from_a_timer_and_back() {
+fn migrating_from_a_timer_restarts_nothing_and_can_be_undone() {
     walk("timer");
 }
 
 #[test]
-fn from_a_clone_with_uncommitted_work() {
+fn migrating_a_clone_keeps_its_uncommitted_settings() {
     walk("leftovers");
 }
 
 #[test]
-fn from_watchtower() {
+fn migrating_from_watchtower_keeps_following_tags() {
     walk("watchtower");
 }
 
 #[test]
-fn from_a_tool_with_its_own_clone() {
+fn migrating_from_another_clone_keeps_the_data() {
     walk("other-directory");
 }
 
 #[test]
-fn recipes_for_operating() {
+fn the_operating_recipes_work_as_written() {
     walk("operating");
 }
 
 #[test]
-fn recipes_that_move_data() {
+fn the_moving_recipes_keep_the_data() {
     walk("moving");
 }
 
 #[test]
-fn answers_of_the_faq() {
+fn the_commands_of_the_faq_work_as_written() {
     walk("faq");
 }
