@@ -40,11 +40,3 @@ pub mod status;
 pub mod sys;
 mod text;
 pub mod update;
-
-// The paths under which `tests/fuzz/parsers.rs` imports these.
-#[cfg(test)]
-use text::sanitize as harmless;
-#[cfg(test)]
-mod steady {
-    pub(crate) use crate::text::normalize::normalize as steady;
-}

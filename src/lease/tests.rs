@@ -20,14 +20,14 @@ const RECORDED: &str = include_str!("../../tests/golden/fleetlock-answers.json")
 /// The status that stands for a connection which is closed without an answer.
 const LOST: u16 = 0;
 
-struct Rig {
+struct Fixture {
     dir: TempDir,
     lease: Lease,
     log: Log,
 }
 
-impl Rig {
-    fn new(script: impl Fn(&Asked, &mut dyn Write) + Send + Sync + 'static) -> Rig {
+impl Fixture {
+    fn new(script: impl Fn(&Asked, &mut dyn Write) + Send + Sync + 'static) -> Fixture {
         let (port, log) = fake::tcp(script);
         let url = format!("http://ada:hunter2@127.0.0.1:{port}/base/");
         let lease = json!({ "url": url, "timeout": "1m" });
@@ -35,14 +35,14 @@ impl Rig {
         let text = json!({ "services": [service] }).to_string();
         let mut config = config::parse(text.as_bytes(), Path::new("/renew.json")).unwrap().config;
         let lease = config.services.remove(0).lease.unwrap();
-        let rig = Rig { dir: tempfile::tempdir().unwrap(), lease, log };
-        rig.state().prepare().unwrap();
-        rig
+        let fixture = Fixture { dir: tempfile::tempdir().unwrap(), lease, log };
+        fixture.state().prepare().unwrap();
+        fixture
     }
 
-    fn answering(statuses: &'static [u16]) -> Rig {
+    fn answering(statuses: &'static [u16]) -> Fixture {
         let statuses = Mutex::new(statuses.iter());
-        Rig::new(move |_, out| match *statuses.lock().unwrap().next().unwrap() {
+        Fixture::new(move |_, out| match *statuses.lock().unwrap().next().unwrap() {
             LOST => {}
             status => fake::answer(out, status, &[("Location", "/elsewhere")], ""),
         })
@@ -92,22 +92,23 @@ fn every_recorded_answer_of_real_servers_is_understood() {
             ("etcd", _) | ("unknown", 500) => "lease_unreachable",
             _ => "lease_misconfigured",
         };
-        let rig = Rig::new(move |_, out| fake::answer(out, status, &[], body.as_str().unwrap()));
-        assert_eq!(rig.take(), expected, "{answer}");
+        let fixture =
+            Fixture::new(move |_, out| fake::answer(out, status, &[], body.as_str().unwrap()));
+        assert_eq!(fixture.take(), expected, "{answer}");
         if case == "GET" {
-            assert_eq!(rig.ask(|slot| slot.probe().map(drop)), "yes");
+            assert_eq!(fixture.ask(|slot| slot.probe().map(drop)), "yes");
         }
     }
 }
 
 #[test]
 fn a_request_follows_the_protocol() {
-    let rig = Rig::answering(&[200]);
-    assert_eq!(rig.take(), "yes");
-    let asked = &rig.log.all()[0];
+    let fixture = Fixture::answering(&[200]);
+    assert_eq!(fixture.take(), "yes");
+    let asked = &fixture.log.all()[0];
     assert_eq!(asked.header("fleet-lock-protocol"), Some("true"));
     assert_eq!(asked.header("authorization"), Some("Basic YWRhOmh1bnRlcjI="));
-    let id = &leases::load(&rig.state(), "my_shop").unwrap().slots[0].id;
+    let id = &leases::load(&fixture.state(), "my_shop").unwrap().slots[0].id;
     let body: Value = serde_json::from_slice(&asked.body).unwrap();
     assert_eq!(body, json!({ "client_params": { "id": id, "group": "my-shop" } }));
 }
@@ -127,42 +128,46 @@ fn only_a_slot_that_is_surely_ours_is_unlocked() {
         (&[202, 202], "lease_unreachable", "lock lock", true),
         (&[204, 401], "lease_unreachable", "lock lock", true),
     ] {
-        let rig = Rig::answering(statuses);
-        assert_eq!(rig.take(), taken, "{statuses:?}");
-        assert_eq!(rig.release() != "yes", may_hold, "{statuses:?}");
-        assert_eq!((rig.requests().as_str(), rig.may_hold()), (requests, may_hold), "{statuses:?}");
+        let fixture = Fixture::answering(statuses);
+        assert_eq!(fixture.take(), taken, "{statuses:?}");
+        assert_eq!(fixture.release() != "yes", may_hold, "{statuses:?}");
+        assert_eq!(
+            (fixture.requests().as_str(), fixture.may_hold()),
+            (requests, may_hold),
+            "{statuses:?}"
+        );
     }
 }
 
 #[test]
 fn garbage_and_silence_leave_the_slot_in_the_journal() {
-    let garbage = Rig::new(|_, out| drop(out.write_all(b"\x00\xff200 OK\r\n\r\n")));
-    let mut silent = Rig::new(|_, _| std::thread::park());
+    let garbage = Fixture::new(|_, out| drop(out.write_all(b"\x00\xff200 OK\r\n\r\n")));
+    let mut silent = Fixture::new(|_, _| std::thread::park());
     silent.lease.timeout = std::time::Duration::from_secs(1);
-    for rig in [garbage, silent] {
-        assert_eq!((rig.take().as_str(), rig.may_hold()), ("lease_unreachable", true));
+    for fixture in [garbage, silent] {
+        assert_eq!((fixture.take().as_str(), fixture.may_hold()), ("lease_unreachable", true));
     }
 }
 
 #[test]
 fn nothing_is_requested_unless_the_intent_is_stored() {
-    let rig = Rig::answering(&[200]);
-    std::fs::remove_dir(rig.state().root().join("leases")).unwrap();
-    assert_eq!((rig.take().as_str(), rig.requests().as_str()), ("state_write", ""));
+    let fixture = Fixture::answering(&[200]);
+    std::fs::remove_dir(fixture.state().root().join("leases")).unwrap();
+    assert_eq!((fixture.take().as_str(), fixture.requests().as_str()), ("state_write", ""));
 }
 
 #[test]
 fn a_damaged_journal_and_a_former_group_lose_no_slot() {
-    let mut rig = Rig::answering(&[200; 6]);
-    rig.take();
-    rig.lease.group = "other".to_owned();
-    rig.take();
-    assert_eq!(rig.requests(), "lock lock unlock lock");
-    assert_eq!(rig.log.all()[2].body, rig.log.all()[0].body);
-    std::fs::write(leases::path(&rig.state(), "my_shop"), "{").unwrap();
-    rig.release();
-    assert_eq!(rig.log.all()[5].body, rig.log.all()[3].body);
-    assert!(!rig.may_hold());
+    let mut fixture = Fixture::answering(&[200; 6]);
+    fixture.take();
+    fixture.lease.group = "other".to_owned();
+    fixture.take();
+    assert_eq!(fixture.requests(), "lock lock unlock lock");
+    assert_eq!(fixture.log.all()[2].body, fixture.log.all()[0].body);
+    std::fs::write(leases::path(&fixture.state(), "my_shop"), "{").unwrap();
+    fixture.release();
+    assert_eq!(fixture.log.all()[5].body, fixture.log.all()[3].body);
+    assert!(!fixture.may_hold());
 }
 
 #[test]
@@ -170,13 +175,13 @@ fn an_operator_forgets_only_the_unanswered_requests_to_a_former_address() {
     for (statuses, is_former, may_hold) in
         [(&[LOST, LOST][..], true, false), (&[LOST], false, true), (&[200], true, true)]
     {
-        let mut rig = Rig::answering(statuses);
-        rig.take();
+        let mut fixture = Fixture::answering(statuses);
+        fixture.take();
         if is_former {
-            rig.lease = Rig::answering(&[]).lease;
+            fixture.lease = Fixture::answering(&[]).lease;
         }
-        assert_eq!(rig.ask(|slot| slot.forget_unanswered()), "yes");
-        assert_eq!(rig.may_hold(), may_hold, "{statuses:?}");
+        assert_eq!(fixture.ask(|slot| slot.forget_unanswered()), "yes");
+        assert_eq!(fixture.may_hold(), may_hold, "{statuses:?}");
     }
 }
 

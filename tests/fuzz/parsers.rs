@@ -6,9 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{Parser, corpus, seen, text};
-use crate::harmless::{one_line, uncoloured};
 use crate::state::history::last_lines;
-use crate::steady::steady;
+use crate::text::normalize::normalize;
+use crate::text::sanitize::{one_line, uncoloured};
 use crate::{config, control, docker, git, health, lease, reconcile, state, sys};
 
 /// All of them.
@@ -36,7 +36,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
 
 const SHOWN: &[Parser] = &[Parser {
     name: "shown-text",
-    sources: &["harmless.rs", "state/history/evidence.rs", "steady.rs"],
+    sources: &["text/sanitize.rs", "state/history/evidence.rs", "text/normalize.rs"],
     words: &["\u{1b}[31m", "\u{1b}]0;", "\u{7}", " after 12 ms", "10.0.0.2:42353->10.0.0.3:443"],
     pace_us: 5,
     read: shown_text,
@@ -47,9 +47,9 @@ fn shown_text(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let shown = one_line(&text);
     assert!(!shown.contains(char::is_control), "{shown:?} drives a terminal");
-    assert_eq!(one_line(&shown), shown, "what is harmless stays as it is");
-    let told = steady(text.to_string());
-    assert_eq!(steady(told.clone()), told, "what is steady stays so");
+    assert_eq!(one_line(&shown), shown, "sanitizing twice changes nothing");
+    let told = normalize(text.to_string());
+    assert_eq!(normalize(told.clone()), told, "normalizing twice changes nothing");
     let lines = last_lines(&uncoloured(&text), one_line);
     assert!(lines.iter().all(|line| !line.contains(char::is_control)), "{lines:?}");
     seen(&(shown, told, lines))
@@ -76,11 +76,11 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/images/pull.rs",
             "reconcile/stack/containment/requests.rs",
             "reconcile/resolve/export.rs",
-            "reconcile/resolve/survey.rs",
-            "reconcile/resolve/survey/texts.rs",
-            "reconcile/resolve/outside_paths.rs",
+            "reconcile/resolve/inputs/survey.rs",
+            "reconcile/resolve/inputs/survey/texts.rs",
+            "reconcile/resolve/inputs/outside_paths.rs",
             "reconcile/resolve.rs",
-            "reconcile/resolve/inputs.rs",
+            "reconcile/resolve/inputs/host_files.rs",
             "reconcile/stack/secrets.rs",
             "secrets/reading.rs",
             "reconcile/run/evidence.rs",

@@ -249,7 +249,8 @@ fn the_changelog_has_a_heading_for_this_version() {
 fn unit_tests_outside_sys_do_not_sleep() {
     // Clippy lets unit tests make the calls that it bans, for the sake of their files.
     for (path, text) in sources("src").iter().filter(|(path, _)| module_of(path) != "sys") {
-        let is_test = path.to_string_lossy().contains("tests");
+        let is_test =
+            path.ends_with("tests.rs") || path.parent().is_some_and(|dir| dir.ends_with("tests"));
         let tests =
             if is_test { text } else { text.split_once("mod tests {").unwrap_or_default().1 };
         for call in ["thread::sleep", "park_timeout", ".sleep(Duration"] {

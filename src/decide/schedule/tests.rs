@@ -1,4 +1,4 @@
-//! Table tests of the reader and of next times in UTC. The oracles are in `tests/schedule`.
+//! Table tests of the reader and of next times in UTC. The oracles are in `tests/local/schedule`.
 
 use chrono::{DateTime, TimeZone, Utc};
 

@@ -18,9 +18,9 @@ mod tests {
     use crate::docker::engine::InsecureRegistries;
     use crate::sys::http::fake::answer;
 
-    const AUTHORITY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/health/tls/authority.pem");
-    const CERTIFICATE: &[u8] = include_bytes!("../../../tests/health/tls/server.der");
-    const KEY: &[u8] = include_bytes!("../../../tests/health/tls/server.key.der");
+    const AUTHORITY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/tls/authority.pem");
+    const CERTIFICATE: &[u8] = include_bytes!("../../../tests/support/tls/server.der");
+    const KEY: &[u8] = include_bytes!("../../../tests/support/tls/server.key.der");
 
     /// A registry that wants credentials and then sends on to `other`, or to itself. Gives its
     /// address, and the heads of the requests that were sent on to it, in lower case.

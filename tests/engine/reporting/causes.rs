@@ -88,7 +88,7 @@ fn the_output_of_a_failed_container_is_kept_and_the_cause_of_a_change_is_named()
         sandbox.renew(["sync"]).expect(0);
         let told = why();
         assert!(told.contains(cause) && !told.contains("by Ada"), "{what}: {cause}\n{told}");
-        assert!(!told.contains("Not renew"), "{what}\n{told}");
+        assert!(!told.contains("Not caused by renew"), "{what}\n{told}");
     };
     sandbox.publish("web:1");
     says("a tag that moves", "the tag moved in the registry: ");

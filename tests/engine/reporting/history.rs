@@ -127,7 +127,7 @@ fn why_and_status_tell_outside_causes_from_changes_by_renew() {
         assert!(why.stdout.contains(part), "{part}\n{why}");
     }
     assert!(why.stdout.contains("changed: environment") && !why.stdout.contains("debug"), "{why}");
-    assert!(!why.stdout.contains("Not renew"), "{why}");
+    assert!(!why.stdout.contains("Not caused by renew"), "{why}");
     assert!(why.stdout.lines().all(|line| line.chars().count() <= 80), "{why}");
 
     let ids = sandbox.ids();
@@ -137,9 +137,9 @@ fn why_and_status_tell_outside_causes_from_changes_by_renew() {
     let before = sandbox.snapshot();
     let why = sandbox.renew(["why", "app"]).expect(0);
     for part in [
-        "Not renew: web: exit 137 (",
-        "Not renew: cache: stopped by a person or a program (",
-        "Not renew: db: its container is gone",
+        "Not caused by renew: web: exit 137 (",
+        "Not caused by renew: cache: stopped by a person or a program (",
+        "Not caused by renew: db: its container is gone",
     ] {
         assert!(why.stdout.contains(part), "{part}\n{why}");
     }
@@ -159,7 +159,7 @@ fn why_and_status_tell_outside_causes_from_changes_by_renew() {
     sandbox.plan_then_sync(0);
     let why = sandbox.renew(["why", "app"]).expect(0);
     assert!(
-        why.stdout.contains("start web (stopped)") && !why.stdout.contains("Not renew"),
+        why.stdout.contains("start web (stopped)") && !why.stdout.contains("Not caused by renew"),
         "{why}"
     );
     let seen = sandbox.renew(["status", "--json"]).expect(0).json()["services"][0].clone();
@@ -183,7 +183,7 @@ fn a_rollback_is_reported_with_its_quarantine_and_a_resolution() {
     assert_eq!((&failed["compose_service"], &failed["with"]), (&"web".into(), &Value::Null));
     let why = sandbox.renew(["why", "app"]).expect(0);
     assert!(why.stdout.contains("web is quarantined") && why.stdout.contains("exit"), "{why}");
-    assert!(!why.stdout.contains("Not renew"), "{why}");
+    assert!(!why.stdout.contains("Not caused by renew"), "{why}");
 
     sandbox.renew(["sync"]).expect(2);
     sandbox.writes_nothing(|| drop(sandbox.renew(["sync"]).expect(2)));
@@ -235,5 +235,5 @@ fn an_out_of_memory_kill_is_reported() {
         return crate::support::needs::left_out("this engine cannot limit memory");
     }
     let why = sandbox.renew(["why", "app"]).expect(0);
-    assert!(why.stdout.contains("Not renew: web: exit 137, OOM ("), "{why}");
+    assert!(why.stdout.contains("Not caused by renew: web: exit 137, OOM ("), "{why}");
 }
