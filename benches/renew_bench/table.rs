@@ -1,5 +1,4 @@
-//! The table of results, and the stopwatch. Never judges: a budget that is missed is shown, and
-//! tests are what fails.
+//! The table of results, and the stopwatch. A missed budget is shown but does not fail the run.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -57,9 +56,9 @@ impl Table {
     }
 
     /// Adds one time as a multiple of another.
-    pub fn ratio(&mut self, what: &str, one: Duration, other: Duration, budget: f64) {
+    pub fn ratio(&mut self, what: &str, one: Duration, other: Duration, budget: Option<f64>) {
         let ratio = Figure::Ratio(one.as_secs_f64() / other.as_secs_f64());
-        self.figure(what, ratio, Some(Figure::Ratio(budget)));
+        self.figure(what, ratio, budget.map(Figure::Ratio));
     }
 
     pub fn print(&self, title: &str) {
@@ -101,7 +100,7 @@ pub fn timed<T>(work: impl FnOnce() -> T) -> (Duration, T) {
     (start.elapsed(), result)
 }
 
-/// The median; nothing takes no time.
+/// The median; zero for no samples.
 pub fn middle(runs: &[Duration]) -> Duration {
     let mut sorted = runs.to_vec();
     sorted.sort_unstable();

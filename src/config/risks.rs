@@ -14,15 +14,14 @@ use crate::sys::trust::{self, Owners};
 pub const MOUNT_LESS: &str = "mount only the folders that the container needs";
 
 /// Lists the risks of a configuration, each with the field that it is about.
-#[must_use]
 pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
     let mut risks = Vec::new();
     if config.repo.allowed_signers.is_none()
         && config.repo.url.as_deref().is_some_and(is_unprotected)
     {
         let message = "the remote is reached without encryption: anyone on the network path can decide what runs here";
-        let way_out = "use an https or ssh address, or set repo.allowed_signers";
-        risks.push(("repo.url", Problem::setup(Cause::RemoteUnprotected, message, way_out)));
+        let resolution = "use an https or ssh address, or set repo.allowed_signers";
+        risks.push(("repo.url", Problem::setup(Cause::RemoteUnprotected, message, resolution)));
     }
     let env_files: BTreeSet<&PathBuf> =
         config.here().filter_map(|service| service.env_file.as_ref()).collect();
@@ -37,8 +36,8 @@ pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
         if listen.page && !listen.address.ip().is_loopback() {
             let message = "the page has no login: anyone who reaches listen.address sees the \
                            status and the output of failed containers";
-            let way_out = "listen on 127.0.0.1, behind an ssh tunnel or a proxy with a login";
-            risks.push(("listen.page", Problem::setup(Cause::Listen, message, way_out)));
+            let resolution = "listen on 127.0.0.1, behind an ssh tunnel or a proxy with a login";
+            risks.push(("listen.page", Problem::setup(Cause::Listen, message, resolution)));
         }
     }
     risks
@@ -51,7 +50,7 @@ fn is_unprotected(url: &str) -> bool {
 
 fn open_env_file(path: &Path) -> Option<Problem> {
     let (shown, mode) = (path.display(), path.metadata().ok()?.mode());
-    let (why, way_out) = match trust::check(path, Owners::Root) {
+    let (why, resolution) = match trust::check(path, Owners::Root) {
         Err(distrust) => (distrust.why.clone(), distrust.way_out()),
         Ok(()) if mode & 0o002 != 0 => {
             ("can be written by everybody".to_owned(), format!("run `chmod go-w {shown}`"))
@@ -59,7 +58,7 @@ fn open_env_file(path: &Path) -> Option<Problem> {
         Ok(()) => return None,
     };
     let message = format!("the env file {shown} {why}: its values can choose images and mounts");
-    Some(Problem::setup(Cause::EnvFileOpen, message, way_out))
+    Some(Problem::setup(Cause::EnvFileOpen, message, resolution))
 }
 
 /// The directories whose content renew obeys: git's, and its own state.
@@ -73,7 +72,6 @@ pub struct Sensitive {
 
 impl Sensitive {
     /// Collects the state directory of `config` and the given git directories.
-    #[must_use]
     pub fn new(config: &Config, git_dirs: impl IntoIterator<Item = PathBuf>) -> Sensitive {
         let mut directories = BTreeSet::from([("state", real(&config.state_dir))]);
         directories.extend(git_dirs.into_iter().map(|dir| ("git", real(&dir))));
@@ -81,7 +79,6 @@ impl Sensitive {
     }
 
     /// Names the directories that a mount of the real path `place` reaches in whole or in part.
-    #[must_use]
     pub fn reached_by(&self, place: &Path) -> Vec<String> {
         let place = normal(place);
         let mut reached = Vec::new();

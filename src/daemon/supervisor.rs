@@ -87,7 +87,6 @@ impl Supervisor {
     }
 
     /// A view of the components for other threads.
-    #[must_use]
     pub fn components(&self) -> Components {
         self.components.clone()
     }
@@ -152,7 +151,6 @@ impl Drop for Supervisor {
 
 impl Components {
     /// The live status of each component.
-    #[must_use]
     pub fn live(&self) -> Vec<LiveComponent> {
         let now = self.clock.monotonic();
         locked(&self.known)
@@ -249,7 +247,7 @@ mod tests {
     };
 
     #[test]
-    fn whoever_fails_or_panics_is_started_again_and_ends_when_it_is_to() {
+    fn a_component_is_restarted_after_a_failure_or_panic_and_ends_on_stop() {
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
         supervisor.patience = (LONG, LONG);
         let components = supervisor.components();
@@ -283,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_does_not_end_is_not_waited_for_for_ever() {
+    fn the_wait_for_a_hung_component_is_bounded() {
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
         supervisor.patience = (LONG, Duration::ZERO);
         let components = supervisor.components();

@@ -28,7 +28,6 @@ pub struct HandOver<T> {
 
 /// The sides among `able` that may act. A taker needs all its givers, and a giver needs a taker for
 /// each resource. Services run one after the other, so sides in a cycle do not act.
-#[must_use]
 pub fn agree<T: PartialEq>(all: &[HandOver<T>], able: BTreeSet<Side>) -> BTreeSet<Side> {
     let mut agreed = able;
     loop {
@@ -85,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn both_halves_or_none() {
+    fn a_handover_needs_both_sides() {
         // Columns: handovers, able sides, acting sides. In `1a>2b:80`, `1a` gives 80 to `2b`; in
         // `1a|2b:80` it keeps it.
         for (things, able, expected) in [

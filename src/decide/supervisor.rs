@@ -88,7 +88,6 @@ enum Phase {
 
 impl Supervision {
     /// Begins supervision at the first start.
-    #[must_use]
     pub fn begin(pauses: Pauses, now: Duration) -> Supervision {
         Supervision { pauses, crashes: 0, phase: Phase::Up { since: now } }
     }
@@ -116,7 +115,6 @@ impl Supervision {
     }
 
     /// The state at `now`.
-    #[must_use]
     pub fn state(&self, now: Duration) -> SupervisedState {
         match self.phase {
             Phase::Down { pause } => SupervisedState::Backoff(pause),
@@ -164,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_of_standing_makes_the_next_crash_a_first_one() {
+    fn a_minute_of_uptime_resets_the_crash_count() {
         let mut supervision = Supervision::begin(Pauses::default(), s(0));
         assert_eq!(supervision.state(s(1)), SupervisedState::Running);
         for at in [10, 20, 30] {

@@ -10,7 +10,7 @@ use chrono::{DateTime, Utc};
 use super::event::Event;
 use super::history::{HistoryUpdate, store_pass};
 use super::line::{EventLevel, EventLine, EventName};
-use super::news::{News, Novelty, Occasion};
+use super::transitions::{News, Novelty, Occasion};
 use crate::config::{Config, Retention};
 use crate::decide::outcome::Outcome;
 use crate::problem::Problem;
@@ -86,13 +86,11 @@ pub fn read_after(
 }
 
 /// The counters over all events of a state directory. Retention does not lower them.
-#[must_use]
 pub fn totals(state: &StateDir) -> Totals {
     SummaryFile::default().current(state).totals.clone()
 }
 
 /// The problems that were reported and have not ended.
-#[must_use]
 pub fn open_problems(state: &StateDir) -> Vec<OpenProblem> {
     SummaryFile::default().current(state).open.clone()
 }

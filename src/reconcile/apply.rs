@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step, Ties, needs, stack_order, ties};
 use crate::docker::compose::Scope;
+use crate::reconcile::preflight::handover_order::in_turn;
 use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::turns::in_turn;
 use crate::reconcile::verify::Verdicts;
 use crate::reconcile::wait::{Halt, Resumable};
 use stack_waves::StackWaves;
@@ -73,7 +73,7 @@ impl Apply<'_> {
             match waves.advance(work, verdicts) {
                 Ok(()) => finished.push(*index),
                 Err(Halt::Wait(wakeup)) => waiting.extend([(*index, wakeup)]),
-                Err(failed @ Halt::Failed(_)) => return Err(failed),
+                Err(halt @ (Halt::Failed(_) | Halt::Repeat(_))) => return Err(halt),
             }
         }
         remaining.stacks.retain(|(index, _)| !finished.contains(index));

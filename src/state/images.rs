@@ -56,7 +56,6 @@ impl LastPull {
 
 impl Images {
     /// Returns true if an image that is pulled once every `period` may be pulled again.
-    #[must_use]
     pub fn is_due(&self, image: &str, period: Duration, now: DateTime<Utc>) -> bool {
         let period = TimeDelta::from_std(period).unwrap_or(TimeDelta::MAX);
         self.fetched.get(image).is_none_or(|last| last.is_past(period, now))
@@ -64,7 +63,6 @@ impl Images {
 
     /// Returns true during the back-off after the registry announced the digest `meant` and
     /// delivered the image `here`, as a lagging cache does.
-    #[must_use]
     pub fn is_withheld(&self, image: &str, meant: &str, here: &str, now: DateTime<Utc>) -> bool {
         self.fetched.get(image).is_some_and(|last| {
             let same = last.id == here && last.withheld.as_deref() == Some(meant);
@@ -89,7 +87,6 @@ impl Images {
     }
 
     /// Returns true if no image is recorded.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pulled.is_empty()
             && self.previous.is_empty()
@@ -170,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_registry_did_not_give_is_asked_for_again_after_a_while_or_when_it_means_another() {
+    fn an_undelivered_image_is_retried_after_a_delay_or_for_a_new_digest() {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
         let mut images = Images::default();
         let withheld =
@@ -191,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ran_before_is_remembered_as_far_as_it_is_kept() {
+    fn earlier_images_are_remembered_up_to_the_kept_number() {
         for (n_kept, steps) in [
             (
                 1,

@@ -43,7 +43,6 @@ pub struct FormerServices {
 
 /// Compares the `entries` of the configuration at `path` with its stored names. A new service with
 /// the compose files of a removed one counts as renamed. An unreadable file names none.
-#[must_use]
 pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) -> FormerServices {
     let mut configs = File::load_or_default(&state.root().join(NAME)).configs;
     let known = configs.remove(path).unwrap_or_default();
@@ -69,7 +68,6 @@ pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) ->
 }
 
 /// Returns a value that changes whenever names are stored.
-#[must_use]
 pub fn stamp(state: &StateDir) -> Stamp {
     Stamp::of(&state.root().join(NAME))
 }
@@ -135,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_gone_and_who_has_another_name() {
+    fn removed_and_renamed_services_are_told_apart() {
         for (before, now, renamed, removed) in [
             ("a=a.yml b=b.yml", "a=a.yml b=b.yml", "", ""),
             ("a=a.yml b=b.yml", "a=a.yml", "", "b"),
@@ -174,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_goes_along_or_is_forgotten() {
+    fn state_follows_a_rename_and_goes_with_a_removal() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::at(&dir.path().join("state"));
         state.prepare().unwrap();

@@ -40,7 +40,6 @@ pub struct Pause {
 
 impl Pause {
     /// A pause that begins now.
-    #[must_use]
     pub fn new(
         since: DateTime<Utc>,
         until: Option<DateTime<Utc>>,
@@ -50,7 +49,6 @@ impl Pause {
     }
 
     /// Returns true if the pause has not expired.
-    #[must_use]
     pub fn is_active(&self, now: DateTime<Utc>) -> bool {
         self.until.is_none_or(|until| now < until)
     }
@@ -191,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_is_swept_and_nothing_else() {
+    fn only_expired_pauses_are_swept() {
         let dir = tempfile::tempdir().unwrap();
         let (state, clock) = (StateDir::at(&dir.path().join("state")), SystemClock::default());
         assert_eq!(

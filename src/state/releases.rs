@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::dir::StateDir;
 use super::file::{self, StateFile};
 use super::locks::ServiceLock;
-use super::projects::Projects;
-use super::projects::ServiceRecord;
+use super::projects::{Projects, ServiceRecord};
 use super::record::Record;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
@@ -58,7 +57,6 @@ impl StateFile for File {
 }
 
 /// Loads the earlier releases of a service, newest last; empty if the file is unreadable or too new.
-#[must_use]
 pub fn load(state: &StateDir, service: &str) -> Vec<Release> {
     let file = File::load_or_default(&state.file_of("releases", service));
     if file.format <= File::FORMAT { file.releases } else { Vec::new() }

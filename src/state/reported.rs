@@ -50,7 +50,6 @@ impl StateFile for File {
 }
 
 /// Loads the reported problems. If the file cannot be read, they are reported again.
-#[must_use]
 pub fn load(state: &StateDir) -> ReportedProblems {
     File::load_or_default(&state.root().join(NAME)).problems
 }
@@ -75,7 +74,7 @@ mod tests {
     const GOLDEN: &str = include_str!("../../tests/golden/said-v1.json");
 
     #[test]
-    fn what_was_told_is_remembered_in_the_first_format() {
+    fn reported_problems_are_stored_in_the_first_format() {
         let dir = tempfile::tempdir().unwrap();
         let (state, file) = (StateDir::at(dir.path()), dir.path().join("said.json"));
         assert!(reported::load(&state).is_empty());

@@ -27,7 +27,6 @@ impl fmt::Debug for RecordSecrets {
 
 impl RecordSecrets {
     /// Returns true if there are no secrets.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -45,7 +44,7 @@ mod tests {
     use crate::state::{Record, StateDir};
 
     #[test]
-    fn a_record_knows_what_of_it_must_not_be_said() {
+    fn a_record_lists_its_secrets() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::at(dir.path());
         state.prepare().unwrap();

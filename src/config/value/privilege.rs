@@ -6,8 +6,8 @@ use std::path::Path;
 
 use super::choice::{Thing, Whole};
 use super::{ValueError, plain};
-use crate::nearest::nearest;
 use crate::sys::path::normal;
+use crate::text::suggest::nearest;
 
 /// The capabilities of capabilities(7), as compose files name them.
 const CAPABILITIES: &[&str] = &[
@@ -75,7 +75,6 @@ impl fmt::Display for Ask {
 
 impl Ask {
     /// A capability, as compose files may write it: `CAP_NET_ADMIN`, `net_admin`.
-    #[must_use]
     pub fn capability(text: &str) -> Ask {
         let upper = text.to_ascii_uppercase();
         let name = upper.strip_prefix("CAP_").unwrap_or(&upper);
@@ -180,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_means_nothing_is_told_with_what_was_meant() {
+    fn an_unknown_privilege_is_refused_with_a_suggestion() {
         for (text, hint) in [
             ("priviledged", "did you mean \"privileged\"?"),
             ("docker-socket", "did you mean \"docker_socket\"?"),

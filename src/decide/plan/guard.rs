@@ -18,7 +18,6 @@ use super::waits::at_rest;
 
 /// Refuses the actions that cause an unaccepted danger. For an accepted change of a network, either
 /// all compose services on it are recreated or none.
-#[must_use]
 pub fn guard(
     mut actions: Vec<Action>,
     desired: &Desired,
@@ -39,7 +38,7 @@ pub fn guard(
             open.iter().filter(|danger| danger.is_caused_by(action)).collect();
         if !caused.is_empty() {
             let up_again = started_as_it_was(action, desired, memory, observed);
-            refuse(action, &describe(&caused), &way_out(&caused, &desired.service));
+            refuse(action, &describe(&caused), &resolution(&caused, &desired.service));
             if let Some(start) = up_again {
                 let detail = format!("{}; refused: {}", start.detail, action.detail);
                 *action = Action { detail, ..start };
@@ -54,7 +53,6 @@ pub fn guard(
 
 /// Checks accepted network changes again after the gate. If one running compose service has to
 /// stay, all stay, and stopped containers are started unchanged.
-#[must_use]
 pub fn keep_whole(
     mut actions: Vec<Action>,
     desired: &Desired,
@@ -95,7 +93,6 @@ fn started_as_it_was(
 }
 
 /// Returns true if the plan starts old containers in place of a refused change.
-#[must_use]
 pub fn withholds(
     actions: &[Action],
     desired: &Desired,
@@ -114,8 +111,8 @@ pub fn withholds(
     })
 }
 
-fn refuse(action: &mut Action, why: &str, way_out: &str) {
-    action.detail = format!("{why}; {}{way_out}", action.wanted());
+fn refuse(action: &mut Action, why: &str, resolution: &str) {
+    action.detail = format!("{why}; {}{resolution}", action.wanted());
     action.cancel(Reason::Refused);
 }
 
@@ -136,7 +133,7 @@ fn describe(dangers: &[&Danger]) -> String {
     text
 }
 
-fn way_out(dangers: &[&Danger], service: &str) -> String {
+fn resolution(dangers: &[&Danger], service: &str) -> String {
     let mut ways: Vec<&str> = dangers.iter().map(|danger| danger.way_out.as_str()).collect();
     ways.dedup();
     let ways = ways.join("; ");

@@ -20,7 +20,6 @@ pub struct ImagesBeforePull(Option<BTreeSet<ImageId>>);
 
 impl ImagesBeforePull {
     /// Lists the images. If pruning is off or the request fails, no pull counts as renew's own.
-    #[must_use]
     pub fn list(clients: &Clients<'_>, service: &Service) -> ImagesBeforePull {
         let asked = service.prune_images.then(|| clients.engine().ok()?.image_ids().ok());
         ImagesBeforePull(asked.flatten())
@@ -191,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_anybody_else_needs_stays() {
+    fn images_that_others_need_are_not_pruned() {
         for (tags, in_use, others, names, may_go) in [
             ("", "", "", "", true),
             ("web:1", "", "", "", true),

@@ -13,7 +13,6 @@ use crate::sys::path::normal;
 
 impl Model<'_> {
     /// Lists the mounts of a service, with bind sources as they are written.
-    #[must_use]
     pub fn mounts(&self, service: &Value) -> Mounts {
         let mut mounts = Mounts::default();
         for volume in service["volumes"].as_array().into_iter().flatten() {
@@ -46,7 +45,6 @@ impl Model<'_> {
 
     /// Lists the paths of the host whose content a service gets: bind sources, the folders behind
     /// volumes, the files of configs and secrets, and a seccomp profile with its `seccomp=`.
-    #[must_use]
     pub fn host_sources(&self, service: &Value) -> Vec<String> {
         let volumes = service["volumes"].as_array().into_iter().flatten();
         let mut paths: Vec<&str> = volumes.filter_map(|one| host_path(*self, one)).collect();
@@ -107,7 +105,7 @@ mod tests {
     use super::{Model, writable};
 
     #[test]
-    fn what_a_model_mounts() {
+    fn the_mounts_of_a_model_are_listed() {
         let model = json!({
             "name": "p",
             "services": {"s": {
@@ -141,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_model_can_write() {
+    fn the_writable_mounts_of_a_model_are_listed() {
         let model = json!({
             "services": {"s": {"volumes": [
                 {"type": "bind", "source": "/no/such", "target": "/a"},

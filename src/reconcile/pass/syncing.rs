@@ -9,11 +9,11 @@ use crate::docker::compose::Compose;
 use crate::git::Git;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::sharing::NoPrograms;
+use crate::reconcile::clients::freshness::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::Report;
-use crate::reconcile::source::news;
+use crate::reconcile::source::fetch;
 use crate::reconcile::source::open::open_or_clone;
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
@@ -75,20 +75,23 @@ impl Pass {
         request: &PassRequest<'_>,
     ) -> Result<Synced, Wakeup> {
         let mut turn = self.take_turn(clients, request);
-        // The looks of other runs showed work, which needs fresher ones.
-        if self.waiting.is_none() && clients.round.begin_repeat() {
-            turn = self.open(clients, request);
-        }
-        let synced = match turn {
-            Ok(synced) => Ok(synced),
-            Err(Halt::Failed(problem)) => Err(problem),
-            Err(Halt::Wait(wakeup)) => {
-                if let (Some(round), None | Some(Waiting::ForRepository(..))) =
-                    (&request.round, &self.waiting)
-                {
-                    round.expect_no_look();
+        let synced = loop {
+            match turn {
+                Ok(synced) => break Ok(synced),
+                Err(Halt::Failed(problem)) => break Err(problem),
+                // A pass with facts of its own is never repeated, so the loop ends.
+                Err(Halt::Repeat(freshness)) => {
+                    clients.round.repeat_with(freshness);
+                    turn = self.open(clients, request);
                 }
-                return Err(wakeup);
+                Err(Halt::Wait(wakeup)) => {
+                    if let (Some(round), None | Some(Waiting::ForRepository(..))) =
+                        (&request.round, &self.waiting)
+                    {
+                        round.expect_no_snapshot();
+                    }
+                    return Err(wakeup);
+                }
             }
         };
         if let (Some(round), Err(_)) = (&request.round, &synced) {
@@ -114,7 +117,7 @@ impl Pass {
         }
     }
 
-    /// Syncs with the looks of other runs if that is enough.
+    /// Syncs with the snapshots of other runs if that is enough.
     fn begin(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         self.await_other_run(clients, request)?;
         if let (Some(round), [service]) = (&request.round, &request.services[..])
@@ -148,10 +151,10 @@ impl Pass {
     fn open(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         let state = StateDir::at(&request.config.state_dir);
         self.known.get_or_insert_with(|| known_services::stamp(&state));
-        news::await_pending(clients, &request.config.repo)?;
+        fetch::await_pending(clients, &request.config.repo)?;
         let git = open_or_clone(clients, request.config, git_deadline(request))?;
         state.prepare()?;
-        news::await_answer(clients, request.config, &git)?;
+        fetch::await_answer(clients, request.config, &git)?;
         self.fetch(clients, request, git.recorded_at(state.running_git()), LockWait::default())
     }
 
@@ -264,7 +267,9 @@ impl Pass {
         let Running { mut runs, mut report, silent, .. } = *running;
         let clients = cx.clients;
         report.services = runs.take_reports(&cx, &request.services);
-        if clients.cancel.is_set() && report.services.len() < request.services.len() {
+        let lacks_runs =
+            report.services.len() < request.services.len() && !clients.round.must_repeat();
+        if clients.cancel.is_set() && lacks_runs {
             report.problems.push(Problem::interrupted());
         } else {
             if !self.is_overtaken(&cx.state) {
@@ -277,6 +282,9 @@ impl Pass {
         {
             log::debug!("{problem}");
         }
-        Ok(Synced::Done(report))
+        match clients.round.needed() {
+            Some(needed) => Err(Halt::Repeat(needed)),
+            None => Ok(Synced::Done(report)),
+        }
     }
 }

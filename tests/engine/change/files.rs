@@ -1,4 +1,5 @@
-//! Files of the repository that containers see: bind mounts, configs, secrets.
+//! Changes to files of the repository that containers or compose read: bind mounts, configs and secrets,
+//! also behind symbolic links and git filters.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -43,7 +44,7 @@ fn a_changed_mounted_file_recreates_its_service() {
     let Some(sandbox) = mounted() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("site/site.conf", "colour = blue\n")], "Blue");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db      none      settled
         web     recreate  files
@@ -62,7 +63,7 @@ fn a_changed_config_recreates_its_service() {
     let Some(sandbox) = mounted() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("job.conf", "every = hour\n")], "Hourly");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db      none      settled
         web     none      settled
@@ -80,7 +81,7 @@ fn a_changed_file_that_nobody_mounts_recreates_nothing() {
     let Some(sandbox) = mounted() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("notes/site.conf", "still not mounted\n")], "Notes");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db      none  settled
         web     none  settled
@@ -99,7 +100,7 @@ fn link(sandbox: &Sandbox, path: &str, to: &str) {
 }
 
 #[test]
-fn what_lies_behind_a_link_counts() {
+fn a_change_behind_a_symbolic_link_recreates_its_service() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "\
@@ -125,17 +126,17 @@ services:
     };
     let only_web = "\n db none settled\n web recreate files\n";
     sandbox.commit(&[("shared/deep/site.conf", "blue")], "Blue");
-    sandbox.plan_then_sync(0).did(only_web);
+    sandbox.plan_then_sync(0).assert_actions(only_web);
     assert_eq!((sees("/site"), sees("/conf/conf")), ("blue".into(), "one".into()));
     link(&sandbox, "current", "releases/two");
     sandbox.commit(&[], "The next release");
-    sandbox.plan_then_sync(0).did(only_web);
+    sandbox.plan_then_sync(0).assert_actions(only_web);
     assert_eq!(sees("/conf/conf"), "two");
     sandbox.settled();
 }
 
 #[test]
-fn the_mode_of_a_file_is_a_part_of_it() {
+fn a_changed_file_mode_recreates_its_service() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = |command: &str| {
@@ -155,23 +156,23 @@ fn the_mode_of_a_file_is_a_part_of_it() {
     fs::set_permissions(&author, fs::Permissions::from_mode(0o755)).expect("a mode");
     sandbox.commit(&[], "It may be executed");
     sandbox.plan_then_sync(0);
-    assert_eq!(sandbox.the("web")["Path"], "/start.sh");
+    assert_eq!(sandbox.container("web")["Path"], "/start.sh");
     sandbox.settled();
-    // The same where nothing else says so.
+    // A commit that changes nothing but the mode is a change too.
     fs::set_permissions(&author, fs::Permissions::from_mode(0o644)).expect("a mode");
     sandbox.commit(&[("compose.yaml", &stack(""))], "It need not");
     sandbox.plan_then_sync(0);
     fs::set_permissions(&author, fs::Permissions::from_mode(0o755)).expect("a mode");
     sandbox.commit(&[], "It may again");
-    sandbox.plan_then_sync(0).did("web recreate files");
+    sandbox.plan_then_sync(0).assert_actions("web recreate files");
     sandbox.settled();
 }
 
 #[test]
-fn what_compose_reads_went_through_the_filters_of_git() {
+fn compose_reads_files_through_the_filters_of_git() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
-    // A cipher that everybody can break, with a key that the host has or has not.
+    // A filter that applies ROT13, and fails unless the host has the key file.
     let crypt = sandbox.root().join("crypt");
     let script = "#!/bin/sh\n[ -f \"${0%/*}/key\" ] || exit 1\ntr a-zA-Z n-za-mN-ZA-M\n";
     fs::write(&crypt, script).expect("a program");
@@ -200,11 +201,11 @@ services:
     assert!(kept.contains(&commit));
     sandbox.plan_then_sync(0);
     assert!(sandbox.has_env("web", "PW=first") && sandbox.has_env("web", "MORE=1"));
-    // A `.env` that comes with the commit is a new name beside the compose file: compose is asked once more.
+    // The commit added a `.env` beside the compose file, so the next run resolves the stack once more.
     sandbox.renew(["sync"]).expect(0);
     sandbox.settled();
     sandbox.commit(&[(".env", "PW=second\n")], "Another one");
-    sandbox.plan_then_sync(0).did("web recreate config");
+    sandbox.plan_then_sync(0).assert_actions("web recreate config");
     assert!(sandbox.has_env("web", "PW=second"));
     sandbox.settled();
 }

@@ -1,5 +1,5 @@
-//! The order of a change: what depends on something is not stopped before that is ready, for each of
-//! the three conditions of `depends_on`, and not at all if it never is.
+//! The order of a change. For each of the three conditions of `depends_on`, a dependent is not stopped
+//! before its dependency is ready, and not at all if it never is.
 
 use crate::support::{Sandbox, text, wait_for};
 
@@ -30,13 +30,13 @@ fn running(stack: &str) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// Both images change, and db takes its time.
+/// Changes both images, and has db run the commands in `slow` before it becomes healthy.
 fn changed(stack: &str, slow: &str) -> String {
     stack.replace("SLOW ", slow).replace("db:1", "db:2").replace("web:1", "web:2")
 }
 
 /// [`HEALTHY`] with a db that may be starting for minutes before it counts as unhealthy.
-fn patient() -> String {
+fn with_many_retries() -> String {
     HEALTHY.replace("retries: 6", "retries: 300")
 }
 
@@ -48,7 +48,7 @@ fn health(container: &serde_json::Value) -> &str {
 fn a_service_stays_until_its_new_dependency_is_healthy() {
     let Some(sandbox) = running(HEALTHY) else { return };
     let before = sandbox.ids();
-    let waits = changed(&patient(), "until [ -e /go ]; do sleep 0.1; done;");
+    let waits = changed(&with_many_retries(), "until [ -e /go ]; do sleep 0.1; done;");
     sandbox.commit(&[("compose.yaml", &waits)], "Both");
     let sync = sandbox.start_renew(["sync"]);
     wait_for("a new db that is not healthy yet", 300, || {
@@ -60,31 +60,31 @@ fn a_service_stays_until_its_new_dependency_is_healthy() {
         });
         new.then_some(())
     });
-    assert_eq!(health(&sandbox.the("db")), "starting");
-    let web = sandbox.the("web");
+    assert_eq!(health(&sandbox.container("db")), "starting");
+    let web = sandbox.container("web");
     assert_eq!((text(&web, "/Id"), text(&web, "/State/Status")), (&*before["web"][0], "running"));
     sandbox.docker(["exec", &sandbox.ids()["db"][0], "sh", "-c", "touch /go"]);
     sync.finish().expect(0);
     sandbox.only_changed(&before, &["db", "web"]);
-    assert_eq!(health(&sandbox.the("db")), "healthy");
+    assert_eq!(health(&sandbox.container("db")), "healthy");
     sandbox.settled();
 }
 
-/// Nothing is done about db: it was only started again by somebody, and is not ready yet.
+/// db is not part of the change: it was restarted by hand and is not ready yet.
 #[test]
 fn a_service_stays_while_its_old_dependency_is_starting() {
     let again = "while [ -e /wait ]; do sleep 0.1; done; [ ! -e /slow ] || sleep 4; echo ready;";
-    let stack = patient().replace("SLOW ", again);
+    let stack = with_many_retries().replace("SLOW ", again);
     let Some(sandbox) = running(&stack) else { return };
     let before = sandbox.ids();
     let needy = "    command: [\"/bin/sh\", \"-c\", \"sleep 1000 & wait\"]\n";
     sandbox.commit(&[("compose.yaml", &format!("{stack}{needy}"))], "web alone");
     sandbox.docker(["exec", &before["db"][0], "sh", "-c", "rm /ok; touch /wait /slow"]);
     sandbox.docker(["restart", "-t", "0", &before["db"][0]]);
-    assert_eq!(health(&sandbox.the("db")), "starting");
+    assert_eq!(health(&sandbox.container("db")), "starting");
     sandbox.docker(["exec", &before["db"][0], "sh", "-c", "rm /wait"]);
     sandbox.renew(["sync"]).expect(0);
-    let [db, web] = ["db", "web"].map(|name| sandbox.the(name));
+    let [db, web] = ["db", "web"].map(|name| sandbox.container(name));
     assert_eq!(health(&db), "healthy");
     let said = sandbox.docker(["logs", "-t", &before["db"][0]]);
     let ready = said.lines().last().and_then(|line| line.split(' ').next()).expect("a time");
@@ -95,18 +95,18 @@ fn a_service_stays_while_its_old_dependency_is_starting() {
 #[test]
 fn a_dependency_that_never_gets_healthy_leaves_its_dependents_as_they_are() {
     let Some(sandbox) = running(HEALTHY) else { return };
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &changed(HEALTHY, "sleep 1000;"))], "Never healthy");
-    let started = text(&sandbox.the("web"), "/State/StartedAt").to_owned();
+    let started = text(&sandbox.container("web"), "/State/StartedAt").to_owned();
     for _ in 0..2 {
         sandbox.renew(["sync"]).expect(2);
         sandbox.only_changed(&before, &["db"]);
         sandbox.runs(&["db", "web"]);
-        assert_eq!(text(&sandbox.the("web"), "/State/StartedAt"), started);
+        assert_eq!(text(&sandbox.container("web"), "/State/StartedAt"), started);
     }
     sandbox.commit(&[("compose.yaml", &changed(HEALTHY, ""))], "Healthy");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         db   recreate  config
         web  recreate  image
@@ -119,7 +119,7 @@ fn a_dependency_that_never_gets_healthy_leaves_its_dependents_as_they_are() {
 fn a_dependency_that_does_not_start_leaves_its_dependents_as_they_are() {
     let stack = HEALTHY.replace("service_healthy", "service_started");
     let Some(sandbox) = running(&stack) else { return };
-    sandbox.rolls_forward();
+    sandbox.config_without_rollback();
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &changed(&stack, "exit 3;"))], "It ends at once");
     for _ in 0..2 {
@@ -129,7 +129,7 @@ fn a_dependency_that_does_not_start_leaves_its_dependents_as_they_are() {
     }
 }
 
-/// A one-shot, what waits for it, and what hangs on that in every way there is.
+/// A one-shot, `web` that waits for it, two kinds of dependents of `web`, and an unrelated service.
 const MIGRATED: &str = "\
 services:
   migrate:
@@ -158,7 +158,7 @@ services:
 fn a_one_shot_that_fails_leaves_everything_that_waits_for_it_as_it_is() {
     let Some(sandbox) = running(MIGRATED) else { return };
     let before = sandbox.ids();
-    let started = |service: &str| text(&sandbox.the(service), "/State/StartedAt").to_owned();
+    let started = |service: &str| text(&sandbox.container(service), "/State/StartedAt").to_owned();
     let names = ["aside", "proxy", "side", "web"];
     let starts = names.map(started);
     let more = format!("{MIGRATED}    environment: {{MORE: \"1\"}}\n");
@@ -172,7 +172,7 @@ fn a_one_shot_that_fails_leaves_everything_that_waits_for_it_as_it_is() {
     }
     let good = bad.replace("[\"false\"]", "[\"true\", \"now\"]");
     sandbox.commit(&[("compose.yaml", &good)], "A migration that does not");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         aside    recreate  config
         migrate  recreate  config

@@ -1,12 +1,12 @@
-//! Change windows: outside, changes wait and what is in force is kept up.
+//! Change windows: outside a window, changes are deferred and the current release is healed.
 
 use serde_json::{Value, json};
 
 use crate::support::Sandbox;
 use crate::{THREE, three_running};
 
-/// Windows as of UTC: renew runs with `TZ=UTC` here. One is open all week but for the hour that a
-/// day has in two days' time; the other is open only then. No story takes that long.
+/// A value for `windows` in UTC, the time zone that renew has here. The open one lasts from yesterday to
+/// tomorrow, and the closed one opens in three days, so neither changes during a test.
 fn window(open: bool) -> Value {
     let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
     let seconds = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -18,7 +18,7 @@ fn window(open: bool) -> Value {
     }
 }
 
-/// Has the one service of the sandbox wait for a window that is closed, or open.
+/// Configures the service `app` with an open or a closed window, and the settings in `more`.
 pub fn app(sandbox: &Sandbox, open: bool, more: &Value) {
     let mut service =
         json!({ "name": "app", "compose_files": ["compose.yaml"], "windows": window(open) });
@@ -46,7 +46,7 @@ fn a_change_waits_for_its_window() {
         + "    environment: { LEVEL: \"2\" }\n  extra:\n    image: IMAGES/db:1\n";
     sandbox.commit(&[("compose.yaml", &next)], "Much is new");
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  deferred
         db     none  settled
@@ -67,7 +67,7 @@ fn a_change_waits_for_its_window() {
     sandbox.settled();
 
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  recreate  image
         db     none      settled
@@ -80,7 +80,7 @@ fn a_change_waits_for_its_window() {
 }
 
 #[test]
-fn what_is_in_force_is_healed_as_it_was() {
+fn the_current_release_is_healed_outside_a_window() {
     let Some(sandbox) = three_running() else { return };
     let old = sandbox.version("web");
     let before = sandbox.ids();
@@ -94,7 +94,7 @@ fn what_is_in_force_is_healed_as_it_was() {
     sandbox.docker(["rm", "-f", &before["web"][0]]);
     sandbox.docker(["stop", "-t", "0", &before["db"][0]]);
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none   deferred
         db     start  stopped
@@ -108,7 +108,7 @@ fn what_is_in_force_is_healed_as_it_was() {
     let web = sandbox.ids()["web"][0].clone();
     let env = sandbox.docker(["inspect", "-f", "{{.Config.Env}}", &web]);
     assert!(!env.contains("LEVEL"), "{env}");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none  deferred
         db     none  deferred
@@ -118,7 +118,7 @@ fn what_is_in_force_is_healed_as_it_was() {
     sandbox.settled();
     let healed = sandbox.ids();
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  recreate  image
         db     recreate  image
@@ -137,22 +137,22 @@ fn mounted_files_wait_for_the_window_too() {
     sandbox.publish("web:1");
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n    volumes: [\"./site:/etc/site\"]\n";
     sandbox.commit(&[("compose.yaml", stack), ("site/colour", "red\n")], "A site");
-    // On a host where nothing is in force yet there is nothing to disturb.
+    // The first deployment does not wait, because there is no current release to disturb.
     app(&sandbox, false, &json!({ "files_action": "signal:HUP" }));
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     let before = sandbox.ids();
     sandbox.commit(&[("site/colour", "blue\n"), ("README", "Free.\n")], "Blue");
-    sandbox.plan_then_sync(0).did("web none deferred").result("app", "deferred");
+    sandbox.plan_then_sync(0).assert_actions("web none deferred").result("app", "deferred");
     let seen = || sandbox.docker(["exec", &sandbox.ids()["web"][0], "cat", "/etc/site/colour"]);
     assert_eq!(seen(), "red");
     sandbox.settled();
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     assert_eq!(seen(), "red", "it comes back as it was");
     sandbox.settled();
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did("web recreate files");
+    sandbox.plan_then_sync(0).assert_actions("web recreate files");
     assert_eq!(seen(), "blue");
     sandbox.settled();
 }
@@ -174,7 +174,7 @@ fn without_a_time_zone_no_window_is_open() {
 }
 
 #[test]
-fn what_lost_its_network_gets_it_back_while_the_change_of_its_parent_waits() {
+fn a_dependent_is_healed_while_the_change_of_its_parent_is_deferred() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["x:1", "x:2", "web:1"] {
         sandbox.publish(image);
@@ -187,14 +187,14 @@ fn what_lost_its_network_gets_it_back_while_the_change_of_its_parent_waits() {
     app(&sandbox, false, &json!({}));
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &stack.replace("x:1", "x:2"))], "x 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  none  deferred
         x    none  deferred
     ",
     );
     sandbox.docker(["restart", &before["x"][0]]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  start  dependent
         x    none   deferred
@@ -202,7 +202,7 @@ fn what_lost_its_network_gets_it_back_while_the_change_of_its_parent_waits() {
     );
     sandbox.only_changed(&before, &[]);
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         net  recreate  dependent
         x    recreate  image
@@ -213,13 +213,13 @@ fn what_lost_its_network_gets_it_back_while_the_change_of_its_parent_waits() {
 }
 
 #[test]
-fn what_is_accepted_waits_for_its_window() {
+fn an_accepted_change_waits_for_its_window() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     app(&sandbox, false, &json!({}));
     let next = format!("{THREE}networks:\n  default:\n    internal: true\n");
     sandbox.commit(&[("compose.yaml", &next)], "Nobody outside");
-    sandbox.plan_then_sync(3).did(
+    sandbox.plan_then_sync(3).assert_actions(
         "
         cache  none  refused
         db     none  refused
@@ -228,7 +228,7 @@ fn what_is_accepted_waits_for_its_window() {
     );
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   deferred
         db     none   deferred
@@ -238,7 +238,7 @@ fn what_is_accepted_waits_for_its_window() {
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  recreate  config
         db     recreate  config
@@ -249,7 +249,7 @@ fn what_is_accepted_waits_for_its_window() {
 }
 
 #[test]
-fn what_fails_to_be_healed_outside_a_window_condemns_nothing() {
+fn failed_healing_outside_a_window_does_not_quarantine_the_target() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["web:1", "web:2"] {
         sandbox.publish(image);
@@ -280,12 +280,12 @@ fn what_fails_to_be_healed_outside_a_window_condemns_nothing() {
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["web"]);
     app(&sandbox, true, &json!({}));
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
 }
 
 #[test]
-fn what_leaves_is_kept_up_until_its_window_and_comes_back_if_its_successor_is_bad() {
+fn an_orphan_is_healed_until_its_window_and_restored_if_its_successor_fails() {
     let Some(sandbox) = three_running() else { return };
     let orphans = json!({ "remove_orphans": true });
     app(&sandbox, false, &orphans);

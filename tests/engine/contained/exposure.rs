@@ -1,4 +1,5 @@
-//! Stories of stacks that mount the git directory or the state directory, or have compose open what is no file.
+//! Stacks that mount the git directory or the state directory, or make compose open something other than a
+//! regular file.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -25,32 +26,32 @@ fn a_writable_mount_of_the_repository_waits_for_a_person() {
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &web("volumes: ['.:/app']"))], "Writable");
     let run = sandbox.plan_then_sync(3);
-    run.result("app", "refused").did("web none refused");
+    run.result("app", "refused").assert_actions("web none refused");
     run.trouble().says("exposes_repository", &["the git directory"], "renew accept app");
     sandbox.only_changed(&before, &[]);
     sandbox.docker(["rm", "-f", &before["web"][0]]);
-    sandbox.plan_then_sync(3).did("web start missing");
-    assert_eq!(sandbox.the("web")["Mounts"][0]["RW"], false, "healed as it was");
+    sandbox.plan_then_sync(3).assert_actions("web start missing");
+    assert_eq!(sandbox.container("web")["Mounts"][0]["RW"], false, "healed as it was");
 
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
-    assert_eq!(sandbox.the("web")["Mounts"][0]["RW"], true);
+    assert_eq!(sandbox.container("web")["Mounts"][0]["RW"], true);
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     assert!(warnings(&sandbox, "status").contains("web can write the git directory"));
     sandbox.settled();
 }
 
 #[test]
-fn what_ran_with_such_a_mount_before_is_left_alone_and_healed() {
+fn a_writable_mount_of_the_repository_is_taken_over_and_healed() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &web("volumes: ['.:/app']"))], "Writable");
     sandbox.host_pull();
     sandbox.compose(["up", "-d"]);
-    sandbox.plan_then_sync(0).did("web none adopted");
+    sandbox.plan_then_sync(0).assert_actions("web none adopted");
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
-    sandbox.plan_then_sync(3).did("web start missing");
+    sandbox.plan_then_sync(3).assert_actions("web start missing");
     sandbox.runs(&["web"]);
     sandbox.settled();
 }
@@ -64,7 +65,7 @@ fn no_way_of_writing_a_mount_hides_it() {
         symlink(target, author.join(link)).expect("a link");
     }
     symlink(&sandbox.host, sandbox.root().join("local")).expect("a link");
-    // What a service says, and what it can do to which directory.
+    // The keys of a compose service, and the access that they give to which directory.
     let cases = [
         ("volumes: ['./.git/config:/x']", "write the git"),
         ("volumes: ['${PWD}:/x:rw']", "write the git"),
@@ -103,7 +104,7 @@ fn no_way_of_writing_a_mount_hides_it() {
 }
 
 #[test]
-fn compose_is_not_sent_to_read_what_is_no_file() {
+fn an_input_of_compose_that_is_not_a_regular_file_is_refused() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let pipe = sandbox.root().join("pipe");

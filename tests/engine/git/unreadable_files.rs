@@ -46,7 +46,7 @@ fn read_in(sandbox: &Sandbox, name: &str, path: &str) -> String {
     sandbox.docker(["exec", &sandbox.ids()[name][0], "cat", path])
 }
 
-/// A container takes its mounted folder away from the owner of the tree with this command.
+/// `taking` is a command that changes the owner of a mounted folder or file, as a container might.
 fn holds_up_only_its_service(taking: &str, is_readable: bool) {
     let Some(sandbox) = two_running() else { return };
     let commit = |files: &[(&str, &str)]| {
@@ -65,7 +65,7 @@ fn holds_up_only_its_service(taking: &str, is_readable: bool) {
     sandbox.docker(["kill", &before["owner"][0]]);
     let synced = sandbox.plan_then_sync(i32::from(!is_readable));
     synced
-        .did("beside recreate files\nother recreate files\nowner start stopped")
+        .assert_actions("beside recreate files\nother recreate files\nowner start stopped")
         .result("b", "changed");
     assert_eq!(
         [read_in(&sandbox, "other", "/in/file"), read_in(&sandbox, "beside", "/in/file")],
@@ -89,7 +89,9 @@ fn holds_up_only_its_service(taking: &str, is_readable: bool) {
     }
 
     shell(&sandbox, "chown -R 65534 SANDBOX");
-    sandbox.plan_then_sync(0).did("beside none settled\nother none settled\nowner recreate files");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("beside none settled\nother none settled\nowner recreate files");
     assert_eq!(read_in(&sandbox, "owner", "/config/app.ini"), "2");
     sandbox.settled();
 }
@@ -119,7 +121,7 @@ impl Drop for Disk<'_> {
 }
 
 #[test]
-fn a_full_disk_holds_up_the_healing_of_no_service() {
+fn a_full_disk_blocks_the_healing_of_no_service() {
     let Some(sandbox) = two_running() else { return };
     shell(&sandbox, "cp -a SANDBOX copy; mount -t tmpfs -o size=4m,mode=755 tmpfs SANDBOX");
     let _disk = Disk(&sandbox);
@@ -134,7 +136,7 @@ fn a_full_disk_holds_up_the_healing_of_no_service() {
         sandbox.docker(["kill", &before["owner"][0], &before["other"][0]]);
         let output = sandbox.renew(["sync"]).expect(1);
         for name in ["owner", "other"] {
-            assert_eq!(sandbox.the(name)["State"]["Status"], "running", "{name}\n{output}");
+            assert_eq!(sandbox.container(name)["State"]["Status"], "running", "{name}\n{output}");
         }
     }
     sandbox.only_changed(&before, &[]);

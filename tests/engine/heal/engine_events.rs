@@ -1,15 +1,17 @@
 //! The daemon heals on the engine's events. Its schedule is yearly here, so no tick can help.
 
 use std::path::Path;
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use renew::decide::debounce::QUIET;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{Front, Running, Sandbox, Turn, wait_for};
+use crate::support::{Front, Running, Sandbox, Turn, run, wait_for};
 use crate::{slow_running, three_running};
 
-/// A daemon whose connections to the engine pass through a front.
+/// A daemon whose connections to the engine pass through a proxy.
 struct Listening {
     daemon: Running,
     front: Front,
@@ -17,9 +19,20 @@ struct Listening {
 
 impl Listening {
     /// Starts the daemon with more `defaults`. Its first `broken` subscriptions break at once.
-    fn start(sandbox: &Sandbox, mut defaults: Value, broken: usize) -> Listening {
+    fn start(sandbox: &Sandbox, defaults: Value, broken: usize) -> Listening {
+        Listening::behind(sandbox, defaults, broken, |_| {})
+    }
+
+    /// The same, and calls `before` with the first line of each request to the engine.
+    fn behind(
+        sandbox: &Sandbox,
+        mut defaults: Value,
+        broken: usize,
+        before: impl Fn(&str) + Send + Sync + 'static,
+    ) -> Listening {
         let (socket, count) = (sandbox.root().join("front.sock"), AtomicUsize::new(0));
         let front = Front::unix(&socket, Path::new(&sandbox.engine_socket()), move |line, _| {
+            before(line);
             if is_subscription(line) && count.fetch_add(1, Ordering::SeqCst) < broken {
                 return Turn::Answer("HTTP/1.0 200 OK\r\n\r\n{\"Action\":".to_owned());
             }
@@ -87,7 +100,7 @@ fn each_kind_of_fault_is_healed_also_after_the_stream_broke() {
     ] {
         let id = &sandbox.ids()["web"][0];
         wakes_a_run(&sandbox, || sandbox.docker(fault.iter().map(|arg| arg.replace("ID", id))));
-        let web = sandbox.the("web");
+        let web = sandbox.container("web");
         assert_eq!(web["State"]["Health"]["Status"], "healthy", "{fault:?}");
         assert!(web["NetworkSettings"]["Networks"].get(&network).is_some(), "{fault:?}");
     }
@@ -96,7 +109,31 @@ fn each_kind_of_fault_is_healed_also_after_the_stream_broke() {
 }
 
 #[test]
-fn a_restart_policy_is_left_to_work_and_a_restarted_engine_is_listened_to_again() {
+fn a_removal_that_ends_during_the_inspection_of_its_exit_wakes_one_run() {
+    let Some(sandbox) = three_running() else { return };
+    let id = sandbox.ids()["web"][0].clone();
+    let (inspection, count) = (format!("/containers/{id}/json"), AtomicUsize::new(2));
+    let removed = id.clone();
+    let listening = Listening::behind(&sandbox, json!({ "heal": "none" }), 0, move |line| {
+        if is_subscription(line) {
+            count.store(0, Ordering::SeqCst);
+        }
+        // The first inspection of the daemon is for leaving the network.
+        if line.contains(&inspection) && count.fetch_add(1, Ordering::SeqCst) == 1 {
+            let mut docker = Command::new("docker");
+            docker.args(["rm", &removed]);
+            run(docker).expect(0);
+        }
+    });
+    wakes_a_run(&sandbox, || sandbox.docker(["kill", &id]));
+    std::thread::sleep(5 * QUIET);
+    let (runs, log) = listening.finish();
+    assert!(!sandbox.ids().contains_key("web"), "{log}");
+    assert_eq!(runs, 1, "{log}");
+}
+
+#[test]
+fn a_restart_policy_wakes_no_run_and_the_daemon_resubscribes_after_an_engine_restart() {
     let Some(mut sandbox) = Sandbox::open() else { return };
     sandbox.on_a_small_engine(64);
     sandbox.publish("web:1");
@@ -105,7 +142,7 @@ fn a_restart_policy_is_left_to_work_and_a_restarted_engine_is_listened_to_again(
     let listening = Listening::start(&sandbox, json!({}), 0);
     sandbox.trigger(&sandbox.ids()["web"][0], "kill 1");
     wait_for("docker's own restart", 120, || {
-        let web = sandbox.the("web");
+        let web = sandbox.container("web");
         (web["RestartCount"] == 1 && web["State"]["Status"] == "running").then_some(())
     });
     wakes_a_run(&sandbox, || sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]));
@@ -148,7 +185,7 @@ fn compose_by_hand_is_not_disturbed_and_all_its_events_make_one_run() {
 }
 
 #[test]
-fn heal_a_pause_and_the_switch_are_obeyed() {
+fn healing_on_events_obeys_heal_pause_and_heal_on_events() {
     let Some(sandbox) = three_running() else { return };
     let per_service = json!({ "db": { "heal": "crashed" }, "cache": { "heal": "none" } });
     let listening = Listening::start(&sandbox, json!({ "per_service": per_service }), 0);
@@ -158,7 +195,7 @@ fn heal_a_pause_and_the_switch_are_obeyed() {
     sandbox.renew(["pause", "app"]).expect(0);
     wakes_a_run(&sandbox, || sandbox.docker(["kill", &ids["web"][0]]));
     for name in ["cache", "db", "web"] {
-        assert_eq!(sandbox.the(name)["State"]["Status"], "exited", "{name}");
+        assert_eq!(sandbox.container(name)["State"]["Status"], "exited", "{name}");
     }
 
     let listens = || live(&sandbox)["components"].to_string().contains("engine_events");

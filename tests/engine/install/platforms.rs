@@ -1,8 +1,8 @@
-//! What `renew doctor` says of podman, rootless docker and swarm holds on the real ones.
+//! renew on real podman, rootless docker and swarm: each behaves as `renew doctor` reports.
 
 use serde_json::json;
 
-use crate::install::debian_package;
+use crate::install::debian_package as package;
 use crate::operator::doctor::{ONE, finds, one_pulled, shell};
 use crate::support::{Sandbox, wait_for};
 
@@ -48,27 +48,27 @@ unshare --net sh -c 'ip link set lo up; exec "$@"' engine dockerd --config-file 
 wait
 "#;
 
-/// Deploys, follows a tag, heals and goes back.
+/// Checks the warning of doctor, then deploys, follows a tag, heals and rolls back.
 fn works_on(engine: &str, warning: &str) {
     let Some(mut sandbox) = one_pulled() else { return };
     let engine = engine.replace("ADDRESS", &sandbox.registry_address());
     sandbox.on_an_engine_from(&engine, 2048, &json!({}));
     finds(&sandbox.renew(["doctor", "--json"]), warning);
-    sandbox.plan_then_sync(0).did("web start missing");
+    sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.settled();
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0).did("web recreate image");
+    sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
     sandbox.compose(["kill"]);
     sandbox.docker(["wait", &sandbox.fill("SANDBOX-web-1")]);
-    sandbox.plan_then_sync(0).did("web start stopped");
-    let image = sandbox.the("web")["Image"].clone();
-    goes_back(&sandbox);
-    assert_eq!(sandbox.the("web")["Image"], image);
+    sandbox.plan_then_sync(0).assert_actions("web start stopped");
+    let image = sandbox.container("web")["Image"].clone();
+    assert_rolls_back(&sandbox);
+    assert_eq!(sandbox.container("web")["Image"], image);
 }
 
-/// Pushes a version of [`ONE`] with a new image that exits at once, and has renew undo it.
-pub fn goes_back(sandbox: &Sandbox) {
+/// Pushes a version of [`ONE`] with a new image that exits at once, and asserts that renew rolls it back.
+pub fn assert_rolls_back(sandbox: &Sandbox) {
     sandbox.publish("web:1");
     let bad = ONE.replace("none", "none, command: [/bin/sh, -c, 'exit 3']");
     sandbox.commit(&[("compose.yaml", &bad)], "A bad version");
@@ -79,7 +79,7 @@ pub fn goes_back(sandbox: &Sandbox) {
 }
 
 #[test]
-fn podman_is_named_and_works() {
+fn podman_is_detected_and_works() {
     works_on(PODMAN, "ok engine, warn platform engine_podman");
 }
 
@@ -98,13 +98,13 @@ ln -s podman/podman.sock /run/docker.sock
 
 #[test]
 fn podman_under_systemd_has_networks_ports_health_checks_and_events() {
-    let Some(sandbox) = package::sandbox() else { return };
-    let machine = package::boot(&sandbox);
+    let Some(sandbox) = debian_package::sandbox() else { return };
+    let machine = debian_package::boot(&sandbox);
     machine.script(PODMAN_SOCKET);
     let stack = "services:\n  web: {image: localhost/box, ports: ['8080:80'], stop_signal: SIGKILL, \
                  command: /busybox httpd -f -h /etc, \
                  healthcheck: {test: [CMD, /busybox, 'true'], interval: 1s, retries: 1}}";
-    package::prepare(&sandbox, &machine, stack);
+    debian_package::prepare(&sandbox, &machine, stack);
     machine.script("mv /srv/renew.json /etc/renew; renew sync");
     let serves = "busybox wget -Y off -qO- http://127.0.0.1:8080/hosts";
     machine.until(serves);
@@ -117,13 +117,13 @@ fn podman_under_systemd_has_networks_ports_health_checks_and_events() {
     }
 
     machine.script("systemctl stop renew");
-    package::commit(&machine, &stack.replace("'true'", "'false'"));
+    debian_package::commit(&machine, &stack.replace("'true'", "'false'"));
     machine.call(&["renew", "sync", "--json"]).expect(2).shows(&["rolled_back", "unhealthy"]);
     machine.until(serves);
 }
 
 #[test]
-fn rootless_docker_is_named_and_works() {
+fn rootless_docker_is_detected_and_works() {
     works_on(ROOTLESS, "ok engine, warn platform engine_rootless");
 }
 

@@ -1,4 +1,4 @@
-//! Services that a person paused: really nothing is done to them, and then it is made up for.
+//! `renew pause`: a paused service is neither changed nor healed, and catches up when the pause ends.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use crate::support::wait_for;
 use crate::{THREE, three_pushed, three_running};
 
 #[test]
-fn a_paused_service_stays_dead_and_resume_heals_it() {
+fn a_paused_service_is_not_healed_until_it_is_resumed() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let paused = sandbox.renew(["pause", "app", "--reason", "a new\u{1b} disk"]).expect(0);
@@ -23,7 +23,7 @@ fn a_paused_service_stays_dead_and_resume_heals_it() {
     let tree = std::fs::read_to_string(&file).expect("a file");
 
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  paused
         db     none  paused
@@ -38,13 +38,13 @@ fn a_paused_service_stays_dead_and_resume_heals_it() {
     );
     assert!(plan.stdout.contains("`renew resume app`"), "{plan}");
     sandbox.settled();
-    assert_eq!(sandbox.ids().get("web"), None, "nothing comes back");
-    assert!(sandbox.the("db")["State"]["Status"] == "exited", "nothing is started");
+    assert_eq!(sandbox.ids().get("web"), None, "nothing is recreated");
+    assert!(sandbox.container("db")["State"]["Status"] == "exited", "nothing is started");
     assert_eq!(std::fs::read_to_string(&file).expect("a file"), tree, "its files stay");
     assert!(sandbox.host.join("notes").exists(), "and the branch is followed");
 
     sandbox.renew(["resume", "app"]).expect(0);
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  recreate  config
         db     start     stopped
@@ -56,7 +56,7 @@ fn a_paused_service_stays_dead_and_resume_heals_it() {
 }
 
 #[test]
-fn a_pause_ends_by_itself_and_leaves_nothing_behind() {
+fn an_expired_pause_ends_and_its_file_is_removed() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.renew(["pause", "--all", "--for", "2s"]).expect(0);
@@ -68,19 +68,19 @@ fn a_pause_ends_by_itself_and_leaves_nothing_behind() {
         (plan["services"][0]["actions"][0]["reason"] != "paused").then_some(())
     });
     assert!(file.exists(), "a plan changes nothing");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   settled
         db     start  stopped
         web    none   settled
     ",
     );
-    assert!(!file.exists(), "what is over is swept");
+    assert!(!file.exists(), "an expired pause is removed");
     sandbox.settled();
 }
 
 #[test]
-fn one_that_never_ran_can_be_paused_and_others_go_on() {
+fn a_service_can_be_paused_before_its_first_run_while_others_deploy() {
     let Some(sandbox) = three_pushed() else { return };
     let files = [("other/compose.yaml", "name: SANDBOX-o\nservices: {o: {image: IMAGES/web:1}}\n")];
     sandbox.commit(&files, "Another one");
@@ -90,7 +90,7 @@ fn one_that_never_ran_can_be_paused_and_others_go_on() {
     ]));
     sandbox.renew(["pause", "app", "--for", "1h"]).expect(0);
     let run = sandbox.plan_then_sync(0);
-    run.did("o start missing");
+    run.assert_actions("o start missing");
     run.result("app", "paused").result("other", "changed");
     sandbox.settled();
 }

@@ -1,5 +1,5 @@
-//! A target that cannot be resolved: what was resolved last stands in for it, and may never have been
-//! in force. So nothing of that comes into force, and what is in force is kept up.
+//! A target that cannot be resolved. The last resolved model stands in for it, but may never have been
+//! deployed. So no change comes from that model, and the current release is still healed.
 
 use std::fs;
 
@@ -12,9 +12,9 @@ const ONE: &str =
 const TWO: &str =
     "services:\n  two:\n    image: IMAGES/web:1\n    environment: {TOKEN: \"${TOKEN:-}\"}\n";
 const BROKEN: &str = "services:\n  two:\n    imagine: all the people\n";
-const OBJECTS: &str = "#!/bin/sh\nexit 1\n";
+const REFUSING_SCRIPT: &str = "#!/bin/sh\nexit 1\n";
 
-/// Two stacks of one service are running, with an env file, and a script agrees.
+/// One service with two running stacks, an env file, and a `pre_script` that succeeds.
 fn running() -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     sandbox.publish("web:1");
@@ -53,59 +53,59 @@ fn on_disk(sandbox: &Sandbox) -> String {
 }
 
 #[test]
-fn one_broken_stack_keeps_the_others_of_its_service_as_they_are() {
+fn a_broken_stack_defers_the_other_stacks_of_its_service() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
     push(&sandbox, &louder(ONE), BROKEN, "2", "#!/bin/sh\n");
     for _ in 0..2 {
         let run = sandbox.plan_then_sync(1);
-        run.result("app", "failed").did("one none deferred\n two none settled");
+        run.result("app", "failed").assert_actions("one none deferred\n two none settled");
         assert_eq!(run.trouble().reason, "compose_config");
         sandbox.only_changed(&before, &[]);
         assert_eq!(on_disk(&sandbox), "1", "files and containers change together");
     }
     sandbox.docker(["rm", "-f", &before["one"][0]]);
-    sandbox.plan_then_sync(1).did("one start missing\n two none settled");
-    assert_ne!(sandbox.the("one")["Config"]["Labels"]["level"], "loud", "as it was");
+    sandbox.plan_then_sync(1).assert_actions("one start missing\n two none settled");
+    assert_ne!(sandbox.container("one")["Config"]["Labels"]["level"], "loud", "as it was");
     push(&sandbox, &louder(ONE), TWO, "2", "#!/bin/sh\n");
-    sandbox.plan_then_sync(0).did("one recreate config\n two none settled");
-    assert_eq!(sandbox.the("one")["Config"]["Labels"]["level"], "loud");
+    sandbox.plan_then_sync(0).assert_actions("one recreate config\n two none settled");
+    assert_eq!(sandbox.container("one")["Config"]["Labels"]["level"], "loud");
     assert_eq!(on_disk(&sandbox), "2");
     sandbox.settled();
 }
 
 #[test]
-fn what_was_refused_does_not_come_with_a_target_that_does_not_resolve() {
+fn a_refused_change_is_not_deployed_when_the_next_target_does_not_resolve() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
-    push(&sandbox, &louder(ONE), &louder(TWO), "2", OBJECTS);
+    push(&sandbox, &louder(ONE), &louder(TWO), "2", REFUSING_SCRIPT);
     sandbox.plan_then_sync(3).result("app", "refused");
     push(&sandbox, &louder(ONE), BROKEN, "3", "#!/bin/sh\n");
-    sandbox.plan_then_sync(1).did("one none deferred\n two none deferred");
+    sandbox.plan_then_sync(1).assert_actions("one none deferred\n two none deferred");
     sandbox.only_changed(&before, &[]);
     assert_eq!(on_disk(&sandbox), "1");
     sandbox.docker(["kill", &before["two"][0]]);
-    sandbox.plan_then_sync(1).did("one none deferred\n two start stopped");
+    sandbox.plan_then_sync(1).assert_actions("one none deferred\n two start stopped");
     sandbox.only_changed(&before, &[]);
 }
 
 #[test]
-fn what_was_refused_does_not_come_with_an_env_file_that_is_away() {
+fn a_refused_change_is_not_deployed_when_the_env_file_is_missing() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
-    push(&sandbox, &louder(ONE), &louder(TWO), "2", OBJECTS);
+    push(&sandbox, &louder(ONE), &louder(TWO), "2", REFUSING_SCRIPT);
     sandbox.plan_then_sync(3).result("app", "refused");
     push(&sandbox, &louder(ONE), &louder(TWO), "3", "#!/bin/sh\n");
     fs::remove_file(sandbox.root().join("app.env")).expect("a file");
-    sandbox.plan_then_sync(1).did("one none deferred\n two none deferred");
+    sandbox.plan_then_sync(1).assert_actions("one none deferred\n two none deferred");
     sandbox.only_changed(&before, &[]);
     sandbox.write("app.env", "TOKEN=first\n");
-    sandbox.plan_then_sync(0).did("one recreate config\n two recreate config");
+    sandbox.plan_then_sync(0).assert_actions("one recreate config\n two recreate config");
     sandbox.settled();
 }
 
 #[test]
-fn a_stack_that_took_the_place_of_another_is_not_taken_for_it() {
+fn a_stack_that_moves_up_in_compose_files_keeps_its_own_model() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
     push(&sandbox, ONE, BROKEN, "1", "#!/bin/sh\n");
@@ -113,14 +113,14 @@ fn a_stack_that_took_the_place_of_another_is_not_taken_for_it() {
         "name": "app", "compose_files": ["SANDBOX-b/compose.yaml"], "env_file": "app.env",
     }]));
     sandbox.docker(["kill", &before["two"][0]]);
-    sandbox.plan_then_sync(1).did("two start stopped");
+    sandbox.plan_then_sync(1).assert_actions("two start stopped");
     push(&sandbox, ONE, &louder(TWO), "1", "#!/bin/sh\n");
-    sandbox.plan_then_sync(0).did("two recreate config");
+    sandbox.plan_then_sync(0).assert_actions("two recreate config");
     sandbox.settled();
 }
 
 #[test]
-fn a_dot_env_neither_names_another_engine_nor_allows_includes_from_elsewhere() {
+fn a_dot_env_cannot_select_another_engine_or_allow_remote_includes() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let env = "COMPOSE_EXPERIMENTAL_GIT_REMOTE=true\nDOCKER_HOST=tcp://127.0.0.1:1\nREAD=yes\n";
@@ -130,7 +130,7 @@ fn a_dot_env_neither_names_another_engine_nor_allows_includes_from_elsewhere() {
     sandbox.plan_then_sync(0).result("app", "changed");
     assert!(sandbox.has_env("web", "READ=yes"));
     // The stack is resolved once more, now that the tree has the file.
-    sandbox.plan_then_sync(0).did("web none settled");
+    sandbox.plan_then_sync(0).assert_actions("web none settled");
     sandbox.settled();
 
     let (before, gits) = (sandbox.ids(), sandbox.records_git_calls());

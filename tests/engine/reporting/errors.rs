@@ -1,5 +1,5 @@
-//! What a person reads when something is wrong with engine, compose or the compose files, each for
-//! real: the message names the thing and the way out, and nothing that runs is touched.
+//! Error messages for real faults of the engine, compose and the compose files. Each message names the cause
+//! and a resolution, and no running container is touched.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -31,24 +31,24 @@ fn chmod(path: &Path, mode: u32) {
 }
 
 #[test]
-fn an_engine_that_is_not_running() {
+fn a_stopped_engine_is_reported_with_its_socket() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let socket = sandbox.root().join("no.sock").display().to_string();
     let nowhere = format!("unix://{socket}");
-    sandbox.complains(2, &[("DOCKER_HOST", &nowhere)]).says(
+    sandbox.sync_error(2, &[("DOCKER_HOST", &nowhere)]).says(
         "engine_not_running",
         &[&socket, "DOCKER_HOST"],
         "systemctl start docker",
     );
-    // The configuration comes before the environment, and is named.
+    // `docker.host` overrides the environment, and the message names it.
     let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("the config");
     let mut changed: serde_json::Value = serde_json::from_str(&config).expect("JSON");
     changed["docker"] = serde_json::json!({ "host": nowhere });
     sandbox.write("renew.json", &changed.to_string());
-    sandbox.complains(2, &[]).says("engine_not_running", &[&socket, "docker.host"], "docker.host");
+    sandbox.sync_error(2, &[]).says("engine_not_running", &[&socket, "docker.host"], "docker.host");
     sandbox.write("renew.json", &config);
-    sandbox.complains(2, &[("DOCKER_HOST", "tcp://127.0.0.1:1")]).says(
+    sandbox.sync_error(2, &[("DOCKER_HOST", "tcp://127.0.0.1:1")]).says(
         "docker_host",
         &["tcp://127.0.0.1:1", "DOCKER_HOST"],
         "unix:///var/run/docker.sock",
@@ -58,7 +58,7 @@ fn an_engine_that_is_not_running() {
 }
 
 #[test]
-fn a_socket_that_we_may_not_use() {
+fn a_socket_without_permission_is_reported_with_the_docker_group() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let owner = |who: &str| {
@@ -77,14 +77,14 @@ fn a_socket_that_we_may_not_use() {
     for part in ["docker.sock", "no permission", "group docker"] {
         assert!(output.stderr.contains(part), "{part} must be said\n{output}");
     }
-    // The files have another change time now, so compose is asked once more.
+    // `chown` changed the ctime of the files, so compose runs once more.
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
     sandbox.settled();
 }
 
 #[test]
-fn compose_is_missing_or_is_something_else() {
+fn a_missing_or_unusable_compose_plugin_is_reported() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let (plugin, kept) = (plugin(&sandbox), sandbox.root().join("kept"));
@@ -119,7 +119,7 @@ fn compose_is_missing_or_is_something_else() {
     ] {
         fs::write(&plugin, script).expect("a plugin");
         chmod(&plugin, 0o755);
-        sandbox.complains(2, &[]).says(reason, &parts, "docker-compose-plugin");
+        sandbox.sync_error(2, &[]).says(reason, &parts, "docker-compose-plugin");
     }
     fs::rename(&kept, &plugin).expect("to move it back");
     chmod(&plugin, 0o755);
@@ -131,14 +131,14 @@ fn compose_is_missing_or_is_something_else() {
 }
 
 #[test]
-fn a_broken_compose_file_in_composes_own_words() {
+fn a_broken_compose_file_is_reported_with_the_message_of_compose() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", "services:\n  web:\n  image: x\n   b: 1\n")], "Not YAML");
     let real = sandbox.host.join("compose.yaml").display().to_string();
-    sandbox.complains(1, &[]).says("compose_config", &[&real, "line 4"], "fix the compose file");
+    sandbox.sync_error(1, &[]).says("compose_config", &[&real, "line 4"], "fix the compose file");
     sandbox.commit(&[("compose.yaml", &THREE.replace("image: IMAGES/db:1", "imgae: x"))], "A typo");
-    sandbox.complains(1, &[]).says("compose_config", &[&real, "services.db", "imgae"], "fix");
+    sandbox.sync_error(1, &[]).says("compose_config", &[&real, "services.db", "imgae"], "fix");
     sandbox.only_changed(&before, &[]);
     sandbox.commit(&[("compose.yaml", THREE)], "As it was");
     sandbox.renew(["sync"]).expect(0);
@@ -147,7 +147,7 @@ fn a_broken_compose_file_in_composes_own_words() {
 }
 
 #[test]
-fn an_env_file_that_is_not_there() {
+fn a_missing_env_file_is_reported_with_its_path() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let outside = sandbox.root().join("web.env").display().to_string();
@@ -156,7 +156,7 @@ fn an_env_file_that_is_not_there() {
         let stack = format!("{THREE}    env_file: {name}\n");
         sandbox.commit(&[("compose.yaml", &stack)], "An env file");
         let way = format!("make {path} on this host");
-        sandbox.complains(1, &[]).says("compose_env_file", &[path], &way);
+        sandbox.sync_error(1, &[]).says("compose_env_file", &[path], &way);
     }
     sandbox.only_changed(&before, &[]);
     fs::write(&inside, "LEVEL=high\n").expect("an env file");
@@ -166,12 +166,12 @@ fn an_env_file_that_is_not_there() {
 }
 
 #[test]
-fn a_variable_that_nothing_sets() {
+fn an_unset_variable_is_reported_by_name() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let stack = format!("{THREE}    environment:\n      PASSWORD: ${{DB_PASSWORD}}\n");
     sandbox.commit(&[("compose.yaml", &stack)], "A password");
-    sandbox.complains(1, &[]).says("unset_variable", &["DB_PASSWORD"], ".env");
+    sandbox.sync_error(1, &[]).says("unset_variable", &["DB_PASSWORD"], ".env");
     sandbox.only_changed(&before, &[]);
     fs::write(sandbox.host.join(".env"), "DB_PASSWORD=hunter2\n").expect("an env file");
     sandbox.plan_then_sync(0);
@@ -180,7 +180,7 @@ fn a_variable_that_nothing_sets() {
 }
 
 #[test]
-fn a_variable_that_nothing_sets_keeps_down_nothing_that_ran_without_it() {
+fn an_unset_variable_does_not_block_healing_after_a_takeover() {
     let Some(sandbox) = three_pushed() else { return };
     let stack = format!("{THREE}    environment:\n      PASSWORD: ${{DB_PASSWORD}}\n");
     sandbox.commit(&[("compose.yaml", &stack)], "A password");
@@ -196,7 +196,7 @@ fn a_variable_that_nothing_sets_keeps_down_nothing_that_ran_without_it() {
 }
 
 #[test]
-fn an_image_that_is_none_keeps_nothing_else_down() {
+fn an_invalid_image_reference_does_not_block_healing_of_others() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     let stack = THREE.replace("IMAGES/web:1", "IMAGES/Web@1");

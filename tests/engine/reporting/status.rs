@@ -1,4 +1,4 @@
-//! `status`, `why` and `history` for somebody who knows nothing about the host.
+//! The output of `status`, `why` and `history`, for a reader who knows nothing about the host.
 
 use std::fs::{self, File};
 use std::time::{Duration, SystemTime};
@@ -28,7 +28,7 @@ fn status(sandbox: &Sandbox) -> Value {
     sandbox.renew(["status", "--json"]).expect(0).json()
 }
 
-/// Moves the mark of the last run into the past. Its exact time tells it from those of other stories.
+/// Moves the marker file of the last run into the past. Its exact time tells it from those of other tests.
 fn age_last_run(sandbox: &Sandbox, by: Duration) {
     let at = DateTime::parse_from_rfc3339(text(&status(sandbox), "/last_run/at")).expect("a time");
     let at = SystemTime::from(at);
@@ -69,9 +69,9 @@ fn the_last_run_is_known_without_a_write_to_disk() {
 }
 
 #[test]
-fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
+fn a_rollback_is_explained_in_one_time_zone_with_complete_commands() {
     let Some(sandbox) = web_running() else { return };
-    let first = text(&sandbox.the("web"), "/Image").to_owned();
+    let first = text(&sandbox.container("web"), "/Image").to_owned();
     sandbox.publish("web:latest");
     sandbox.renew(["sync"]).expect(0);
     let file = sandbox.state().join("history/app.json");
@@ -95,8 +95,10 @@ fn a_bad_night_is_explained_in_one_time_zone_with_commands_that_work() {
     }
 
     let india = &[("TZ", "IST-5:30")];
-    let version =
-        format!("web:latest {} built 2026-01-01", &text(&sandbox.the("web"), "/Image")[7..19]);
+    let version = format!(
+        "web:latest {} built 2026-01-01",
+        &text(&sandbox.container("web"), "/Image")[7..19]
+    );
     let (retry, back) = (
         "`renew retry app --config renew.json`",
         "`renew rollback app --to 1 --config renew.json`",
@@ -154,7 +156,7 @@ fn fits_the_terminal(sandbox: &Sandbox, retry: &str) {
 }
 
 #[test]
-fn no_all_is_well_without_an_engine() {
+fn status_reports_an_unreachable_or_silent_engine() {
     let Some(sandbox) = web_running() else { return };
     let socket = sandbox.root().join("engine.sock");
     let env = [("DOCKER_HOST", &*format!("unix://{}", socket.display()))];
@@ -164,7 +166,7 @@ fn no_all_is_well_without_an_engine() {
 }
 
 #[test]
-fn the_screen_is_not_overfilled_and_watch_redraws_it() {
+fn status_fits_the_screen_and_watch_redraws_it() {
     let Some(sandbox) = web_running() else { return };
     let low = sandbox.on_terminal((80, 9), "status", PLAIN).shows(&["1 of 1 services are ok"]);
     assert!(low.stdout.lines().count() < 9, "{low}");
@@ -175,7 +177,7 @@ fn the_screen_is_not_overfilled_and_watch_redraws_it() {
 }
 
 #[test]
-fn each_cause_of_a_change_is_named_and_no_commit_that_only_came_along() {
+fn each_cause_of_a_change_is_named_and_unrelated_commits_are_not() {
     let Some(sandbox) = web_running() else { return };
     let cause = sandbox.commit(&[("compose.yaml", &web("environment: [A=1, B]"))], "A setting");
     let tip = sandbox.commit(&[("README", "words")], "Only words");

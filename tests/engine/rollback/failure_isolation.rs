@@ -1,10 +1,10 @@
-//! Each compose service answers for itself: what compose or the engine refuses for one is told of that
-//! one, and the others get their change in the same run.
+//! When compose or the engine refuses one compose service, the error names that one, and the others are
+//! changed in the same run. Also covers the handover of ports, names and addresses within a stack.
 
 use crate::heal::networks::subnet;
 use crate::support::{Sandbox, free_address, text as text_at};
 
-/// Three that do not know each other. `b` has one line more.
+/// Three independent compose services. `b` is one extra line for the second.
 fn three(level: usize, b: &str) -> String {
     let one = |name: &str, more: &str| {
         format!(
@@ -16,7 +16,7 @@ fn three(level: usize, b: &str) -> String {
     format!("services:\n{}{}{}", one("a", ""), one("b", &line), one("c", ""))
 }
 
-/// What compose or the engine does not do, and a word of why.
+/// Settings that compose or the engine refuses, each with a word expected in the error.
 const REFUSED: [(&str, &str); 9] = [
     ("command: [/nope]", "/nope"),
     ("user: nobody-here", "nobody-here"),
@@ -30,12 +30,12 @@ const REFUSED: [(&str, &str); 9] = [
 ];
 
 #[test]
-fn what_is_refused_for_one_is_nobody_elses_trouble() {
+fn a_refused_compose_service_does_not_hold_back_the_others() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &three(0, ""))], "Three");
     sandbox.plan_then_sync(0);
-    let mut was = sandbox.essence("b");
+    let mut was = sandbox.restorable_state("b");
     for (number, (line, word)) in REFUSED.iter().enumerate() {
         let level = number + 1;
         sandbox.commit(&[("compose.yaml", &three(level, line))], line);
@@ -44,11 +44,11 @@ fn what_is_refused_for_one_is_nobody_elses_trouble() {
         for name in ["a", "c"] {
             assert!(sandbox.has_env(name, &format!("LEVEL={level}")), "{name}, {told}");
         }
-        assert_eq!(sandbox.essence("b"), was, "{told}");
+        assert_eq!(sandbox.restorable_state("b"), was, "{told}");
         let error = &run.json()["services"][0]["error"];
         let message = error["message"].as_str().unwrap_or_default();
         assert!(message.starts_with("b ") && message.contains(word), "{told}");
-        // Nobody is touched again, and b waits for another target.
+        // The next run touches nothing, and `b` waits for another target.
         let after = sandbox.ids();
         let next = sandbox.renew(["sync"]).expect(2);
         sandbox.only_changed(&after, &[]);
@@ -56,19 +56,19 @@ fn what_is_refused_for_one_is_nobody_elses_trouble() {
         sandbox.commit(&[("compose.yaml", &three(level, ""))], "Without it");
         sandbox.renew(["sync"]).expect(0);
         sandbox.only_changed(&after, &["b"]);
-        was = sandbox.essence("b");
+        was = sandbox.restorable_state("b");
     }
     sandbox.settled();
 }
 
-/// Compose makes all networks and volumes of a file before it makes any container.
+/// Compose creates all networks and volumes of a file before it creates any container.
 #[test]
-fn a_network_or_volume_that_cannot_be_made_is_the_trouble_of_who_uses_it() {
+fn a_network_or_volume_that_cannot_be_created_fails_only_its_users() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", &three(0, ""))], "Three");
     sandbox.plan_then_sync(0);
-    let was = sandbox.essence("b");
+    let was = sandbox.restorable_state("b");
     for (level, section, line) in
         [(1, "networks", "networks: [extra]"), (2, "volumes", "volumes: ['extra:/extra']")]
     {
@@ -78,21 +78,21 @@ fn a_network_or_volume_that_cannot_be_made_is_the_trouble_of_who_uses_it() {
         for name in ["a", "c"] {
             assert!(sandbox.has_env(name, &format!("LEVEL={level}")), "{name}, {line}\n{run}");
         }
-        assert_eq!(sandbox.essence("b"), was, "{line}\n{run}");
+        assert_eq!(sandbox.restorable_state("b"), was, "{line}\n{run}");
         let message = run.json()["services"][0]["error"]["message"].to_string();
         assert!(message.contains("b ") && message.contains("no-such"), "{line}\n{run}");
     }
 }
 
 #[test]
-fn on_a_fresh_start_the_others_come_up() {
+fn a_refused_compose_service_does_not_stop_the_others_on_a_first_deployment() {
     for (line, word) in [REFUSED[0], REFUSED[2]] {
         let Some(sandbox) = Sandbox::open() else { return };
         sandbox.publish("web:1");
         sandbox.commit(&[("compose.yaml", &three(1, line))], line);
         let run = sandbox.renew(["sync", "--json"]).expect(2);
         for name in ["a", "c"] {
-            assert_eq!(sandbox.the(name)["State"]["Status"], "running", "{name}\n{run}");
+            assert_eq!(sandbox.container(name)["State"]["Status"], "running", "{name}\n{run}");
         }
         let message = run.json()["services"][0]["error"]["message"].to_string();
         assert!(message.contains("b ") && message.contains(word), "{run}");
@@ -103,7 +103,7 @@ fn on_a_fresh_start_the_others_come_up() {
     }
 }
 
-/// Services with a port, a chosen name, and what else is said of them.
+/// A stack from tuples of name, port, container name and one extra line. Empty parts are left out.
 pub fn stack(services: &[(&str, &str, &str, &str)]) -> String {
     let one = |(name, port, container, more): &(&str, &str, &str, &str)| {
         let mut text = format!(
@@ -124,7 +124,7 @@ pub fn stack(services: &[(&str, &str, &str, &str)]) -> String {
     format!("services:\n{}", services.iter().map(one).collect::<String>())
 }
 
-/// Who publishes a port.
+/// The compose service that publishes a port.
 pub fn who_has(sandbox: &Sandbox, port: &str) -> String {
     let (_, number) = port.rsplit_once(':').expect("an address");
     let filter = format!("publish={number}");
@@ -133,12 +133,12 @@ pub fn who_has(sandbox: &Sandbox, port: &str) -> String {
 }
 
 #[test]
-fn what_one_gives_up_another_has_in_the_same_run() {
+fn ports_and_names_are_handed_over_in_one_run() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let [one, two, three] = [(), (), ()].map(|()| free_address().to_string());
     let (one, two, three) = (one.as_str(), two.as_str(), three.as_str());
-    let plays = [
+    let steps = [
         ("begin", vec![("web", one, "x", ""), ("side", two, "y", "")], "web side -"),
         ("they swap", vec![("web", two, "x", ""), ("side", one, "y", "")], "side web -"),
         ("names too", vec![("web", one, "y", ""), ("side", two, "x", "")], "web side -"),
@@ -148,7 +148,7 @@ fn what_one_gives_up_another_has_in_the_same_run() {
             "a side -",
         ),
         (
-            "who has it needs who takes it",
+            "the old holder depends on the new one",
             vec![
                 ("web", one, "y", ""),
                 ("side", two, "x", ""),
@@ -166,7 +166,7 @@ fn what_one_gives_up_another_has_in_the_same_run() {
             "a web side",
         ),
     ];
-    for (what, services, expected) in &plays {
+    for (what, services, expected) in &steps {
         sandbox.commit(&[("compose.yaml", &stack(services))], what);
         let run = sandbox.plan_then_sync(0);
         let has = |port| match who_has(&sandbox, port) {
@@ -176,13 +176,13 @@ fn what_one_gives_up_another_has_in_the_same_run() {
         let found = [one, two, three].map(has).join(" ");
         assert_eq!(found, *expected, "{what}\n{}", run.output);
         for (name, _, container, _) in services.iter().filter(|one| !one.2.is_empty()) {
-            let is = sandbox.the(name)["Name"].as_str().unwrap_or_default().to_owned();
+            let is = sandbox.container(name)["Name"].as_str().unwrap_or_default().to_owned();
             assert_eq!(is, sandbox.fill(&format!("/SANDBOX-{container}")), "{what}");
         }
         sandbox.settled();
     }
 
-    // Nothing is given up for one that cannot be made.
+    // A port is not released for a compose service that cannot be created.
     let before = sandbox.ids();
     let missing = "pull_policy: missing".to_owned();
     let next = stack(&[
@@ -198,20 +198,20 @@ fn what_one_gives_up_another_has_in_the_same_run() {
     sandbox.only_changed(&before, &[]);
     assert_eq!(who_has(&sandbox, two), "web");
 
-    // A swap of which one half goes bad is undone as a whole.
-    let was = ["web", "side"].map(|name| sandbox.essence(name));
+    // A swap of which one half fails is rolled back as a whole.
+    let was = ["web", "side"].map(|name| sandbox.restorable_state(name));
     let bad =
         [("web", three, "y", ""), ("side", two, "x", ""), ("a", one, "", "depends_on: [web]")];
     let bad = stack(&bad).replace("while :; do echo side", "exit 3; while :; do echo side");
     sandbox.commit(&[("compose.yaml", &bad)], "A swap with a bad half");
     let run = sandbox.renew(["sync", "--json"]).expect(2);
     assert_eq!(run.json()["services"][0]["result"], "rolled_back", "{run}");
-    assert_eq!(["web", "side"].map(|name| sandbox.essence(name)), was, "{run}");
+    assert_eq!(["web", "side"].map(|name| sandbox.restorable_state(name)), was, "{run}");
     assert_eq!([one, two, three].map(|port| who_has(&sandbox, port)).join(" "), "a web side");
 }
 
 #[test]
-fn an_address_that_one_gives_up_another_has_in_the_same_run() {
+fn fixed_addresses_are_handed_over_in_one_run() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let net = subnet(&sandbox, 3);
@@ -223,8 +223,8 @@ fn an_address_that_one_gives_up_another_has_in_the_same_run() {
         ("begin", ["5", "6", ""], 0),
         ("they swap", ["6", "5", ""], 0),
         ("a new one takes it", ["6", "7", "5"], 1),
-        ("of one that takes any", ["", "7", "6"], 1),
-        ("which is new again", ["5", "6", "7"], 1),
+        ("the old holder gets a dynamic address", ["", "7", "6"], 1),
+        ("all are fixed again", ["5", "6", "7"], 1),
     ] {
         let of = |name: &str, last: &str| {
             format!(
@@ -245,7 +245,7 @@ fn an_address_that_one_gives_up_another_has_in_the_same_run() {
                 continue;
             }
             let path = sandbox.fill("/NetworkSettings/Networks/SANDBOX_default/IPAddress");
-            let found = sandbox.the(name);
+            let found = sandbox.container(name);
             let is = text_at(&found, &path);
             assert_eq!(is, format!("{net}.{last}"), "{what}: {name}\n{}", run.output);
         }

@@ -1,4 +1,4 @@
-//! Values that sops has encrypted reach no new container, and the file that has them is named.
+//! Values encrypted with sops never reach a new container, and the error names the file that has them.
 
 use std::fs;
 
@@ -41,7 +41,7 @@ fn is_blocked_by(sandbox: &Sandbox, file: &str) {
 }
 
 #[test]
-fn ciphertext_reaches_no_first_container() {
+fn ciphertext_blocks_a_first_start() {
     let Some(sandbox) = published() else { return };
     let by_file = stack(1, "env_file: secrets.enc.env");
     sandbox.commit(&[("compose.yaml", &by_file), ("secrets.enc.env", ENCRYPTED)], "By file");
@@ -73,7 +73,7 @@ fn a_container_that_was_taken_over_keeps_its_plain_values() {
     let files = [("compose.yaml", &*stack(1, "env_file: db.env")), ("db.env", ENCRYPTED)];
     sandbox.commit(&files, "Begin");
     sandbox.host_pull();
-    // Another tool decrypts the file for the time of its `up`.
+    // Another tool decrypts the file only while it runs `up`.
     fs::write(sandbox.host.join("db.env"), "DB_PASSWORD='ses$ame'\n").expect("an env file");
     sandbox.compose(["up", "-d"]);
     fs::write(sandbox.host.join("db.env"), ENCRYPTED).expect("an env file");
@@ -84,21 +84,21 @@ fn a_container_that_was_taken_over_keeps_its_plain_values() {
     assert!(plan.stdout.contains("db.env"), "{plan}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.docker(["stop", &sandbox.ids()["db"][0]]);
-    sandbox.plan_then_sync(0).did("db start stopped\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db start stopped\n web none settled");
     let heals = |down: &[&str]| {
         sandbox.docker([down, &[&sandbox.ids()["db"][0]]].concat());
         sandbox.plan_then_sync(1).trouble().says("encrypted_value", &["db.env"], "env_command");
         sandbox.runs(&["db", "web"]);
         assert!(sandbox.has_env("db", "DB_PASSWORD=ses$ame"));
-        assert!(!sandbox.the("db").to_string().contains("ENC["));
+        assert!(!sandbox.container("db").to_string().contains("ENC["));
     };
     heals(&["rm", "-f"]);
 
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &stack(2, "env_file: db.env"))], "Update");
-    sandbox.plan_then_sync(3).did("db none refused\n web none settled");
+    sandbox.plan_then_sync(3).assert_actions("db none refused\n web none settled");
     assert!(sandbox.renew(["accept", "app"]).expect(0).stderr.contains("db.env"));
-    sandbox.plan_then_sync(1).did("db none blocked\n web none settled");
+    sandbox.plan_then_sync(1).assert_actions("db none blocked\n web none settled");
     sandbox.only_changed(&before, &[]);
     heals(&["stop"]);
     heals(&["rm", "-f"]);
@@ -114,9 +114,9 @@ fn a_container_that_ran_with_ciphertext_is_healed_and_not_changed() {
     sandbox.compose(["up", "-d"]);
     sandbox.renew(["sync"]).expect(0);
     sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
-    sandbox.plan_then_sync(0).did("db start missing\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db start missing\n web none settled");
     sandbox.commit(&[("compose.yaml", &stack(2, "env_file: db.env"))], "Update");
-    sandbox.plan_then_sync(1).did("db none blocked\n web none settled");
+    sandbox.plan_then_sync(1).assert_actions("db none blocked\n web none settled");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Beginnings: nothing runs yet, or everything was started by hand.
+//! The first run on a host where nothing runs yet, or where everything was started by hand.
 
 use crate::support::Sandbox;
 use crate::{THREE, three_pushed};
@@ -7,7 +7,7 @@ use crate::{THREE, three_pushed};
 fn a_first_sync_starts_everything() {
     let Some(sandbox) = three_pushed() else { return };
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  start  missing
         db     start  missing
@@ -20,7 +20,7 @@ fn a_first_sync_starts_everything() {
 }
 
 #[test]
-fn a_tree_that_is_not_there_is_cloned_first() {
+fn a_missing_working_tree_is_cloned_first() {
     let Some(sandbox) = three_pushed() else { return };
     let host = sandbox.root().join(sandbox.fill("SANDBOX"));
     std::fs::remove_dir_all(&host).expect("to remove the checkout");
@@ -40,13 +40,13 @@ fn a_tree_that_is_not_there_is_cloned_first() {
 }
 
 #[test]
-fn a_stack_started_by_hand_is_taken_over_without_a_touch() {
+fn a_stack_started_by_hand_is_taken_over_without_a_restart() {
     let Some(sandbox) = three_pushed() else { return };
     sandbox.host_pull();
     sandbox.compose(["up", "-d"]);
     let before = sandbox.ids();
     let run = sandbox.plan_then_sync(0);
-    run.did(
+    run.assert_actions(
         "
         cache  none  adopted
         db     none  adopted
@@ -67,7 +67,7 @@ fn a_taken_over_stack_follows_git_from_then_on() {
     let before = sandbox.ids();
     sandbox.publish("db:2");
     sandbox.commit(&[("compose.yaml", &THREE.replace("db:1", "db:2"))], "db 2");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      settled
         db     recreate  image
@@ -89,7 +89,7 @@ fn a_first_sync_of_an_old_stack_brings_it_to_the_target() {
         .replace("web:1", "web:2")
         .replace("IMAGES/db:1\n", "IMAGES/db:1\n    environment: {LEVEL: debug}\n");
     sandbox.commit(&[("compose.yaml", &newer)], "web 2, and db says more");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none      adopted
         db     recreate  config
@@ -101,11 +101,11 @@ fn a_first_sync_of_an_old_stack_brings_it_to_the_target() {
 }
 
 #[test]
-fn a_sync_from_a_clean_slate_needs_no_state() {
+fn a_sync_after_a_lost_state_takes_the_stack_over_again() {
     let Some(sandbox) = crate::three_running() else { return };
     let before = sandbox.ids();
     std::fs::remove_dir_all(sandbox.state()).expect("a state to lose");
-    sandbox.plan_then_sync(0).did(
+    sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none  adopted
         db     none  adopted
@@ -117,7 +117,7 @@ fn a_sync_from_a_clean_slate_needs_no_state() {
 }
 
 #[test]
-fn one_of_two_services_can_be_named() {
+fn a_sync_can_be_limited_to_one_service() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "services:\n  one:\n    image: IMAGES/web:1\n";

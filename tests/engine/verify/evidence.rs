@@ -1,4 +1,4 @@
-//! What speaks against a change, what does not, and what goes back with it.
+//! Which observations fail the verification of a change, which do not, and what the rollback restores.
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -43,7 +43,7 @@ fn running(stack: &str, more: &serde_json::Value) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// A health endpoint of this host: it says 500 while `web` runs at level two.
+/// A local health endpoint that answers 500 while `web` runs with `LEVEL=two`.
 fn own_endpoint(id: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("its address");
@@ -64,7 +64,7 @@ fn own_endpoint(id: &str) -> String {
 }
 
 #[test]
-fn an_address_that_answered_and_falls_silent_speaks_against_the_change() {
+fn a_local_url_that_stops_answering_fails_the_change() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "web:1"] {
         sandbox.publish(image);
@@ -76,50 +76,50 @@ fn an_address_that_answered_and_falls_silent_speaks_against_the_change() {
     }]));
     sandbox.commit(&[("compose.yaml", &pair(RUN))], "Good");
     sandbox.plan_then_sync(0);
-    let was = sandbox.essence("web");
-    // An address that answers is remembered by the first change after it.
+    let was = sandbox.restorable_state("web");
+    // The next change records that the URL answers.
     sandbox.commit(&[("compose.yaml", &pair("while :; do sleep 2; done"))], "Still good");
     sandbox.plan_then_sync(0);
-    assert_ne!(sandbox.essence("web"), was);
-    let was = sandbox.essence("web");
+    assert_ne!(sandbox.restorable_state("web"), was);
+    let was = sandbox.restorable_state("web");
     let bad = pair("while :; do sleep 2; done").replace("LEVEL: one", "LEVEL: two");
     sandbox.commit(&[("compose.yaml", &bad)], "It says 500");
     let run = sandbox.renew(["sync", "--json"]).expect(2).json();
     assert_eq!(run["services"][0]["error"]["reason"], "local_url");
     assert_eq!(run["services"][0]["result"], "rolled_back");
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
 }
 
 #[test]
-fn a_slow_starter_is_left_alone_and_undone_once_it_turns_unhealthy() {
+fn a_slow_starter_is_left_alone_and_rolled_back_once_it_turns_unhealthy() {
     let Some(sandbox) = running(&pair(RUN), &json!({ "verify": { "timeout": "3s" } })) else {
         return;
     };
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     let slow = format!("{}\n", pair(RUN)).replace(
         "    networks: [back]\n",
         "    networks: [back]\n    healthcheck: {test: [\"CMD\", \"sh\", \"-c\", \"[ -e /ok ]\"], \
          interval: 5s, retries: 1, timeout: 30s, start_period: 25s}\n",
     );
     sandbox.commit(&[("compose.yaml", &slow)], "It takes its time");
-    // Longer than the test wants to wait: the health check says how long it may take.
+    // The `start_period` of the health check is longer than `verify.timeout`.
     let run = sandbox.renew(["sync", "--json"]);
     let result = run.json()["services"][0]["result"].clone();
     match result.as_str() {
         Some("unverified") => {
             wait_for("it to be unhealthy", 300, || {
-                (sandbox.the("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+                (sandbox.container("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
             });
             sandbox.renew(["sync"]).expect(2);
         }
         _ => assert_eq!(result, "rolled_back", "{run}"),
     }
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
     sandbox.plan_then_sync(2).result("app", "quarantined");
 }
 
 #[test]
-fn a_heal_that_does_not_succeed_undoes_nothing() {
+fn a_failed_heal_causes_no_rollback() {
     let main = "[ ! -e /shared/down ] || exit 3; while :; do sleep 1; done";
     let shared = |sandbox: &Sandbox| sandbox.root().join("shared");
     let Some(sandbox) = Sandbox::open() else { return };
@@ -134,12 +134,12 @@ fn a_heal_that_does_not_succeed_undoes_nothing() {
     sandbox.plan_then_sync(0);
     sandbox.commit(&[("compose.yaml", &stack.replace("LEVEL: one", "LEVEL: two"))], "Better");
     sandbox.plan_then_sync(0);
-    // What web needs is down, and so is web.
+    // `web` is down, and cannot start while the flag file exists.
     std::fs::write(shared(&sandbox).join("down"), "").expect("a file");
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     let run = sandbox.renew(["sync", "--json"]).expect(2).json();
     assert_eq!(run["services"][0]["result"], "failed");
-    assert!(sandbox.has_env("web", "LEVEL=two"), "it is not undone");
+    assert!(sandbox.has_env("web", "LEVEL=two"), "it is not rolled back");
     std::fs::remove_file(shared(&sandbox).join("down")).expect("no file");
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["db", "web"]);
@@ -148,9 +148,9 @@ fn a_heal_that_does_not_succeed_undoes_nothing() {
 }
 
 #[test]
-fn what_the_bad_commit_dropped_comes_back_and_what_it_added_goes() {
+fn a_rollback_restores_what_the_commit_removed_and_removes_what_it_added() {
     let Some(sandbox) = running(&pair(RUN), &json!({ "remove_orphans": true })) else { return };
-    let was = ["db", "web"].map(|name| sandbox.essence(name));
+    let was = ["db", "web"].map(|name| sandbox.restorable_state(name));
     let bad = pair("exit 3")
         .replace("  db:\n    image: IMAGES/db:1\n", "  new:\n    image: IMAGES/db:1\n")
         .replace("networks: [back]", "networks: [front]")
@@ -158,7 +158,7 @@ fn what_the_bad_commit_dropped_comes_back_and_what_it_added_goes() {
     sandbox.commit(&[("compose.yaml", &bad)], "Another network, without db, with new, and bad");
     let run = sandbox.renew(["sync", "--json"]).expect(2);
     assert_eq!(run.json()["services"][0]["result"], "rolled_back", "{run}");
-    assert_eq!(["db", "web"].map(|name| sandbox.essence(name)), was, "{run}");
+    assert_eq!(["db", "web"].map(|name| sandbox.restorable_state(name)), was, "{run}");
     sandbox.runs(&["db", "web"]);
     let after = sandbox.ids();
     sandbox.renew(["sync"]).expect(2);
@@ -169,18 +169,18 @@ fn what_the_bad_commit_dropped_comes_back_and_what_it_added_goes() {
 }
 
 #[test]
-fn a_server_that_ends_well_is_no_migration_and_is_undone() {
+fn a_server_that_exits_with_zero_is_not_taken_for_a_one_shot_and_is_rolled_back() {
     let lasting = |main: &str| pair(main).replace("networks: [back]", "ports: ['127.0.0.1::80']");
     let Some(sandbox) = running(&lasting(RUN), &json!({})) else { return };
-    let was = sandbox.essence("web");
+    let was = sandbox.restorable_state("web");
     sandbox.commit(&[("compose.yaml", &lasting("exit 0"))], "It prints its usage");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     sandbox.runs(&["db", "web"]);
-    assert_eq!(sandbox.essence("web"), was);
+    assert_eq!(sandbox.restorable_state("web"), was);
 }
 
 #[test]
-fn what_came_with_a_migration_stays_also_when_it_turns_bad_soon_after() {
+fn a_change_with_a_migration_is_kept_when_it_fails_in_probation() {
     let stack = |level: &str, main: &str| {
         let web = pair(main).replace("networks: [back]", "ports: ['127.0.0.1::80']");
         let init = format!(
@@ -196,8 +196,10 @@ fn what_came_with_a_migration_stays_also_when_it_turns_bad_soon_after() {
     let new = sandbox.ids()["web"].clone();
     sandbox.trigger(&new[0], "echo > /dead");
     wait_for("web to end", 300, || {
-        (sandbox.the("web")["State"]["Status"] == "exited").then_some(())
+        (sandbox.container("web")["State"]["Status"] == "exited").then_some(())
     });
-    sandbox.plan_then_sync(0).did("db none settled\n init none completed\n web start stopped");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("db none settled\n init none completed\n web start stopped");
     assert_eq!(sandbox.ids()["web"], new);
 }

@@ -1,5 +1,5 @@
-//! The application of `tests/programs/notes.sh` on a host: its compose services `web` and `db`, and
-//! what a user does with it.
+//! Drives the application `tests/programs/notes.sh` on a host: its compose services `web` and `db`, and a
+//! user's requests.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddrV4;
@@ -98,8 +98,7 @@ impl<'a> Notes<'a> {
         assert!(reached, "{:?}: web does not restart\n{}", self.host.operator, self.host.logs());
     }
 
-    /// What answers of `web` and these others, and the rows, once `web` has come up and renew has
-    /// run once more.
+    /// The outcome for `web` and `others`, once `web` has come up and renew has run once more.
     pub fn outcome(&self, others: &[(&str, SocketAddrV4)]) -> Outcome {
         let serves = || eventually(|| get(self.address, "/cgi-bin/notes").is_some());
         if !(serves() && {
@@ -112,7 +111,7 @@ impl<'a> Notes<'a> {
         Outcome { answers: answers(servers), rows: self.rows() }
     }
 
-    /// The notes, read past the application.
+    /// The notes, read directly from the store.
     fn rows(&self) -> BTreeSet<String> {
         let sandbox = &self.host.sandbox;
         let rows = match self.store {
@@ -122,7 +121,7 @@ impl<'a> Notes<'a> {
                 let run = ["run", "--rm", "--network=none", "-v", &volume, &image];
                 sandbox.docker(run.into_iter().chain(["sqlite3", "/data/notes.db", SELECT]))
             }
-            Store::Postgres => self.rows_in(text(&sandbox.the("db"), "/Id")),
+            Store::Postgres => self.rows_in(text(&sandbox.container("db"), "/Id")),
         };
         rows.lines().map(str::to_owned).collect()
     }
@@ -130,7 +129,7 @@ impl<'a> Notes<'a> {
     /// The notes in a container of PostgreSQL, one a line, as soon as it answers.
     pub fn rows_in(&self, container: &str) -> String {
         let psql = ["exec", container, "psql", "-XAt", "-h127.0.0.1", "-Upostgres", "-c", SELECT];
-        eventually(|| self.host.sandbox.tries_docker(psql).code == 0);
+        eventually(|| self.host.sandbox.try_docker(psql).code == 0);
         self.host.sandbox.docker(psql)
     }
 }

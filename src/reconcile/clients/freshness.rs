@@ -1,0 +1,134 @@
+//! The facts that a pass takes from other runs, and its demand for fresher ones. Asks nobody.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use super::engine_snapshot::{EngineSnapshot, LatestEngineSnapshot};
+use crate::sys::clock::Clock;
+use crate::sys::exec::{Done, Exec, ExecError, Job};
+
+/// The longest time for which the services of one `renew sync` share a snapshot of the engine.
+const IN_PASS_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The time by which a file may be newer than its timestamp says.
+const FILE_TIME_LAG: TimeDelta = TimeDelta::seconds(1);
+
+/// The origin of what a pass knows about the repository.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Freshness {
+    /// Another pass of the round has read it. This one can only find its service settled.
+    Shared,
+    /// The pass reads the repository, and reuses a recent answer of the remote. It may resolve
+    /// stacks, but changes no container and no file of a service.
+    Local,
+    /// The pass asks the remote, and may act.
+    #[default]
+    Own,
+}
+
+/// The part of one pass in its round. By default it shares nothing.
+#[derive(Default)]
+pub struct Sharing {
+    /// The origin of its facts about the repository.
+    pub freshness: Cell<Freshness>,
+    /// The age up to which it uses the snapshots of others.
+    pub age_max: Cell<Duration>,
+    /// Stands in for git and compose in a [`Freshness::Shared`] pass.
+    pub no_programs: NoPrograms,
+    needed: Cell<Option<Freshness>>,
+    latest: RefCell<Option<Arc<LatestEngineSnapshot>>>,
+    current: RefCell<Option<Arc<EngineSnapshot>>>,
+    is_in_pass: Cell<bool>,
+}
+
+impl Sharing {
+    /// Shares snapshots of the engine with the other passes of a daemon.
+    pub fn join(&self, latest: &Arc<LatestEngineSnapshot>, age_max: Duration) {
+        self.latest.replace(Some(Arc::clone(latest)));
+        self.age_max.set(age_max);
+    }
+
+    /// Shares snapshots of the engine among the services of this pass.
+    pub fn within_pass(&self) {
+        self.join(&Arc::default(), IN_PASS_AGE_MAX);
+        self.is_in_pass.set(true);
+    }
+
+    /// Chooses the snapshot of the engine for a run whose state was last `written` at this time. A
+    /// snapshot that is older would take back what a later run has found.
+    pub fn begin_run(&self, written: Option<DateTime<Utc>>, clock: &dyn Clock) {
+        let latest = self.latest.borrow();
+        let mut snapshot = latest.as_ref().map(|latest| latest.get(self.age_max.get(), clock));
+        snapshot
+            .take_if(|snapshot| written.is_none_or(|at| at >= snapshot.began_at - FILE_TIME_LAG));
+        self.current.replace(snapshot);
+    }
+
+    /// The shared snapshot of the engine, while the present run uses one.
+    pub fn engine_look(&self) -> Option<Arc<EngineSnapshot>> {
+        self.current.borrow().clone()
+    }
+
+    /// Has the present run ask the engine itself from now on.
+    pub fn end_engine_look(&self) {
+        self.current.take();
+    }
+
+    /// Keeps the later runs of this pass from using a snapshot that was taken before now.
+    pub fn expect_change(&self) {
+        self.latest.replace(self.is_in_pass.get().then(Arc::default));
+    }
+
+    /// Asks for the pass to be repeated with fresher facts.
+    pub fn need(&self, freshness: Freshness) {
+        self.needed.set(Some(freshness));
+    }
+
+    /// The facts with which the pass has to be repeated: those that a run asked for, or else local
+    /// ones if [`NoPrograms`] has refused a program.
+    pub(crate) fn needed(&self) -> Option<Freshness> {
+        let needed_program = self.no_programs.0.load(Ordering::SeqCst);
+        self.needed.get().or(needed_program.then_some(Freshness::Local))
+    }
+
+    /// Returns true if the pass has no result and will be repeated.
+    pub fn must_repeat(&self) -> bool {
+        self.needed().is_some()
+    }
+
+    /// Switches to the fresher facts that the pass needed. Returns false if it needed none.
+    pub fn begin_repeat(&self) -> bool {
+        self.needed().inspect(|needed| self.repeat_with(*needed)).is_some()
+    }
+
+    /// Switches to fresher facts, and forgets the demand for them.
+    pub(crate) fn repeat_with(&self, freshness: Freshness) {
+        self.freshness.set(freshness);
+        self.needed.set(None);
+        self.no_programs.0.store(false, Ordering::SeqCst);
+    }
+}
+
+/// Starts no program, and notes that one was needed. Git and compose may only be started by a pass
+/// that has itself checked who can change their configuration.
+#[derive(Default)]
+pub struct NoPrograms(AtomicBool);
+
+impl NoPrograms {
+    /// The instance for handles that are only stored.
+    pub fn unobserved() -> &'static NoPrograms {
+        static UNOBSERVED: NoPrograms = NoPrograms(AtomicBool::new(false));
+        &UNOBSERVED
+    }
+}
+
+impl Exec for NoPrograms {
+    fn run(&self, _: &Job) -> Result<Done, ExecError> {
+        self.0.store(true, Ordering::SeqCst);
+        Err(ExecError::Cancelled)
+    }
+}

@@ -1,0 +1,373 @@
+//! Finds and orders the handovers within a plan: a port, a name, an address or data that one
+//! compose service gives up and another takes. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::{Blocked, Claim, claimed, keeps, may_get};
+use crate::decide::plan::{Action, Reason, ServiceKey, Step};
+use crate::decide::waves::{Condition, Dependencies, reachable};
+use crate::docker::engine::{Container, State};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::model::Model;
+use crate::reconcile::model::data::reaches;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::stack::{Stack, declared};
+
+/// The resolution of a handover whose other half is blocked.
+const FIX_THE_OTHER: &str = "fix what blocks the other service; the next run changes both";
+
+/// A handover of a resource between two compose services of the same plan.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Turn {
+    /// The service that needs the resource.
+    pub taker: ServiceKey,
+    /// The service that has the resource, and no longer needs it once it is replaced.
+    pub giver: ServiceKey,
+    /// The resource, described for a message.
+    pub what: String,
+    /// True if the taker is created first, because the engine might reassign the resource to the
+    /// giver.
+    pub taker_first: bool,
+    /// True if the plan puts the taker off until a later run.
+    pub taker_waits: bool,
+    /// The resolution to report, if the plan leaves the giver as it is.
+    pub stays: Option<&'static str>,
+}
+
+impl Turn {
+    /// Returns the two services in the order of their creation.
+    fn in_order(&self) -> (&ServiceKey, &ServiceKey) {
+        match self.taker_first {
+            true => (&self.taker, &self.giver),
+            false => (&self.giver, &self.taker),
+        }
+    }
+}
+
+/// Lists the handovers of a plan. Includes takers that are put off, so that their givers wait too;
+/// only the `target` has their new definitions.
+pub fn turns(
+    stacks: &[Stack],
+    target: &[Stack],
+    observation: &Observation,
+    actions: &[Action],
+) -> Vec<Turn> {
+    let mut turns = Vec::new();
+    for action in actions {
+        let taker = action.key();
+        let taker_waits = action.step == Step::Nothing && action.reason.puts_off();
+        if !taker_waits && !action.makes() && !action.starts_again() {
+            continue;
+        }
+        let wanted = declared(if taker_waits { target } else { stacks }, &taker);
+        let Some((stack, wanted)) = wanted else { continue };
+        let own: Vec<&Container> = observation.containers_of(&taker).collect();
+        let others = actions.iter().filter(|action| action.step == Step::Recreate).map(Action::key);
+        for giver in others.filter(|giver| *giver != taker) {
+            let Some((giver_stack, definition)) = declared(stacks, &giver) else { continue };
+            let given = observation
+                .containers_of(&giver)
+                .flat_map(|container| claimed(container, &own, stack.model(), wanted))
+                .find(|claim| !keeps(giver_stack.model(), definition, claim));
+            if let Some(claim) = given {
+                let taker_first = may_get(giver_stack.model(), definition, &claim);
+                let (taker, what, stays) = (taker.clone(), claim.to_string(), None);
+                turns.push(Turn { taker, giver, what, taker_first, taker_waits, stays });
+            }
+        }
+        if !taker_waits && !target.is_empty() {
+            let data = new_data(&taker, stack, wanted, observation);
+            turns.extend(still_written(&taker, &data, target, actions));
+        }
+    }
+    turns
+}
+
+/// Lists the data that `taker` will write for the first time while another service writes it, with
+/// that service. The record counts too: a taker without a container may have shared the data.
+pub fn new_data(
+    taker: &ServiceKey,
+    stack: &Stack,
+    wanted: &Value,
+    observation: &Observation,
+) -> Vec<(ServiceKey, Claim)> {
+    let past = observation.record.service(taker);
+    let wrote = past.map(|past| reaches(Model::new(&past.definition), &past.definition["service"]));
+    let wrote = wrote.unwrap_or_default();
+    let own: Vec<&Container> = observation.containers_of(taker).collect();
+    let mut found = Vec::new();
+    for other in &observation.containers {
+        if matches!(other.state, State::Exited | State::Created) || other.belongs_to(taker) {
+            continue;
+        }
+        for claim in claimed(other, &own, stack.model(), wanted) {
+            if matches!(&claim, Claim::Data(data) if !wrote.iter().any(|it| it.overlaps(data))) {
+                found.push((other.key(), claim));
+            }
+        }
+    }
+    found
+}
+
+/// Lists the handovers of `new_data` whose giver stays as it is in this run. The engine refuses a
+/// second user of a port, but it lets two containers write the same data and corrupt it.
+fn still_written(
+    taker: &ServiceKey,
+    new_data: &[(ServiceKey, Claim)],
+    target: &[Stack],
+    actions: &[Action],
+) -> Vec<Turn> {
+    let mut turns = Vec::new();
+    for action in actions.iter().filter(|a| !matches!(a.step, Step::Recreate | Step::Remove)) {
+        let giver = action.key();
+        let theirs = declared(target, &giver);
+        let given = new_data.iter().find(|(writer, claim)| {
+            *writer == giver
+                && !theirs
+                    .is_some_and(|(stack, definition)| keeps(stack.model(), definition, claim))
+        });
+        if let Some((_, claim)) = given {
+            let (taker, what) = (taker.clone(), claim.to_string());
+            let stays = Some(resolution(action.reason));
+            let (taker_first, taker_waits) = (false, false);
+            turns.push(Turn { taker, giver, what, taker_first, taker_waits, stays });
+        }
+    }
+    turns
+}
+
+/// Returns the advice for a handover whose giver keeps its containers for this reason.
+fn resolution(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Orphan => "remove the container that nobody declares, or set `remove_orphans`",
+        Reason::Blocked
+        | Reason::Unverified
+        | Reason::Deferred
+        | Reason::Held
+        | Reason::NeedsBuild
+        | Reason::Paused
+        | Reason::Quarantined
+        | Reason::Refused => FIX_THE_OTHER,
+        Reason::Image
+        | Reason::Env
+        | Reason::Config
+        | Reason::Files
+        | Reason::Dependent
+        | Reason::Missing
+        | Reason::Stopped
+        | Reason::Unhealthy
+        | Reason::Settled
+        | Reason::Adopted
+        | Reason::Unknown
+        | Reason::Completed
+        | Reason::Observed => {
+            "`docker rm -f` the container that has it: the next run recreates it as declared"
+        }
+    }
+}
+
+/// Blocks the other half of each handover that is `stuck`. A giver keeps the resource until its
+/// taker can be created, and a taker waits until the resource is given up.
+pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
+    let mut waits = Blocked::new();
+    loop {
+        let is_stuck = |key: &ServiceKey| stuck.contains(key) || waits.contains_key(key);
+        let next = turns.iter().find_map(|turn| {
+            let Turn { taker, giver, what, stays, .. } = turn;
+            let resolution = stays.unwrap_or(FIX_THE_OTHER);
+            match (is_stuck(taker), is_stuck(giver) || stays.is_some()) {
+                (true, false) => {
+                    let until = format!("{} can be created and take it over", taker.service);
+                    let message = format!("{} keeps {what} until {until}", giver.service);
+                    Some((giver, message, resolution))
+                }
+                (false, true) => {
+                    let first = format!("{} has and cannot give up yet", giver.service);
+                    let message = format!("{} waits for {what}, which {first}", taker.service);
+                    Some((taker, message, resolution))
+                }
+                (true, true) | (false, false) => None,
+            }
+        });
+        let Some((key, message, resolution)) = next else { return waits };
+        waits.insert(key.clone(), Problem::engine(Cause::NotReached, message, resolution));
+    }
+}
+
+/// Adds the order of the handovers to the dependencies of one project. Skips a handover that would
+/// form a cycle, such as a swap or a giver that depends on its taker.
+pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Dependencies {
+    let mut all = depends_on.clone();
+    for (first, then) in turns.iter().map(Turn::in_order) {
+        let are_here = first.project == project && then.project == project;
+        if are_here && !reachable(&first.service, &all).contains(&then.service) {
+            let on = all.entry(then.service.clone()).or_default();
+            on.entry(first.service.clone()).or_insert(Condition::Together);
+        }
+    }
+    all
+}
+
+/// Splits the units of one project into rounds that follow the order of the handovers. The units
+/// of a cycle share the last round.
+pub fn rounds<'n>(
+    units: Vec<Vec<&'n str>>,
+    turns: &[Turn],
+    project: &str,
+) -> Vec<Vec<Vec<&'n str>>> {
+    let comes_after = |unit: &[&str], other: &[&str]| {
+        turns.iter().map(Turn::in_order).any(|(first, then)| {
+            (then.project == project && unit.contains(&&*then.service))
+                && (first.project == project && other.contains(&&*first.service))
+        })
+    };
+    let mut left = units;
+    let mut rounds = Vec::new();
+    while !left.is_empty() {
+        let (now, later): (Vec<_>, Vec<_>) = left
+            .iter()
+            .cloned()
+            .partition(|unit| left.iter().all(|other| other == unit || !comes_after(unit, other)));
+        if now.is_empty() {
+            rounds.push(later);
+            break;
+        }
+        rounds.push(now);
+        left = later;
+    }
+    rounds
+}
+
+/// Lists the other services whose change makes sense only with that of `keys`: their dependents
+/// and handover partners, transitively.
+pub fn bound_to(
+    keys: &BTreeSet<ServiceKey>,
+    depends_on: &BTreeMap<String, Dependencies>,
+    turns: &[Turn],
+) -> BTreeSet<ServiceKey> {
+    let mut bound = keys.clone();
+    loop {
+        let before = bound.len();
+        for (project, dependencies) in depends_on {
+            for (name, on) in dependencies {
+                if on.keys().any(|other| bound.contains(&ServiceKey::new(project, other))) {
+                    bound.insert(ServiceKey::new(project, name));
+                }
+            }
+        }
+        for turn in turns {
+            if bound.contains(&turn.taker) || bound.contains(&turn.giver) {
+                bound.extend([turn.taker.clone(), turn.giver.clone()]);
+            }
+        }
+        if bound.len() == before {
+            return &bound - keys;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use super::{Turn, bound_to, in_turn, rounds, unready};
+    use crate::decide::plan::ServiceKey;
+    use crate::decide::waves::{Condition, Dependencies};
+
+    /// `a<b` reads: a takes what b gives up.
+    fn turns(text: &str) -> Vec<Turn> {
+        let one = |pair: &str| {
+            let (taker, giver) = pair.split_once('<').unwrap();
+            let key = |name: &str| ServiceKey::new("p", name);
+            let (what, taker_first) = ("port 80/tcp".to_owned(), false);
+            let (taker, giver) = (key(taker), key(giver));
+            Turn { taker, giver, what, taker_first, taker_waits: false, stays: None }
+        };
+        text.split_whitespace().map(one).collect()
+    }
+
+    /// `a>b` reads: a depends on b.
+    fn depends(text: &str) -> Dependencies {
+        let mut all = Dependencies::new();
+        for pair in text.split_whitespace() {
+            let (name, on) = pair.split_once('>').unwrap();
+            all.entry(name.into()).or_default().insert(on.into(), Condition::Started);
+        }
+        all
+    }
+
+    fn names(keys: impl IntoIterator<Item = ServiceKey>) -> String {
+        keys.into_iter().map(|key| key.service).collect::<Vec<_>>().join(" ")
+    }
+
+    fn keys(text: &str) -> BTreeSet<ServiceKey> {
+        text.split_whitespace().map(|name| ServiceKey::new("p", name)).collect()
+    }
+
+    #[test]
+    fn a_giver_comes_first_and_a_swap_comes_together() {
+        for (made, taken, expected) in [
+            ("a b c", "", "a b c"),
+            ("a b c", "a<b", "b c | a"),
+            ("a b c", "a<b b<c", "c | b | a"),
+            ("a b c", "a<b b<a", "c | a b"),
+            ("a b", "a<b b<a", "a b"),
+            ("a b c", "a<b b<c c<a", "a b c"),
+            ("a b+c", "c<a", "a | b+c"),
+        ] {
+            let units = made.split_whitespace().map(|unit| unit.split('+').collect()).collect();
+            let rounds = rounds(units, &turns(taken), "p");
+            let round = |units: &Vec<Vec<&str>>| {
+                units.iter().map(|unit| unit.join("+")).collect::<Vec<_>>().join(" ")
+            };
+            let found = rounds.iter().map(round).collect::<Vec<_>>().join(" | ");
+            assert_eq!(found, expected, "{made}, {taken}");
+        }
+    }
+
+    #[test]
+    fn dependencies_have_the_last_word() {
+        let after = |needs: &str, taken: &str, name: &str| {
+            let all = in_turn(&depends(needs), &turns(taken), "p");
+            all.get(name).map(|on| on.keys().cloned().collect::<Vec<_>>().join(" "))
+        };
+        assert_eq!(after("", "a<b", "a").as_deref(), Some("b"));
+        assert_eq!(after("b>a", "a<b", "a"), None, "the giver needs its taker");
+        assert_eq!(after("b>c c>a", "a<b", "a"), None, "also through others");
+        assert_eq!(after("a>b", "a<b", "a").as_deref(), Some("b"));
+        assert_eq!(after("", "a<b b<a", "b"), None, "a swap is no order");
+    }
+
+    #[test]
+    fn both_halves_happen_or_none() {
+        for (taken, stuck, waits) in [
+            ("", "a", ""),
+            ("a<b", "a", "b"),
+            ("a<b", "b", "a"),
+            ("a<b", "c", ""),
+            ("a<b b<c", "a", "b c"),
+            ("a<b b<c", "c", "a b"),
+            ("a<b b<a", "b", "a"),
+        ] {
+            let found = unready(&turns(taken), &keys(stuck));
+            assert_eq!(names(found.into_keys()), waits, "{taken}, {stuck} is stuck");
+        }
+    }
+
+    #[test]
+    fn a_change_is_bound_to_its_handover_partners() {
+        for (needs, taken, of, bound) in [
+            ("", "", "a", ""),
+            ("web>db mail>web", "", "db", "mail web"),
+            ("web>db", "", "web", ""),
+            ("web>db", "proxy<web", "db", "proxy web"),
+            ("", "a<b c<b", "a", "b c"),
+        ] {
+            let all = BTreeMap::from([("p".to_owned(), depends(needs))]);
+            let found = bound_to(&keys(of), &all, &turns(taken));
+            assert_eq!(names(found), bound, "{needs}, {taken}, {of}");
+        }
+    }
+}
