@@ -96,7 +96,7 @@ fn the_reference_explains_every_json_key_of_the_other_commands() {
     for source in [
         "src/cli/history.rs",
         "src/cli/accept.rs",
-        "src/cli/why/story.rs",
+        "src/cli/why/explanation.rs",
         "src/status/releases.rs",
         "src/status/needs_human.rs",
         "src/status/live.rs",
