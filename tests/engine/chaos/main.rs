@@ -171,7 +171,7 @@ fn run_row(row: Row, world: &mut Option<World>, failures: &Mutex<Vec<String>>) -
     tally
 }
 
-/// The table of docs/reliability.md.
+/// Prints the totals by route and kind of effect.
 fn print(tallies: &BTreeMap<String, Tally>) {
     let mut sums: BTreeMap<(Route, &str), Tally> = BTreeMap::new();
     for (name, tally) in tallies {
