@@ -33,7 +33,7 @@ impl Scenario {
         let stride = std::env::var("STRIDE").map_or(8, |text| text.parse().expect("a number"));
         for (source, moment, victim) in rows {
             let lane = |number| {
-                let point = |nth| Point { route: Route::Undo, source, nth, moment, victim };
+                let point = |nth| Point { route: Route::Rollback, source, nth, moment, victim };
                 (1..)
                     .step_by(stride)
                     .skip(number)
@@ -49,10 +49,10 @@ impl Scenario {
     /// Returns false if the run has fewer effects.
     fn survives(&self, point: Point) -> bool {
         let Some(sandbox) = host(&json!({})) else { return false };
-        let traps = Traps::lay(&sandbox, None);
+        let traps = Traps::install(&sandbox, None);
         sandbox.amend_config(|config| config["docker"] = json!({ "host": traps.engine() }));
         (self.prepare)(&sandbox);
-        let killed = traps.hunt(&sandbox, point);
+        let killed = traps.sync_with_fault(&sandbox, point);
         assert!(killed.reached || point.nth > 1, "{point}: nothing was killed\n{}", killed.output);
         let [first, second] = [(); 2].map(|()| sandbox.renew(["sync"]));
         let log = format!("{point}\n{}\n{first}\n{second}", killed.output);

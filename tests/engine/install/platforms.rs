@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::install::debian_package as package;
+use crate::install::debian_package;
 use crate::operator::doctor::{ONE, finds, one_pulled, shell};
 use crate::support::{Sandbox, wait_for};
 
