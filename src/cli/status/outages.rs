@@ -1,5 +1,5 @@
-//! Checks the stored status against the engine. Without a daemon, nobody has looked at the
-//! containers since the last run. Changes nothing, and does not wait long for the engine.
+//! Adds the containers that are down to the stored status. Without a daemon nobody has looked at
+//! them since the last run, so the engine is asked. Does not wait long for it.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
@@ -25,6 +25,9 @@ pub fn add(status: &mut HostStatus, config: Config) {
     let services = status.services.iter().filter(|service| is_believed_to_run(service));
     let records: Vec<_> = services.map(|one| (one.name.clone(), one.record.clone())).collect();
     if status.live.is_some() || records.is_empty() {
+        for (name, record) in &records {
+            recorded_stops(record).for_each(|stop| report(status, name, &stop));
+        }
         return;
     }
     let names: Vec<String> = records.iter().map(|(name, _)| name.clone()).collect();
@@ -40,6 +43,16 @@ pub fn add(status: &mut HostStatus, config: Config) {
     } else if status.needs_human.iter().all(|part| Cause::from_key(&part.reason) != problem.cause) {
         status.needs_human.push(problem.into());
     }
+}
+
+/// The stops on purpose that the last run has left alone, except those of a tool.
+fn recorded_stops(record: &Record) -> impl Iterator<Item = Incident> {
+    record.services().filter_map(|(key, known)| {
+        let at = known.containers.iter().find_map(|id| record.stopped.get(id).copied())?;
+        let by_tool = record.left_down.iter().any(|entry| entry.compose_service == key.service);
+        let (compose_service, what) = (key.service, IncidentKind::Stopped);
+        (!by_tool).then_some(Incident { compose_service, what, at: Some(at) })
+    })
 }
 
 fn silence() -> Problem {

@@ -191,6 +191,8 @@ fn healing_on_events_obeys_heal_pause_and_heal_on_events() {
     let listening = Listening::start(&sandbox, json!({ "per_service": per_service }), 0);
     let ids = sandbox.ids();
     wakes_a_run(&sandbox, || sandbox.docker(["stop", &ids["db"][0]]));
+    sandbox.renew(["status", "--check"]).expect(0);
+    sandbox.renew(["status"]).shows(&["Warnings:", "db is down: stopped"]);
     wakes_a_run(&sandbox, || sandbox.docker(["kill", &ids["cache"][0]]));
     sandbox.renew(["pause", "app"]).expect(0);
     wakes_a_run(&sandbox, || sandbox.docker(["kill", &ids["web"][0]]));
