@@ -158,8 +158,9 @@ fn a_handover_works_under_the_daemon() {
     daemon.terminate();
     let said = daemon.finish().expect(0).stderr;
     // The only expected problem is that the compose files are missing before the first push.
-    let trouble = said.lines().filter(|line| line.contains("WARN") && !line.contains("goes on"));
-    assert_eq!(trouble.filter(|line| !line.contains("has no file")).count(), 0, "{said}");
+    let warnings =
+        said.lines().filter(|line| line.contains("WARN") && !line.contains("ticks skipped"));
+    assert_eq!(warnings.filter(|line| !line.contains("has no file")).count(), 0, "{said}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.settled();
 }
