@@ -138,7 +138,7 @@ fn why_and_status_tell_outside_causes_from_changes_by_renew() {
     let why = sandbox.renew(["why", "app"]).expect(0);
     for part in [
         "Not caused by renew: web: exit 137 (",
-        "Not caused by renew: cache: stopped by a person or a program (",
+        "Not caused by renew: cache: stopped by a person or a program",
         "Not caused by renew: db: its container is gone",
     ] {
         assert!(why.stdout.contains(part), "{part}\n{why}");
