@@ -54,6 +54,7 @@ pub mod value;
 
 pub mod callers;
 mod cross_checks;
+pub(crate) mod default_files;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod host;
