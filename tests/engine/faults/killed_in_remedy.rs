@@ -2,28 +2,33 @@
 //! restarting a dependent, and the last try. Each point gets a host of its own, so only every
 //! eighth is run; `make chaos` runs all with `STRIDE=1`.
 
+use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use serde_json::json;
 
 use crate::chaos::{Call, Moment, Point, Route, Source, Traps, Victim};
-use crate::support::{Sandbox, free_address, wait_for};
-use crate::verify::local_url::{PROXY, SERVE};
-use crate::verify::slow_start::{IDLE, host, push, script_of, service, sync};
+use crate::rollback::extent::push_a_migration_with_a_bad_dependent;
+use crate::support::{Sandbox, free_address, text};
+use crate::verify::local_url::push_a_new_address_behind_a_proxy;
+use crate::verify::slow_start::{host, late_database, push, script_of, sync};
 
-const DATA: &str = "volumes: [\"../data:/data\"]";
 /// The points of one source that run side by side.
 const LANES: usize = 3;
 
 /// A change that needs a remedy.
-struct Scenario {
+struct Scenario<'a> {
     /// Deploys the old version, and pushes the new one.
     prepare: fn(&Sandbox),
     /// The exit code of a run once all is over.
     code: i32,
     /// The compose services that run in the end, with their versions.
     versions: &'static [(&'static str, u32)],
+    /// Looks for the effect of the remedy, given the output of the runs.
+    examine: &'a (dyn Fn(&Sandbox, &str) + Sync),
 }
 
-impl Scenario {
+impl Scenario<'_> {
     /// Kills the run after each of its requests to the engine, and before each file that it stores.
     fn survives_each_kill(&self) {
         let rows = [
@@ -63,6 +68,7 @@ impl Scenario {
             assert!(script.starts_with(&format!(": {version};")), "{name} runs {script}: {log}");
         }
         assert_eq!(sandbox.containers().len(), self.versions.len(), "{log}");
+        (self.examine)(&sandbox, &log);
         let before = sandbox.ids();
         sandbox.renew(["sync"]).expect(self.code);
         sandbox.only_changed(&before, &[]);
@@ -77,18 +83,11 @@ fn set_timeout(sandbox: &Sandbox, timeout: &str) {
 #[test]
 fn a_migrated_service_goes_forward_again_after_any_kill() {
     let prepare = |sandbox: &Sandbox| {
-        let web =
-            |version, first| service("web", &format!(": {version}; {first}; {IDLE}"), &[DATA]);
-        let exporter = |script: &str| service("exporter", script, &["depends_on: [web]"]);
         set_timeout(sandbox, "6s");
-        push(
-            sandbox,
-            &[&web(1, "[ ! -e /data/new ] || exit 9"), &exporter(&format!(": 1; {IDLE}"))],
-        );
-        sync(sandbox, 0, "changed");
-        push(sandbox, &[&web(2, "echo >/data/new"), &exporter("exit 2")]);
+        push_a_migration_with_a_bad_dependent(sandbox);
     };
-    Scenario { prepare, code: 2, versions: &[("exporter", 1), ("web", 2)] }.survives_each_kill();
+    let versions = &[("exporter", 1), ("web", 2)];
+    Scenario { prepare, code: 2, versions, examine: &|_, _| () }.survives_each_kill();
 }
 
 #[test]
@@ -98,34 +97,36 @@ fn a_proxy_with_an_old_address_is_restarted_after_any_kill() {
         sandbox.amend_config(|config| {
             config["services"][0]["health"] = json!({ "local_url": format!("http://{address}/") });
         });
-        let ports = format!("ports: [\"{address}:80\"]");
-        let proxy = service("proxy", &format!(": 1; {PROXY}"), &[&ports, "depends_on: [api]"]);
-        let api = |version, more| service("api", &format!(": {version}; {SERVE}; {IDLE}"), &[more]);
-        push(sandbox, &[&service("first", IDLE, &[]), &api(1, "depends_on: [first]"), &proxy]);
-        sync(sandbox, 0, "changed");
-        wait_for("an answer", 300, || sandbox.record()["local_url_answered"].as_str().map(drop));
-        // The lowest address becomes free.
-        push(sandbox, &[&api(2, "init: false"), &proxy]);
-        sandbox.compose(["rm", "-sf", "first"]);
+        push_a_new_address_behind_a_proxy(sandbox, &format!("ports: [\"{address}:80\"]"));
     };
-    Scenario { prepare, code: 0, versions: &[("api", 2), ("proxy", 1)] }.survives_each_kill();
+    let examine = &|sandbox: &Sandbox, log: &str| {
+        let address = sandbox.docker(["port", text(&sandbox.container("proxy"), "/Id"), "80"]);
+        let url = format!("http://{}/", address.trim());
+        let answer =
+            Command::new("curl").args(["-sf", "-m", "30", "--noproxy", "*", &url]).output();
+        assert_eq!(answer.expect("curl").stdout, b"hi\n", "the proxy is silent: {log}");
+    };
+    let versions = &[("api", 2), ("proxy", 1)];
+    Scenario { prepare, code: 0, versions, examine }.survives_each_kill();
 }
 
 #[test]
 fn a_container_that_waited_for_its_database_stays_after_any_kill() {
     let prepare = |sandbox: &Sandbox| {
-        let stack = |version, seconds| {
-            let db =
-                format!(": {version}; rm -f /data/up; sleep {seconds}; echo >/data/up; {IDLE}");
-            let web = format!(": {version}; [ -e /data/up ] || exit 1; {IDLE}");
-            [service("db", &db, &[DATA]), service("web", &web, &[DATA, "depends_on: [db]"])]
-                .concat()
-        };
         set_timeout(sandbox, "26s");
-        push(sandbox, &[&stack(1, 0)]);
+        push(sandbox, &[&late_database(1, 0).concat()]);
         sync(sandbox, 0, "changed");
         // The engine restarts it some 16 and 30 seconds after the first crash.
-        push(sandbox, &[&stack(2, 20)]);
+        push(sandbox, &[&late_database(2, 20).concat()]);
     };
-    Scenario { prepare, code: 0, versions: &[("db", 2), ("web", 2)] }.survives_each_kill();
+    let n_last_tries = AtomicUsize::new(0);
+    // Only a start by renew resets the count. After a kill the engine may come first.
+    let examine = &|sandbox: &Sandbox, _: &str| {
+        let had_last_try = sandbox.container("web")["RestartCount"] == 0;
+        n_last_tries.fetch_add(usize::from(had_last_try), Ordering::SeqCst);
+    };
+    let versions = &[("db", 2), ("web", 2)];
+    Scenario { prepare, code: 0, versions, examine }.survives_each_kill();
+    let is_left_out = host(&json!({})).is_none();
+    assert!(n_last_tries.into_inner() > 0 || is_left_out, "no run came to the last try");
 }

@@ -77,13 +77,18 @@ fn a_good_service_is_rolled_back_if_related_or_if_on_failure_says_so() {
     });
 }
 
+/// Deploys version 1 of `web` and `exporter`, and pushes a good `web` with an `exporter` that crashes.
+pub fn push_a_migration_with_a_bad_dependent(sandbox: &Sandbox) {
+    let relation = ["depends_on: [web]"];
+    push(sandbox, &[&web(1, &[]), &plain("exporter", 1, &relation)]);
+    sync(sandbox, 0, "changed");
+    push(sandbox, &[&web(2, &[]), &service("exporter", "exit 2", &relation)]);
+}
+
 #[test]
 fn a_good_service_whose_old_version_fails_goes_forward_again() {
     let Some(sandbox) = host(&quick()) else { return };
-    let relation = ["depends_on: [web]"];
-    push(&sandbox, &[&web(1, &[]), &plain("exporter", 1, &relation)]);
-    sync(&sandbox, 0, "changed");
-    push(&sandbox, &[&web(2, &[]), &service("exporter", "exit 2", &relation)]);
+    push_a_migration_with_a_bad_dependent(&sandbox);
     let notes = sync(&sandbox, 2, "rolled_back")["notes"].to_string();
     assert!(
         notes.contains("web went forward again") && notes.contains("went back: exporter\""),

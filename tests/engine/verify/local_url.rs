@@ -7,11 +7,10 @@ use crate::support::{Sandbox, free_address, wait_for};
 use crate::verify::slow_start::{IDLE, host, push, script_of, service, sync};
 
 /// A proxy for `api` that looks the address up once, as nginx does.
-pub const PROXY: &str = "\
+const PROXY: &str = "\
     until a=$(busybox nslookup -type=a api. | busybox awk '/^Address/ {a=$2} END {print a}'); \
     [ \"${a%:53}\" = \"$a\" ]; do sleep 1; done; exec busybox nc -ll -p 80 -e busybox nc -w 2 $a 80";
-pub const SERVE: &str =
-    "busybox mkdir -p /www; echo hi >/www/index.html; busybox httpd -p 80 -h /www";
+const SERVE: &str = "busybox mkdir -p /www; echo hi >/www/index.html; busybox httpd -p 80 -h /www";
 
 /// A sandbox with a `local_url`, and the `ports:` line that publishes its address.
 fn guarded(more: &Value) -> Option<(Sandbox, String)> {
@@ -60,18 +59,22 @@ fn a_signal_that_silences_the_url_is_rolled_back() {
     sync(&sandbox, 2, "quarantined");
 }
 
+/// Deploys `api` behind `proxy`, and pushes a version 2 of `api` that will get another address.
+pub fn push_a_new_address_behind_a_proxy(sandbox: &Sandbox, ports: &str) {
+    let proxy = service("proxy", &format!(": 1; {PROXY}"), &[ports, "depends_on: [api]"]);
+    let api = |version, more| service("api", &format!(": {version}; {SERVE}; {IDLE}"), &[more]);
+    push(sandbox, &[&service("first", IDLE, &[]), &api(1, "depends_on: [first]"), &proxy]);
+    sync(sandbox, 0, "changed");
+    wait_for("an answer", 300, || sandbox.record()["local_url_answered"].as_str().map(drop));
+    // The lowest address becomes free.
+    push(sandbox, &[&api(2, "init: false"), &proxy]);
+    sandbox.compose(["rm", "-sf", "first"]);
+}
+
 #[test]
 fn a_proxy_that_keeps_the_old_address_is_named_and_restarted_once() {
     let Some((sandbox, ports)) = guarded(&json!({})) else { return };
-    let proxy = service("proxy", PROXY, &[&ports, "depends_on: [api]"]);
-    let first = service("first", IDLE, &[]);
-    let api = |version, more| service("api", &format!(": {version}; {SERVE}; {IDLE}"), &[more]);
-    push(&sandbox, &[&first, &api(1, "depends_on: [first]"), &proxy]);
-    sync(&sandbox, 0, "changed");
-    wait_for("an answer", 300, || sandbox.record()["local_url_answered"].as_str().map(drop));
-    // The lowest address becomes free.
-    push(&sandbox, &[&api(2, "init: false"), &proxy]);
-    sandbox.compose(["rm", "-sf", "first"]);
+    push_a_new_address_behind_a_proxy(&sandbox, &ports);
     let before = sandbox.ids();
     let notes = sync(&sandbox, 0, "changed")["notes"].to_string();
     assert!(notes.contains("proxy was restarted") && notes.contains("restart: true"), "{notes}");

@@ -185,9 +185,9 @@ fn one_restart_starts_the_soak_over() {
 }
 
 /// `web` exits until `db` has been up for `seconds`.
-fn late_database(version: u32, seconds: u32) -> [String; 2] {
-    let db = format!("rm -f /data/up; sleep {seconds}; echo >/data/up; : {version}; {IDLE}");
-    let web = format!("[ -e /data/up ] || exit 1; : {version}; {IDLE}");
+pub fn late_database(version: u32, seconds: u32) -> [String; 2] {
+    let db = format!(": {version}; rm -f /data/up; sleep {seconds}; echo >/data/up; {IDLE}");
+    let web = format!(": {version}; [ -e /data/up ] || exit 1; {IDLE}");
     [service("db", &db, &[DATA]), service("web", &web, &[DATA, "depends_on: [db]"])]
 }
 
