@@ -9,6 +9,7 @@ use super::signals::Signals;
 use super::{load, output};
 use crate::config::{ConfigFile, risks};
 use crate::doctor::{self, Finding, Severity};
+use crate::reconcile;
 use crate::sys::clock::SystemClock;
 
 /// The `doctor` command.
@@ -99,6 +100,7 @@ fn examine(file: Option<&ConfigFile>, signals: &Signals, report: &mut dyn FnMut(
         Some(config) => clients(&clock, config, stop),
         None => default_clients(&clock, stop),
     };
+    let config = config.map(|config| reconcile::with_incoming_folders(&clients, config));
     doctor::examine(&clients, config.as_ref(), report);
 }
 

@@ -226,6 +226,7 @@ impl ParkedRun for ServiceRun {
         match self.advance() {
             Ok(Synced::Done(report)) => JobResult::Done(report),
             Ok(Synced::ConfigMoved(_)) => JobResult::ConfigMoved,
+            Ok(Synced::FoldersChanged(_)) => JobResult::FoldersChanged,
             Err(wakeup) => JobResult::Parked(wakeup, self),
         }
     }

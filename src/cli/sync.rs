@@ -255,7 +255,7 @@ fn warn_of_other_hosts(config: &Config, args: &SyncArgs) {
     }
 }
 
-/// Syncs, and starts over once if the fetch brings a new configuration.
+/// Syncs, and starts over once if the fetch brings a new configuration or other stack folders.
 pub fn sync(
     clients: &Clients<'_>,
     first: UsableConfig,
@@ -269,18 +269,22 @@ pub fn sync(
         return Err(first.errors_and(problem.clone()));
     }
     let request = pass_request(&first.config, args, Restart::Allowed);
-    let moved = match reconcile::sync(clients, &request) {
+    let (moved, second) = match reconcile::sync(clients, &request) {
         Synced::Done(mut report) => {
             report.problems.extend(missing);
             return Ok(finish(first, report, args));
         }
-        Synced::ConfigMoved(moved) => moved,
+        Synced::ConfigMoved(moved) => {
+            log::info!("{} came with the fetch: starting again with it", file.path.display());
+            (moved, load_config(file, args)?)
+        }
+        Synced::FoldersChanged(moved) => {
+            (moved, UsableConfig { config: first.config.with_known_folders(), ..first })
+        }
     };
-    log::info!("{} came with the fetch: starting again with it", file.path.display());
-    let second = load_config(file, args)?;
     let mut report = match reconcile::sync(clients, &final_request(&second, args)?) {
         Synced::Done(report) => report,
-        Synced::ConfigMoved(_) => Report::default(),
+        Synced::ConfigMoved(_) | Synced::FoldersChanged(_) => Report::default(),
     };
     // The report starts at the commit before the first attempt.
     if let Some(commit) = &mut report.commit {
@@ -298,6 +302,11 @@ fn plan(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> PassResu
 
 /// The configuration that the next sync would work from.
 pub fn incoming(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> UsableConfig {
+    let usable = incoming_file(clients, first, args);
+    UsableConfig { config: reconcile::with_incoming_folders(clients, usable.config), ..usable }
+}
+
+fn incoming_file(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> UsableConfig {
     let incoming = reconcile::incoming_config(clients, &first.config).ok().flatten();
     match incoming.map(|text| config::parse(&text, &first.config.path)) {
         None => first,
@@ -321,7 +330,8 @@ pub fn incoming(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> 
 fn fetch_brings_services(clients: &Clients<'_>, config: &Config, args: &SyncArgs) -> bool {
     let incoming = reconcile::incoming_config(clients, config).ok().flatten();
     let loaded = incoming.and_then(|text| config::parse(&text, &config.path).ok());
-    loaded.is_some_and(|loaded| unknown(&loaded.config, args).is_none())
+    let config = loaded.map_or_else(|| config.clone(), |loaded| loaded.config);
+    unknown(&reconcile::with_incoming_folders(clients, config), args).is_none()
 }
 
 /// The problem for the first named service that the configuration lacks.

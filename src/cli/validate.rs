@@ -135,7 +135,7 @@ where
 {
     let path = &file.path;
     let loaded = match config::load(file) {
-        Ok(loaded) => loaded,
+        Ok(loaded) => config::discover::with_working_tree(loaded, path),
         Err(LoadError { errors }) => return ValidationReport { errors, ..Default::default() },
     };
     let checked = disk::check(&loaded, path);

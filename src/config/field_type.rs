@@ -138,7 +138,7 @@ impl FieldType {
                 json!({"type": ["string", "integer"], "pattern": pattern, "minimum": 0})
             }
             Self::Name => text(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"),
-            Self::Project => text(r"^[a-z0-9][a-z0-9_-]*$"),
+            Self::Project => text(r"^([a-z0-9]|\{name\})([a-z0-9_-]|\{name\})*$"),
             Self::RepoPath => text(r"^[^/]"),
             Self::EngineHost => text(r"^unix:///"),
             Self::Url => text(r"^https?://[^\s]+$"),

@@ -106,7 +106,12 @@ pub fn unit_of(path: &Path) -> Option<String> {
 /// # Errors
 /// A file that cannot be read, that others can write (as root), or that is not valid.
 pub fn load(file: &ConfigFile) -> Result<Loaded, LoadError> {
-    read(file).and_then(|text| parse(&text, &file.path)).map_err(|errors| LoadError { errors })
+    let loaded = read(file).and_then(|text| parse(&text, &file.path));
+    loaded.map(with_known_folders).map_err(|errors| LoadError { errors })
+}
+
+fn with_known_folders(loaded: Loaded) -> Loaded {
+    Loaded { config: loaded.config.with_known_folders(), ..loaded }
 }
 
 /// Loads a configuration file, or the copy that last loaded from the same path. Never writes: the
@@ -114,11 +119,11 @@ pub fn load(file: &ConfigFile) -> Result<Loaded, LoadError> {
 pub fn load_or_last_good(file: &ConfigFile) -> LoadResult {
     let (path, text) = (&file.path, read(file));
     let errors = match text.as_deref().map_err(Clone::clone).and_then(|text| parse(text, path)) {
-        Ok(loaded) => return LoadResult::Good(loaded),
+        Ok(loaded) => return LoadResult::Good(with_known_folders(loaded)),
         Err(errors) => errors,
     };
     match stored(path, &text.unwrap_or_default()) {
-        Some(loaded) => LoadResult::LastGood { loaded, errors },
+        Some(loaded) => LoadResult::LastGood { loaded: with_known_folders(loaded), errors },
         None => LoadResult::Bad(errors),
     }
 }

@@ -35,12 +35,29 @@ impl Config {
 
     /// Lists name and compose files of the services of this host, relative to the working tree.
     pub fn files_here(&self) -> BTreeMap<String, BTreeSet<String>> {
+        self.files_by_service(|_| None)
+    }
+
+    /// The same, with the files by which a service finds the state that it had under another name.
+    pub(crate) fn identifying_files(&self) -> BTreeMap<String, BTreeSet<String>> {
+        self.files_by_service(|service| {
+            let moved = service.discovered.as_ref()?.continues()?;
+            Some(Path::new(&moved.folder).join(&moved.file))
+        })
+    }
+
+    fn files_by_service(
+        &self,
+        instead: fn(&Service) -> Option<PathBuf>,
+    ) -> BTreeMap<String, BTreeSet<String>> {
         let (top, dir) = (tree_top(&self.repo.dir), self.repo.dir.canonicalize());
         let dir = dir.unwrap_or_else(|_| self.repo.dir.clone());
         let base = dir.strip_prefix(&top).map(Path::to_path_buf).unwrap_or_default();
         let mut services = BTreeMap::new();
         for service in self.here() {
-            let files = service.stacks.iter().flatten();
+            let instead = instead(service);
+            let own = service.stacks.iter().flatten().filter(|_| instead.is_none());
+            let files = own.chain(&instead);
             let files = files.map(|file| base.join(file).to_string_lossy().into_owned());
             services.insert(service.name.to_string(), files.collect());
         }
@@ -67,6 +84,9 @@ impl Config {
             format!("there is no service `{}` in {}", name.escape_debug(), self.path.display());
         let resolution = match nearest(name, names.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
+            None if self.discovers() => {
+                "`renew status` lists them; a pushed folder is known after the next run".to_owned()
+            }
             None if names.len() <= NAMES_MAX => format!("it has {}", names.join(", ")),
             None => "`renew validate` lists them".to_owned(),
         };

@@ -9,9 +9,12 @@ use crate::sys::path::normal;
 use std::path::{Path, PathBuf};
 
 use diagnostic::{Lines, Sink};
+use discover::Discovery;
 use json::Node;
 use read::{Found, Reader};
 use stack::Mark;
+use value::choice::OnRemoved;
+use value::folder_pattern::FolderPattern;
 use value::{ValueError, path};
 
 pub use diagnostic::{Diagnostic, Extent};
@@ -39,6 +42,7 @@ pub use value::window::Window;
 pub use windows::missed_windows;
 
 pub mod diagnostic;
+pub(crate) mod discover;
 pub mod disk;
 pub mod field_type;
 pub mod fields;
@@ -109,8 +113,11 @@ pub struct Config {
     pub push: PushSettings,
     /// The updates of renew itself.
     pub self_update: SelfUpdate,
-    /// The services in the order of the file, those of other hosts included.
+    /// The written services in the order of the file, those of other hosts included. After them
+    /// come those that `discover` has found; [`parse`] alone finds none.
     pub services: Vec<Service>,
+    /// The entries with `discover`.
+    pub discovery: Discovery,
 }
 
 /// A configuration with its source text and warnings.
@@ -207,7 +214,9 @@ fn read_document(
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
     let absolute = normal(&absolute);
     let dir = absolute.parent().unwrap_or(Path::new("/")).to_path_buf();
-    let services = read_services(root, &dir, sink, marks);
+    let mut discovery = Discovery::default();
+    let services = read_services(root, &dir, sink, marks, &mut discovery);
+    let n_services = services.as_ref().filter(|_| discovery.entries.is_empty()).map(Vec::len);
     let mut reader = Reader::of_document(root, sink);
     reader.optional("requires", |text| {
         semver::VersionReq::parse(text)
@@ -220,7 +229,7 @@ fn read_document(
         heal_on_events: reader.flag_or_preset("heal_on_events"),
         run_on_start: reader.flag_or_preset("run_on_start"),
         log_format: reader.text("log_format", LogFormat::parse),
-        workers: workers.unwrap_or_else(|| services.as_ref().map_or(1, Vec::len).clamp(1, 4)),
+        workers: workers.unwrap_or(n_services.unwrap_or(usize::MAX).clamp(1, 4)),
         docker: host::read_docker(&mut reader, &dir),
         control_socket: host::read_socket(&mut reader, &dir, &state_dir),
         listen: listen::read(&mut reader, &dir),
@@ -231,6 +240,7 @@ fn read_document(
         push: push::read(&mut reader),
         self_update: self_update::read(&mut reader),
         services: services?,
+        discovery,
         path: absolute,
         repo,
         state_dir,
@@ -253,6 +263,7 @@ fn read_services(
     dir: &Path,
     sink: &mut Sink,
     marks: &mut Vec<Mark>,
+    discovery: &mut Discovery,
 ) -> Option<Vec<Service>> {
     let defaults = root.get("defaults");
     if let Some(node) = defaults {
@@ -261,13 +272,15 @@ fn read_services(
         service::read_policy_only(&mut reader, dir);
         reader.optional("pre_script", path::in_repository);
         reader.optional("clean_script", path::in_repository);
+        reader.set("exclude", FolderPattern::parse);
+        reader.optional("on_removed", OnRemoved::parse);
     }
     let mut document = Reader::of_document(root, sink);
     let entries = document.objects("services");
     match document.find("services") {
         None => document.missing("services"),
         Some(found) if found.node.items().is_empty() && found.node.noun() == "a list" => {
-            let hint = "a service needs \"name\" and \"compose_files\"";
+            let hint = "a service needs \"name\" and \"compose_files\", or \"discover\"";
             sink.error(found.node.offset, found.path, ValueError::new("names no service", hint));
         }
         Some(_) => {}
@@ -281,13 +294,16 @@ fn read_services(
     }
     let mut services = Vec::with_capacity(entries.len());
     let mut origins = Vec::with_capacity(entries.len());
-    for (index, entry) in entries.into_iter().enumerate() {
+    for entry in entries {
         let mut reader = Reader::of_entry(entry.clone(), defaults, "services[].", sink);
-        if let Some(service) = service::read(&mut reader, index, dir, marks) {
+        if reader.find("discover").is_some() {
+            discovery.entries.extend(discover::read(&mut reader, dir));
+        } else if let Some(service) = service::read(&mut reader, services.len(), dir, marks) {
             services.push(service);
             origins.push(entry);
         }
     }
+    discover::fill_in_names(&mut services, marks, discovery);
     cross_checks::check(&services, &origins, sink);
     Some(services)
 }

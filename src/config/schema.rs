@@ -27,7 +27,8 @@ fn value_schema(shape: &Shape) -> Json {
             if items.keys.contains_key("compose_files")
                 && let Json::Object(map) = &mut entry
             {
-                map.insert("required".to_owned(), json!(unknown_keys::OWN_ONLY));
+                let kinds = [json!(["name", "compose_files"]), json!(["discover"])];
+                map.insert("anyOf".to_owned(), json!(kinds.map(|keys| json!({"required": keys}))));
             }
             json!({"type": "array", "items": entry})
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::discover::{Member, NAME};
 use super::lease::{self, Lease};
 use super::place::PlaceKind;
 use super::value::choice::Mode;
@@ -68,6 +69,8 @@ pub struct Service {
     pub keep_releases: usize,
     /// Deadlines.
     pub timeouts: Timeouts,
+    /// The folder that it was made of, if an entry with `discover` found it.
+    pub discovered: Option<Member>,
 }
 
 /// Health endpoints of this host and its peers.
@@ -108,6 +111,19 @@ pub struct Timeouts {
 }
 
 impl Service {
+    /// Gives it a name, which is also the default of its lease group.
+    pub(super) fn named(mut self, name: ServiceName) -> Service {
+        if let Some(lease) = self.lease.as_mut().filter(|lease| lease.group.is_empty()) {
+            lease.group = name.as_str().replace('_', "-");
+        }
+        Service { name, ..self }
+    }
+
+    /// Returns true if its folder has left git, and it is to be taken down.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.discovered.as_ref().is_some_and(|member| member.departure.is_some())
+    }
+
     /// Returns true if the service exists on a host known by any of these names.
     pub fn runs_on(&self, hostnames: &[String]) -> bool {
         self.hosts.is_empty()
@@ -151,6 +167,25 @@ pub fn read(
         }
     };
     let stacks = stack::read(reader, index, marks);
+    for key in ["exclude", "on_removed"] {
+        if let Some(found) = reader.find(key).filter(|found| found.path.starts_with(reader.path()))
+        {
+            let hint = "a written entry that is removed leaves its containers running";
+            let problem = ValueError::new("has no effect without \"discover\"", hint);
+            reader.sink.warning(found.node.offset, found.path, problem);
+        }
+    }
+    let settings = read_settings(reader, index, config_dir, marks);
+    Some(Service { stacks, ..settings?.named(name?) })
+}
+
+/// Reads all of a service but its name and stacks.
+pub(super) fn read_settings(
+    reader: &mut Reader,
+    index: usize,
+    config_dir: &Path,
+    marks: &mut Vec<Mark>,
+) -> Option<Service> {
     let policy = read_policy_only(reader, config_dir);
     let pre_script = script(reader, "pre_script", index, marks);
     let clean_script = script(reader, "clean_script", index, marks);
@@ -171,13 +206,7 @@ pub fn read(
             marks.push(Mark { service: index, subject, path, offset: node.offset });
         }
     }
-    let mut service = Service { name: name?, stacks, pre_script, clean_script, ..policy? };
-    if let Some(lease) = &mut service.lease
-        && lease.group.is_empty()
-    {
-        lease.group = service.name.as_str().replace('_', "-");
-    }
-    Some(service)
+    Some(Service { pre_script, clean_script, ..policy? })
 }
 
 /// Reads everything that `defaults` may hold too; name, stacks and scripts stay empty.
@@ -200,7 +229,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         policy,
         env_file,
         env_command,
-        compose_project_name: reader.optional("compose_project_name", name::compose_project),
+        compose_project_name: reader.optional("compose_project_name", parse_project),
         image_check_every: reader.duration("image_check_every"),
         remove_orphans: reader.flag_or_preset("remove_orphans"),
         health: read_health(reader),
@@ -221,8 +250,14 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
             up: reader.duration("timeouts.up"),
             script: reader.duration("timeouts.script"),
         },
+        discovered: None,
     };
     usable.then_some(service)
+}
+
+/// Checks the name of a project, in which the name of the service may stand.
+fn parse_project(text: &str) -> Result<String, ValueError> {
+    name::compose_project(&text.replace(NAME, "name")).map(|_| text.to_owned())
 }
 
 /// Reads `env_file` and `env_command`. One of them in a service replaces the other in `defaults`.

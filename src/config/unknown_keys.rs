@@ -26,7 +26,7 @@ pub struct Shape {
 }
 
 /// The fields of a service that cannot have a default.
-pub const OWN_ONLY: &[&str] = &["name", "compose_files"];
+pub const OWN_ONLY: &[&str] = &["name", "compose_files", "discover"];
 
 /// The whole document.
 pub fn document() -> &'static Shape {

@@ -1,8 +1,6 @@
 //! The main thread's handling of orders from outside: a new configuration, a request on the control
 //! socket, a stop.
 
-use std::sync::Arc;
-
 use chrono::DateTime;
 
 use super::Daemon;
@@ -27,14 +25,14 @@ impl Daemon<'_> {
             log::warn!("{problem}");
         }
         let mut tasks = Vec::new();
-        for service in self.config.here() {
-            let (name, schedule) = (service.name.as_str(), service.schedule.clone());
+        let services = self.config.here().map(|it| (it.name.to_string(), it.schedule.clone()));
+        for (service, schedule) in services.chain(self.lookouts()) {
             // Only `@every` depends on its anchor. A fixed one keeps other tasks equal on a reload.
             let anchor = match schedule.needs_anchor() {
-                true => anchors::load_or_set(&state, name, schedule.as_str(), now),
+                true => anchors::load_or_set(&state, &service, schedule.as_str(), now),
                 false => DateTime::UNIX_EPOCH,
             };
-            tasks.push(Task { service: name.to_owned(), schedule, anchor });
+            tasks.push(Task { service, schedule, anchor });
         }
         self.runs.keep(tasks.iter().map(|task| task.service.as_str()));
         self.orders.retain(|service, _| tasks.iter().any(|task| task.service == *service));
@@ -75,7 +73,7 @@ impl Daemon<'_> {
     }
 
     fn switch_to(&mut self, loaded: Loaded) {
-        self.config = Arc::new(keep_fixed_paths(loaded.config, &self.config));
+        self.set_config(keep_fixed_paths(loaded.config, &self.config).with_known_folders());
         (self.keep)(&self.config, &loaded.text);
         self.reloader.rejected_since = None;
         let (path, services) = (self.reloader.path.display(), count_services(&self.config));
@@ -143,7 +141,10 @@ impl Daemon<'_> {
     }
 
     /// Queues the runs that a webhook asks for.
-    pub(super) fn handle_webhook(&mut self, services: Vec<String>) {
+    pub(super) fn handle_webhook(&mut self, mut services: Vec<String>) {
+        if services.len() == self.config.here().count() {
+            services.extend(self.lookouts().into_iter().map(|(task, _)| task));
+        }
         log::info!("webhook: checking {} now", services.join(", "));
         self.queue_runs(services);
     }

@@ -3,6 +3,7 @@
 
 mod component_events;
 mod config_watch;
+mod discovery;
 mod handlers;
 mod healing;
 mod heartbeat;
@@ -45,6 +46,7 @@ use crate::sys::doorbell::Doorbell;
 use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
 use component_events::ComponentEvents;
+use discovery::Newcomers;
 use listener::WebListener;
 use pace::PublishPace;
 use pool::WorkerPool;
@@ -136,6 +138,7 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
         systemd: Systemd::find(),
         restarted: BTreeMap::new(),
         moved: Arc::default(),
+        newcomers: Newcomers::default(),
         stopping: None,
         succession: None,
         finished: false,
@@ -162,6 +165,7 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
         }
         daemon.make_room(host.as_deref());
         daemon.poll_config();
+        daemon.follow_folders();
         daemon.on(SchedulerEvent::Woken);
         daemon.enforce_deadline();
         if pace.is_due(daemon.scheduler.waiting() + daemon.parked.len(), daemon.clock.monotonic()) {
@@ -221,6 +225,7 @@ struct Daemon<'a> {
     restarted: BTreeMap<String, Trigger>,
     /// Set once a run has fetched a newer configuration than the one that the runs use.
     moved: Arc<AtomicBool>,
+    newcomers: Newcomers,
     stopping: Option<Shutdown>,
     /// Set once another version is to take over.
     succession: Option<Succession>,
@@ -320,8 +325,8 @@ impl Daemon<'_> {
         let id = self.runs.begins(&service, trigger.name(), self.clock.now());
         log::debug!("{service}: run {id} begins ({})", trigger.name());
         let stop = Stop::default();
-        let silence_max =
-            self.config.service(&service).map(snapshot::silence_max).unwrap_or_default();
+        let settings = discovery::settings_of(&self.config, &service);
+        let silence_max = settings.map(snapshot::silence_max).unwrap_or_default();
         let active =
             ActiveRun { service: service.clone(), trigger, stop: stop.clone(), silence_max };
         self.jobs.insert(service.clone(), active);
@@ -334,7 +339,7 @@ impl Daemon<'_> {
         // The inbox is closed once the daemon has stopped.
         let doorbell = Doorbell::new(move || drop(inbox.send(Message::Ready(name.clone()))));
         self.pool.run(RunJob {
-            service,
+            service: service.clone(),
             run: id,
             order,
             config,
@@ -345,6 +350,9 @@ impl Daemon<'_> {
             doorbell,
             fault,
         });
+        if trigger != Trigger::Engine {
+            self.run_newcomers_with(&service);
+        }
     }
 
     fn resume(&mut self, service: String) {
@@ -382,12 +390,11 @@ impl Daemon<'_> {
                 // `reload` logs the errors.
                 let _ = self.reload();
                 self.moved = Arc::default();
-                self.runs.restarts(&service);
-                // It may now stand in for a tick or a request, so it has to ask the remote.
-                let trigger = active.map(|run| run.trigger.max(Trigger::Schedule));
-                self.restarted.extend(trigger.map(|trigger| (service.clone(), trigger)));
-                self.on(SchedulerEvent::Wanted(service.clone()));
-                return self.on(SchedulerEvent::Ended(service));
+                return self.start_over(service, active);
+            }
+            JobResult::FoldersChanged => {
+                self.follow_folders();
+                return self.start_over(service, active);
             }
         };
         for id in self.runs.take_requests(&service) {
@@ -395,8 +402,22 @@ impl Daemon<'_> {
         }
         self.faults.remove(&service);
         let duration = self.runs.age(&service, self.clock.now());
-        locked(&self.shared.counters).count_run(&service, result, duration);
-        self.runs.ended(&service, result, error.as_ref(), self.clock.now());
+        let is_service = !discovery::is_lookout(&service);
+        if is_service {
+            locked(&self.shared.counters).count_run(&service, result, duration);
+        }
+        self.runs.ended(&service, result, error.filter(|_| is_service).as_ref(), self.clock.now());
+        self.on(SchedulerEvent::Ended(service));
+    }
+
+    /// Repeats a run with the configuration that it has brought.
+    fn start_over(&mut self, service: String, active: Option<ActiveRun>) {
+        self.runs.restarts(&service);
+        // It may now stand in for a tick or a request, so it has to ask the remote.
+        let trigger = active.map(|run| run.trigger.max(Trigger::Schedule));
+        self.restarted.extend(trigger.map(|trigger| (service.clone(), trigger)));
+        self.on(SchedulerEvent::Wanted(service.clone()));
+        self.hand_on_tick(&service);
         self.on(SchedulerEvent::Ended(service));
     }
 

@@ -62,6 +62,8 @@ pub enum JobResult {
     Done(Report),
     /// The run fetched a new configuration file, which is in place now.
     ConfigMoved,
+    /// The run found other stack folders than its configuration has.
+    FoldersChanged,
     /// The run panicked with this message.
     Panicked(String),
 }

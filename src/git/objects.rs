@@ -1,10 +1,14 @@
 //! Reads commits and files from the object store. Never touches the working tree.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use super::handle::Git;
-use super::listing::TreeEntry;
+use super::listing::{EntryKind, Listing, TreeEntry};
 use crate::problem::Problem;
+
+/// `PATH_MAX`: no file system takes a longer link.
+const LINK_BYTES_MAX: u64 = 4096;
 
 /// The mode and content of a path in a commit or in the index.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,6 +150,33 @@ impl Git<'_> {
         // The empty path means the whole repository, which git compares when given no path.
         args.extend(paths.iter().map(String::as_str).filter(|_| !paths.contains("")));
         Ok(!self.check(&args)?.stdout.is_empty())
+    }
+
+    /// Returns the new path of each file that git sees as moved between two commits or trees. There
+    /// are none if git cannot compare them.
+    pub(crate) fn renamed(&self, first: &str, second: &str) -> BTreeMap<PathBuf, PathBuf> {
+        let args =
+            ["diff-tree", "-r", "-z", "-M", "--diff-filter=R", "--name-status", first, second];
+        let text = self.check(&args).map(|done| done.text()).unwrap_or_default();
+        let fields: Vec<&str> = text.split('\0').collect();
+        fields.chunks_exact(3).map(|record| (record[1].into(), record[2].into())).collect()
+    }
+
+    /// Returns the symbolic links of a listing, each with its content.
+    ///
+    /// # Errors
+    /// Fails if git cannot read them.
+    pub(crate) fn links(&self, listing: &Listing) -> Result<Vec<(String, String)>, Problem> {
+        let links = listing.entries().filter(|entry| entry.kind == EntryKind::Link);
+        let links: Vec<TreeEntry<'_>> = links.filter(|link| link.size <= LINK_BYTES_MAX).collect();
+        let (mut paths, mut found) = (links.iter().map(|link| link.path), Vec::new());
+        if !links.is_empty() {
+            self.read_objects(links.iter().map(|link| link.oid), |_, content| {
+                let content = String::from_utf8_lossy(content).into_owned();
+                found.extend(paths.next().map(|path| (path.to_owned(), content)));
+            })?;
+        }
+        Ok(found)
     }
 
     /// Reads objects in one process, and passes each with its id to `take`, in the order of `oids`.

@@ -17,6 +17,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::freshness::Freshness;
 use crate::reconcile::report::{Commits, Report};
 use crate::reconcile::resolve::{Resolver, ResolverMemory, Revision};
+use crate::reconcile::source::folders::Folders;
 use crate::reconcile::source::worktree::{TreeMemory, Worktree};
 use crate::reconcile::stack::Stack;
 use crate::state::StateDir;
@@ -132,9 +133,17 @@ impl<'a> Context<'a> {
             let place = self.git.top().join(self.git.base());
             let stacks = self.config.services.iter().flat_map(|service| &service.stacks);
             let folders = stacks.filter_map(|files| Some(place.join(files.first()?.parent()?)));
-            let real = folders.chain([place.clone()]).map(|dir| sys::fs::real(&dir));
+            let members = self.config.services.iter().flat_map(|service| &service.discovered);
+            let earlier = members.flat_map(|member| &member.moved).map(|it| place.join(&it.folder));
+            let real = folders.chain(earlier).chain([place.clone()]).map(|dir| sys::fs::real(&dir));
             Arc::new(real.map(|dir| dir.to_string_lossy().into_owned()).collect())
         }))
+    }
+
+    /// The stack folders of the target.
+    pub fn folders(&self) -> Folders<'_> {
+        let Context { clients, config, git, .. } = self;
+        Folders { clients, config, git, choice: self.worktree.choice }
     }
 
     /// Starts a report with the problems that concern the whole pass.
@@ -142,6 +151,7 @@ impl<'a> Context<'a> {
         let mut problems: Vec<_> =
             fetch_error.into_iter().chain(self.worktree.choice.refused.clone()).collect();
         problems.dedup();
+        problems.extend_from_slice(&self.config.discovery.clashes);
         Report { commit: Some(self.commits()), problems, ..Report::default() }
     }
 

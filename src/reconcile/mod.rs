@@ -58,6 +58,7 @@ pub use operator::push::PushIntake;
 pub use operator::{follow, retry, rollback};
 pub use pass::round::{CurrentRound, Round};
 pub use pass::syncing::{Pass, sync};
+pub(crate) use pass::with_incoming_folders;
 pub use pass::{PassRequest, Restart, Synced, plan};
 pub use report::{Commits, Gate, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
 pub use resolve::env_file::Env;

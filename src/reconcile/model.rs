@@ -267,7 +267,8 @@ impl<'m> Model<'m> {
     }
 }
 
-fn stop_grace(service: &Value) -> Duration {
+/// The time that the containers of a compose service get to stop.
+pub fn stop_grace(service: &Value) -> Duration {
     service["stop_grace_period"]
         .as_str()
         .and_then(|text| crate::config::value::duration::parse(text).ok())

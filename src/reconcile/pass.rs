@@ -1,6 +1,7 @@
 //! One pass over services: the repository is fetched once, paths that no service uses follow the
 //! branch, then each service has its run.
 
+mod left_running;
 pub mod removed_services;
 pub mod round;
 mod runs;
@@ -65,6 +66,8 @@ pub enum Synced {
     Done(Report),
     /// The fetch brought another configuration file, which is in place now.
     ConfigMoved(Commits),
+    /// The target has other stack folders than the configuration was loaded with.
+    FoldersChanged(Commits),
 }
 
 /// Reports what a sync would do. Changes neither repository, working tree, engine nor state.
@@ -114,9 +117,31 @@ fn preview(cx: &Context<'_>, request: &PassRequest<'_>, fetch_error: Option<Prob
         report.services.push(ServiceReport { error, ..preview });
     }
     report.notes = cx.worktree.unowned_local_work_notes();
+    report.notes.extend(unclaimed_stacks(cx).map(|problem| problem.to_string()));
     removed_services::preview(cx);
     report.measure(clients, &pulled);
     report
+}
+
+/// Mentions the new stack folders that no service has. Call it after the services have resolved.
+fn unclaimed_stacks(cx: &Context<'_>) -> Option<Problem> {
+    let ownership = cx.worktree.ownership();
+    let is_used =
+        |file: &Path| !ownership.others("", &cx.git.base().join(file).to_string_lossy()).is_empty();
+    cx.folders().preview().ok()?.unclaimed(cx.config, cx.clients.clock.now(), &is_used)
+}
+
+/// Returns the configuration with the services that the next sync would discover. A repository that
+/// cannot be read leaves it as it is.
+pub(crate) fn with_incoming_folders(clients: &Clients<'_>, config: Config) -> Config {
+    if !config.discovers() {
+        return config;
+    }
+    let request = PassRequest::for_all(&config);
+    match with_preview_context(clients, &request, |cx, _| cx.folders().preview()).flatten() {
+        Ok(catalogue) => config.with_folders(&catalogue),
+        Err(_) => config.with_known_folders(),
+    }
 }
 
 /// Calls `inspect` with a read-only context for the commit that a sync would choose, and with the

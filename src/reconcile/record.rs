@@ -104,6 +104,12 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
 fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {
     for action in deployment.actions {
         let key = action.key();
+        if deployment.desired.leaving.is_some()
+            && deployment.observation.containers_of(&key).next().is_some()
+        {
+            // After a failed first deployment only the attempt names the containers.
+            carry_over_attempt(record, old, &key, deployment);
+        }
         let is_only_reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
         if !is_only_reported
             && deployment.desired.service(&key).is_none()

@@ -2,6 +2,7 @@
 
 pub mod clean_tree;
 pub mod fetch;
+pub mod folders;
 pub mod open;
 pub mod path_owners;
 pub mod pushed;

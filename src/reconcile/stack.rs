@@ -9,6 +9,7 @@ pub mod renamed_projects;
 pub mod secrets;
 pub mod upgrade;
 
+mod leaving;
 mod stacks;
 
 use std::collections::BTreeSet;

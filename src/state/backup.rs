@@ -35,6 +35,8 @@ const FILES: &[(&str, Restore)] = &[
     ("troubles.json", Restore::Always),
     ("silent-registries.json", Restore::Always),
     ("entries.json", Restore::IfUnreadable),
+    ("folders.json", Restore::IfUnreadable),
+    ("left-running.json", Restore::IfUnreadable),
     ("put-aside.json", Restore::IfUnreadable),
     ("pushed.json", Restore::IfUnreadable),
     ("push-runs.json", Restore::IfUnreadable),

@@ -14,7 +14,7 @@ use crate::sys::fs::Stamp;
 const AGE_HOURS_MAX: i64 = 24;
 
 /// One resolved stack. Holds secrets: its file is private.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Resolved {
     /// SHA-256 of everything known beforehand: tree, files, flags, environment, compose itself.
     pub key: String,

@@ -29,6 +29,8 @@ const FILES: &[&str] = &[
     "put-aside.json",
     "silent-registries.json",
     "last-good-config.json",
+    "folders.json",
+    "left-running.json",
     "accepted",
     "first-head",
 ];

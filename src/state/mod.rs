@@ -21,6 +21,7 @@ pub mod known_services;
 pub mod last_run;
 pub mod leases;
 mod left_down;
+pub(crate) mod left_running;
 pub mod local_work;
 mod locks;
 mod memory;

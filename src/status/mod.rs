@@ -13,6 +13,7 @@ mod runner;
 mod self_update;
 mod service;
 pub mod time;
+mod unmanaged;
 
 use std::os::unix::fs::MetadataExt;
 
@@ -118,7 +119,7 @@ impl HostStatus {
             list.push(attention);
             status.leases.push(slot);
         }
-        let former = known_services::former(&state, &config.path, &config.files_here());
+        let former = known_services::former(&state, &config.path, &config.identifying_files());
         for name in &former.removed {
             if let Ok(record) = state.record(name) {
                 status.needs_human.extend(needs_human::of_removed(name, &record));
@@ -142,6 +143,7 @@ impl HostStatus {
                 Err(problem) => status.problems.push(problem),
             }
         }
+        status.add_unmanaged(config, &state);
         if status.live.is_none() {
             status.add_runner(config);
         }

@@ -44,6 +44,11 @@ mod fleet {
     pub mod health_gate;
     pub mod lease_rollout;
 }
+mod folders {
+    pub mod main_cases;
+    #[allow(dead_code, reason = "as above")]
+    pub mod repository;
+}
 mod git {
     pub mod repository;
     pub mod signatures;

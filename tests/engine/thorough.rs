@@ -60,6 +60,12 @@ mod fleet {
     pub mod brake;
     pub mod lease;
 }
+mod folders {
+    pub mod finding;
+    pub mod removal;
+    #[allow(dead_code, reason = "as above")]
+    pub mod repository;
+}
 mod git {
     pub mod large_repository;
     pub mod unreadable_files;

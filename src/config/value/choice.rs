@@ -113,6 +113,17 @@ choices! {
 }
 
 choices! {
+    /// The fate of a discovered stack whose folder has left git.
+    OnRemoved {
+        /// Its containers run on.
+        #[default]
+        Keep = "keep",
+        /// Its containers and networks are removed.
+        Down = "down",
+    }
+}
+
+choices! {
     /// The reaction to a failed change.
     OnFailure {
         /// Go back to the previous release.

@@ -31,35 +31,39 @@ impl HostGlob {
         &self.0
     }
 
-    /// Returns true if the pattern matches `host`. Linear in practice, quadratic at worst.
+    /// Returns true if the pattern matches `host`.
     pub fn matches(&self, host: &str) -> bool {
-        let (pattern, host) = (self.0.as_bytes(), host.to_ascii_lowercase());
-        let host = host.as_bytes();
-        let (mut p, mut h) = (0, 0);
-        // The positions to resume at if the last star has to match one more character.
-        let mut retry: Option<(usize, usize)> = None;
-        while h < host.len() {
-            match pattern.get(p) {
-                Some(b'*') => {
-                    retry = Some((p + 1, h));
-                    p += 1;
-                }
-                Some(&c) if c == b'?' || c == host[h] => {
-                    p += 1;
-                    h += 1;
-                }
-                _ => match retry {
-                    None => return false,
-                    Some((after_star, taken)) => {
-                        p = after_star;
-                        h = taken + 1;
-                        retry = Some((after_star, taken + 1));
-                    }
-                },
-            }
-        }
-        pattern[p..].iter().all(|&c| c == b'*')
+        wildcard(&self.0, &host.to_ascii_lowercase())
     }
+}
+
+/// Returns true if `pattern` matches all of `text`. Linear in practice, quadratic at worst.
+pub(super) fn wildcard(pattern: &str, text: &str) -> bool {
+    let (pattern, text) = (pattern.as_bytes(), text.as_bytes());
+    let (mut p, mut t) = (0, 0);
+    // The positions to resume at if the last star has to match one more character.
+    let mut retry: Option<(usize, usize)> = None;
+    while t < text.len() {
+        match pattern.get(p) {
+            Some(b'*') => {
+                retry = Some((p + 1, t));
+                p += 1;
+            }
+            Some(&c) if c == b'?' || c == text[t] => {
+                p += 1;
+                t += 1;
+            }
+            _ => match retry {
+                None => return false,
+                Some((after_star, taken)) => {
+                    p = after_star;
+                    t = taken + 1;
+                    retry = Some((after_star, taken + 1));
+                }
+            },
+        }
+    }
+    pattern[p..].iter().all(|&c| c == b'*')
 }
 
 #[cfg(test)]

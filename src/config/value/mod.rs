@@ -3,6 +3,7 @@
 
 pub mod choice;
 pub mod duration;
+pub(crate) mod folder_pattern;
 pub mod git;
 pub mod glob;
 pub mod lease;

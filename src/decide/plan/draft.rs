@@ -47,9 +47,10 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
         let renamed = desired.renamed.iter().find(|renamed| renamed.leaves(&key));
         let (step, detail) = match (renamed, &desired.orphans) {
             (Some(renamed), _) => (Step::Remove, describe_rename(renamed, &all)),
-            (None, Orphans::Remove) => {
-                (Step::Remove, "no longer in any compose file of this project".to_owned())
-            }
+            (None, Orphans::Remove) => match &desired.leaving {
+                Some(leaving) => (Step::Remove, leaving.detail()),
+                None => (Step::Remove, "no longer in any compose file of this project".to_owned()),
+            },
             (None, Orphans::Keep) => (
                 Step::Nothing,
                 "no longer in any compose file; kept, because remove_orphans is off".to_owned(),
@@ -74,7 +75,10 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
         }
         actions.push(action);
     }
-    actions
+    match &desired.leaving {
+        Some(leaving) => leaving.select(&actions),
+        None => actions,
+    }
 }
 
 /// Describes the removal of the old containers of a compose service whose project was renamed.

@@ -3,6 +3,7 @@
 
 mod danger;
 mod dangers;
+mod removal;
 mod renamed;
 
 pub use danger::{Danger, DangerKind};

@@ -10,6 +10,7 @@ mod files;
 mod guard;
 mod judge;
 mod key;
+mod leaving;
 mod limits;
 mod mounts;
 mod policy;
@@ -31,6 +32,7 @@ pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
 };
 pub use key::ServiceKey;
+pub(crate) use leaving::Leaving;
 pub use limits::blocked;
 pub use mounts::{Mount, MountSource, Mounts};
 pub use policy::{Changes, Fetch, FilesAction, Heal, Policy, RecreateOn};

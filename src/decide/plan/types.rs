@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::key::ServiceKey;
+use super::leaving::Leaving;
 use super::mounts::{Mount, Mounts};
 use super::policy::{Changes, Policy};
 use super::sharing::{Join, Tie};
@@ -27,6 +28,8 @@ pub struct Desired {
     pub changes: Changes,
     /// Compose projects that were renamed.
     pub renamed: Vec<Renamed>,
+    /// Set if the whole stack is to be taken down. Its `stacks` then have no compose services.
+    pub leaving: Option<Leaving>,
 }
 
 /// A compose project of the current release that git has renamed. To docker the old and the new

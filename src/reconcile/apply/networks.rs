@@ -1,5 +1,5 @@
-//! Removes networks whose changed definition was accepted or whose project was renamed. Volumes are
-//! never touched.
+//! Removes networks whose changed definition was accepted, or whose project was renamed or taken
+//! down. Volumes are never touched.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,19 +94,29 @@ impl Apply<'_> {
 pub(super) fn remove_after_rename(apply: &Apply<'_>, removed: &[&Action]) {
     let projects: BTreeSet<&String> = removed.iter().map(|action| &action.project).collect();
     for project in projects.into_iter().filter(|project| apply.stacks.had_another_name(project)) {
-        if let Err(problem) = remove_if_project_empty(apply.clients, project) {
+        if let Err(problem) = remove_unused(apply.clients, project) {
             log::debug!("a network of {project} stays: {problem}");
         }
     }
 }
 
-fn remove_if_project_empty(clients: &Clients<'_>, project: &str) -> Result<(), Problem> {
+/// Removes the networks of a project that has no containers left. One that any container is in
+/// stays, since a stopped container could not start without it.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn remove_unused(clients: &Clients<'_>, project: &str) -> Result<(), Problem> {
     let engine = clients.engine()?;
-    if !engine.containers(project)?.is_empty() {
+    let containers = engine.lasting_containers()?;
+    if containers.iter().any(|container| container.project == project) {
         return Ok(());
     }
     for network in engine.networks()?.iter().filter(|network| belongs_to(network, project)) {
-        engine.remove_network(&network.id)?;
+        if containers.iter().flat_map(|it| &it.networks).any(|it| it.name == network.name) {
+            log::info!("network {} of project {project} stays: it is in use", network.name);
+        } else if let Err(error) = engine.remove_network(&network.id) {
+            log::info!("network {} of project {project} stays: {error}", network.name);
+        }
     }
     Ok(())
 }

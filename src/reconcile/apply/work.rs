@@ -11,7 +11,7 @@ use crate::docker::compose::Scope;
 use crate::docker::engine::{Container, State};
 use crate::git::Git;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::model::STOP_GRACE;
+use crate::reconcile::model::{STOP_GRACE, stop_grace};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_order::Turn;
 use crate::reconcile::stack::{Stack, Stacks};
@@ -51,7 +51,9 @@ impl Apply<'_> {
     /// Returns the time that a compose service of any stack may take to stop.
     pub(super) fn stop_grace(&self, key: &ServiceKey) -> Duration {
         let stacks = self.stacks.list.iter().filter(|stack| stack.project() == key.project);
-        stacks.map(|stack| stack.model().longest_stop(&[&key.service])).max().unwrap_or(STOP_GRACE)
+        let declared = stacks.filter_map(|stack| stack.model().service(&key.service));
+        let recorded = self.observation.record.service(key).map(|past| &past.definition["service"]);
+        declared.map(stop_grace).max().or(recorded.map(stop_grace)).unwrap_or(STOP_GRACE)
     }
 }
 

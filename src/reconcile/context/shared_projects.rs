@@ -91,7 +91,22 @@ impl Context<'_> {
         lock: Option<&ServiceLock>,
     ) -> Result<NamesByProject, String> {
         let others = self.config.services.iter().filter(|other| other.name != service.name);
+        // A stack that does not resolve holds up a removal only if it may be the same stack.
+        let others = others.filter(|other| {
+            !service.is_leaving()
+                || self.declared_by(other, lock).is_ok()
+                || self.may_succeed(other, service)
+        });
         self.declared_by_all(others, lock)
+    }
+
+    /// Returns true if `other` was moved from the folder of `service`, or ran one of its projects.
+    fn may_succeed(&self, other: &Service, service: &Service) -> bool {
+        let [theirs, ours] = [other, service].map(|it| self.state.record(it.name.as_str()));
+        let (Ok(theirs), Ok(ours)) = (theirs, ours) else { return true };
+        let moved = other.discovered.as_ref().and_then(|member| member.moved.as_ref());
+        moved.zip(service.discovered.as_ref()).is_some_and(|(moved, it)| moved.folder == it.folder)
+            || ours.projects.keys().any(|project| theirs.projects.contains_key(project))
     }
 
     /// Returns the compose services that the services of this host declare.

@@ -12,6 +12,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::images::disk_space::bytes;
 use crate::reconcile::pass::{self, PassRequest};
 use crate::reconcile::report::Report;
+use crate::reconcile::source::folders::Folders;
 use crate::reconcile::source::open::{is_missing, open, open_or_clone};
 use crate::reconcile::source::pushed::follows_branch;
 use crate::reconcile::source::target::{self, TargetChoice};
@@ -129,8 +130,10 @@ impl<'a> PushIntake<'a> {
         let pack = incoming::index(&self.git, pack, id, config.push.max_bytes)?;
         let (_, choice) = self.judge(operator, &pack, &self.position()?)?;
         let brought = self.brought_config(&pack)?;
-        let request = PassRequest::for_all(brought.as_ref().unwrap_or(config));
-        pass::plan_choice(self.clients, &request, &pack.reader, &choice)
+        let (clients, config) = (self.clients, brought.as_ref().unwrap_or(config));
+        let folders = Folders { clients, config, git: &pack.reader, choice: &choice }.preview()?;
+        let config = config.with_folders(&folders);
+        pass::plan_choice(clients, &PassRequest::for_all(&config), &pack.reader, &choice)
     }
 
     fn position(&self) -> Result<TreePosition, Problem> {

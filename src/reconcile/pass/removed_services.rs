@@ -1,20 +1,23 @@
 //! Handles services that were renamed in the configuration or removed from it. The containers of a
-//! removed service are reported once and left running; its state and retained images are released.
+//! removed service are listed and left running; its state and retained images are released.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::config::Config;
+use super::left_running;
+use crate::config::discover::Catalogue;
+use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::apply::networks;
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
 use crate::reconcile::images::retain;
+use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::{FormerServices, Record, StateDir, known_services};
 
 /// Returns the services that were removed from the configuration or renamed.
 pub fn former(config: &Config, state: &StateDir) -> FormerServices {
-    known_services::former(state, &config.path, &config.files_here())
+    known_services::former(state, &config.path, &config.identifying_files())
 }
 
 /// Opens the state directory for a preview. A renamed service reads the state of its old name.
@@ -52,11 +55,23 @@ pub fn postpone_renames(config: &Config, state: &StateDir) -> BTreeMap<String, P
     postponed
 }
 
+/// Bars the services that leave from a pass whose target has other folders. They may be back.
+pub fn postpone_removals(config: &Config) -> impl Iterator<Item = (String, Problem)> {
+    config.here().filter(|service| service.is_leaving()).map(|service| {
+        let message = "the stack folders have changed again, so nothing is taken down yet";
+        let problem = Problem::setup(Cause::NotReached, message, "wait for the next run");
+        (service.name.to_string(), problem)
+    })
+}
+
 /// Warns about the containers of removed services and deletes their state. Call it after the runs
 /// of a pass, since one of them may take the containers over.
-pub fn clean_up(cx: &Context<'_>) {
+pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
+    if let Err(problem) = left_running::review(cx) {
+        log::debug!("{problem}");
+    }
     let (config, state) = (cx.config, &cx.state);
-    let files = config.files_here();
+    let files = config.identifying_files();
     let FormerServices { renamed, removed } = known_services::former(state, &config.path, &files);
     // A rename is still open if a run had the lock of the old name. A later pass must find it again.
     let mut names: BTreeSet<String> =
@@ -78,12 +93,45 @@ pub fn clean_up(cx: &Context<'_>) {
     if let Err(problem) = known_services::save(state, &config.path, names) {
         log::debug!("{problem}");
     }
+    for report in
+        reports.iter().filter(|it| matches!(it.result, Some(Outcome::Ok | Outcome::Changed)))
+    {
+        if let Some(service) = config.service(&report.name).filter(|service| service.is_leaving())
+            && let Err(problem) = retire(cx, service)
+        {
+            log::debug!("{} is taken down, and its state is kept for now: {problem}", report.name);
+        }
+    }
+}
+
+/// Ends a service whose run has found no container left to remove. Can be repeated after an
+/// interruption, since the service exists until the last step.
+fn retire(cx: &Context<'_>, service: &Service) -> Result<(), Problem> {
+    let name = service.name.as_str();
+    let record = cx.state.record(name)?;
+    if record.services().next().is_some() || !record.attempts.is_empty() {
+        return Ok(());
+    }
+    for project in record.projects.keys().filter(|_| !service.is_observed()) {
+        networks::remove_unused(cx.clients, project)?;
+    }
+    forget_service(cx, name)?;
+    let Some(repository) = &cx.worktree.repository else { return Ok(()) };
+    let (lock, mut catalogue) =
+        (repository.lock()?, Catalogue::load(cx.config).unwrap_or_default());
+    if catalogue.members.remove(name).is_some_and(|member| member.departure.is_some())
+        && let Err(cause) = catalogue.store(cx.config, &lock)
+    {
+        log::debug!("cannot store the stack folders: {cause}");
+    }
+    Ok(())
 }
 
 /// Logs the warnings of [`clean_up`] without changing anything.
 pub fn preview(cx: &Context<'_>) {
     for name in former(cx.config, &cx.state).removed {
-        let warned = cx.state.record(&name).and_then(|record| warn_unmanaged(cx, &name, &record));
+        let warned = (cx.state.record(&name))
+            .and_then(|record| left_running::find(cx, &name, &record, &declared_for(cx, &record)?));
         if let Err(problem) = warned {
             log::debug!("{name}: {problem}");
         }
@@ -93,11 +141,14 @@ pub fn preview(cx: &Context<'_>) {
 fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     let lock = cx.state.lock(name)?;
     let record = cx.state.record(name)?;
-    if let Some(compose_service) = awaiting_takeover(cx, &record)? {
+    let declared = declared_for(cx, &record)?;
+    if let Some(compose_service) = awaiting_takeover(cx, &record, &declared) {
         let message = format!("{compose_service} has not been adopted by its new service yet");
         return Err(Problem::setup(Cause::NotReached, message, ""));
     }
-    warn_unmanaged(cx, name, &record)?;
+    if let Some(remains) = left_running::find(cx, name, &record, &declared)? {
+        left_running::store(cx, name, Some(remains))?;
+    }
     for retainer in record.images.retained.values() {
         retain::remove(cx.clients, retainer)?;
     }
@@ -106,59 +157,30 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
 
 /// Finds a compose service of `record` that another service now declares but has not recorded.
 /// The new owner still needs the old record for its takeover.
-fn awaiting_takeover(cx: &Context<'_>, record: &Record) -> Result<Option<String>, Problem> {
-    let declared = declared_here(cx)?;
+fn awaiting_takeover(
+    cx: &Context<'_>,
+    record: &Record,
+    declared: &NamesByProject,
+) -> Option<String> {
     let ownership = cx.worktree.ownership();
-    for (project, past) in &record.projects {
+    for (project, past) in record.projects.iter().chain(&record.left) {
         let Some(names) = declared.get(project) else { continue };
         for name in past.services.keys().filter(|name| names.contains(*name)) {
             if ownership.recorded_owners(&ServiceKey::new(project, name)).is_empty() {
-                return Ok(Some(name.clone()));
+                return Some(name.clone());
             }
         }
     }
-    Ok(None)
+    None
 }
 
-fn declared_here(cx: &Context<'_>) -> Result<NamesByProject, Problem> {
+/// The compose services of this host, unless `record` has none that they could be.
+fn declared_for(cx: &Context<'_>, record: &Record) -> Result<NamesByProject, Problem> {
+    if record.services().next().is_none() && record.left.is_empty() {
+        return Ok(NamesByProject::new());
+    }
     cx.declared_here().map_err(|why| {
         let message = format!("another service may own its containers: {why}");
         Problem::setup(Cause::NotReached, message, "")
     })
-}
-
-/// Warns about running containers of a removed service that no other service declares.
-fn warn_unmanaged(cx: &Context<'_>, name: &str, record: &Record) -> Result<(), Problem> {
-    let declared = declared_here(cx)?;
-    for (project, past) in &record.projects {
-        let others = declared.get(project);
-        let all = cx.clients.engine()?.containers(project)?;
-        let is_unmanaged = |container: &&Container| {
-            let ours = past.services.contains_key(&container.compose_service);
-            let theirs = others.is_some_and(|others| others.contains(&container.compose_service));
-            ours && !theirs && !matches!(container.state, State::Exited | State::Created)
-        };
-        let unmanaged: Vec<&Container> = all.iter().filter(is_unmanaged).collect();
-        if unmanaged.is_empty() {
-            continue;
-        }
-        let services: BTreeSet<&str> =
-            unmanaged.iter().map(|container| container.compose_service.as_str()).collect();
-        let services: Vec<&str> = services.into_iter().collect();
-        // `down` would also remove the containers of other services in the project.
-        let owns_all = all.iter().all(|c| past.services.contains_key(&c.compose_service));
-        let command = if owns_all && others.is_none() {
-            format!("docker compose -p {project} down")
-        } else {
-            let names: Vec<&str> = unmanaged.iter().map(|c| c.name.as_str()).collect();
-            format!("docker rm -f {}", names.join(" "))
-        };
-        log::warn!(
-            "{name} is not in {} any more: {} of project {project} run on, and renew does not \
-             look after them; `{command}` removes them and leaves their volumes",
-            cx.config.path.display(),
-            services.join(", ")
-        );
-    }
-    Ok(())
 }

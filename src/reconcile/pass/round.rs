@@ -98,7 +98,8 @@ impl Round {
         let (name, state) = (service.name.as_str(), StateDir::at(&config.state_dir));
         let is_routine =
             [Trigger::Schedule, Trigger::Start].map(Trigger::name).contains(&clients.trigger);
-        if !is_routine || state.check().is_err() || !state.has_record(name) {
+        if !is_routine || service.is_leaving() || state.check().is_err() || !state.has_record(name)
+        {
             return None;
         }
         let sharing = &clients.round;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::runs::Runs;
 use super::{PassRequest, Restart, Synced, git_deadline, removed_services, repository, stopped};
+use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::Git;
 use crate::problem::{Problem, Trouble};
@@ -99,7 +100,7 @@ impl Pass {
         }
         match &synced {
             Ok(Synced::Done(report)) => publish::early_failures(clients, request.config, report),
-            Ok(Synced::ConfigMoved(_)) => {}
+            Ok(Synced::ConfigMoved(_) | Synced::FoldersChanged(_)) => {}
             Err(problem) => publish::failed_pass(clients, request.config, problem),
         }
         Ok(synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem))))
@@ -177,7 +178,7 @@ impl Pass {
             }
             taken => taken?,
         };
-        let rename_errors = match self.is_overtaken(&state) {
+        let mut barred = match self.is_overtaken(config, &state) {
             true => removed_services::postpone_renames(config, &state),
             false => removed_services::carry_over(config, &state),
         };
@@ -201,20 +202,24 @@ impl Pass {
         };
         let cx = Context::new(worktree, &compose);
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
+        let has_folders = cx.folders().store(&lock)?;
         match &request.round {
-            Some(round) if config_moved || !rename_errors.is_empty() => round.withdraw(),
+            Some(round) if config_moved || !has_folders || !barred.is_empty() => round.withdraw(),
             Some(round) => round.publish(&cx, &compose, &fetched),
             None => {}
         }
         drop(lock);
-        if config_moved && request.restart == Restart::Allowed {
-            return Ok(Synced::ConfigMoved(cx.commits()));
+        match request.restart {
+            Restart::Allowed if config_moved => return Ok(Synced::ConfigMoved(cx.commits())),
+            _ if has_folders => {}
+            Restart::Allowed => return Ok(Synced::FoldersChanged(cx.commits())),
+            Restart::Done => barred.extend(removed_services::postpone_removals(config)),
         }
         let mut running = Box::new(Running {
             git: kept_git,
             compose: compose.with_exec(NoPrograms::unobserved()),
             choice: cx.worktree.choice.clone(),
-            runs: Runs::new(&cx, &request.services, rename_errors),
+            runs: Runs::new(&cx, &request.services, barred),
             report: cx.report(fetched.outcome.err()),
             silent: silent_registries::load(&state),
         });
@@ -249,8 +254,8 @@ impl Pass {
 
     /// Returns true if another pass has changed the stored list of services meanwhile. Its
     /// configuration may be newer, and this pass would take an added service for a removed one.
-    fn is_overtaken(&self, state: &StateDir) -> bool {
-        self.known != Some(known_services::stamp(state))
+    fn is_overtaken(&self, config: &Config, state: &StateDir) -> bool {
+        self.known != Some(known_services::stamp(state)) || config.is_outdated()
     }
 
     /// Gives the runs their turns, and ends the pass after the last of them.
@@ -272,8 +277,8 @@ impl Pass {
         if clients.cancel.is_set() && lacks_runs {
             report.problems.push(Problem::interrupted());
         } else {
-            if !self.is_overtaken(&cx.state) {
-                removed_services::clean_up(&cx);
+            if !self.is_overtaken(cx.config, &cx.state) {
+                removed_services::clean_up(&cx, &report.services);
             }
             cx.worktree.remember_if_clean();
         }

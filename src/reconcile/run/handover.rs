@@ -38,11 +38,24 @@ pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), 
         return Err(postpone(scope));
     }
     let (name, mut providers) = (scope.name(), providers(scope, plan)?.into_iter());
-    let Some((provider, _)) = providers.find(|(_, can_go_first)| *can_go_first) else {
-        return Ok(());
-    };
+    let found = providers.find(|(other, can_go_first)| *can_go_first || is_due_too(scope, other));
+    let Some((provider, is_in_pass)) = found else { return Ok(()) };
+    if !is_in_pass {
+        scope.cx.queue.run_partner_next(name, &provider);
+    }
     log::debug!("{name} comes after {provider}, which creates a resource that it needs");
     Err(postpone(scope))
+}
+
+/// Returns true for a service of the same `discover` entry that this pass of a daemon can still
+/// run. It has the same ticks, and nobody has chosen its place in the order.
+fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
+    let RunScope { cx, service, .. } = scope;
+    let entry = |service: &Service| cx.config.entry_of_service(service);
+    cx.clients.doorbell.is_some()
+        && !cx.queue.has_run(other)
+        && !cx.queue.is_deadlocked(scope.name())
+        && entry(service).is_some_and(|own| cx.config.service(other).and_then(entry) == Some(own))
 }
 
 /// Waits while another pass works on a service that creates something which this plan lacks. Only

@@ -43,7 +43,7 @@ impl UrlCheck {
     /// Prepares to ask, unless nothing has changed or a changed compose service is not good.
     pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> UrlCheck {
         let mut changed = BTreeSet::new();
-        if scope.service.health.local_url.is_some() {
+        if scope.service.health.local_url.is_some() && !scope.service.is_leaving() {
             let comparison = Comparison::new(plan, record);
             let acted = applied.tried.iter().filter(|action| {
                 action.makes() || comparison.is_change(action) || plan.undoes(action)

@@ -1,6 +1,7 @@
 //! The state that a run works towards: the stacks of the target commit, and the current release for
 //! compose services that have to wait. Changes no container.
 
+mod missing_file;
 mod suspended;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,7 +66,10 @@ impl Target {
     /// Fails if the engine does not answer, or a stack does not resolve and has no earlier release.
     pub(super) fn resolve(scope: RunScope<'_>, record: &mut Record) -> Result<Target, Problem> {
         let RunScope { cx, service, .. } = scope;
-        let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients)?;
+        let explain = |problem| missing_file::explain(scope, record, problem);
+        let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients);
+        let mut stacks = stacks.map_err(explain)?;
+        stacks.fallen_back = stacks.fallen_back.map(explain);
         let stacks = stacks.with_renamed(record, cx.clients, scope.top())?;
         let (changes, clock_problem) = match (stacks.deferred_until(), &stacks.fallen_back) {
             (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),

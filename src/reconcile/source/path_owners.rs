@@ -9,7 +9,7 @@ use super::target::config_path;
 use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
 use crate::git::{Git, Move};
-use crate::state::{Record, StateDir};
+use crate::state::{Record, StateDir, known_services, left_running};
 
 /// The owners of paths and compose services.
 #[derive(Debug, Clone, Default)]
@@ -22,6 +22,8 @@ pub struct Ownership {
     failed: Arc<BTreeMap<String, Vec<FailedFile>>>,
     /// The configuration file. It always follows the branch, so that a push can fix a broken one.
     config: Option<PathBuf>,
+    /// The paths that containers of removed services mount. They move only with another service.
+    kept: BTreeSet<String>,
 }
 
 /// A mounted path whose new content was part of a failed change.
@@ -68,6 +70,12 @@ impl Ownership {
     /// is not meant for this host uses nothing, since no run would ever move its paths.
     pub fn read(config: &Config, git: &Git<'_>, state: &StateDir) -> Ownership {
         let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
+        all.kept.extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
+        let former = known_services::former(state, &config.path, &config.identifying_files());
+        for name in former.removed.iter().filter(|name| config.service(name).is_none()) {
+            let record = state.record(name).unwrap_or_default();
+            all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
+        }
         for service in config.here() {
             let name = service.name.as_str();
             let record = state.record(name).unwrap_or_default();
@@ -92,7 +100,7 @@ impl Ownership {
     pub fn narrowed_to(&self, service: &str) -> Ownership {
         let used = [(service.to_owned(), self.paths(service))].into();
         let (recorded, failed) = (Arc::clone(&self.recorded), Arc::clone(&self.failed));
-        Ownership { used, recorded, failed, config: self.config.clone() }
+        Ownership { used, recorded, failed, config: self.config.clone(), kept: BTreeSet::new() }
     }
 
     /// The files with which services other than this one have failed.
@@ -141,7 +149,7 @@ impl Ownership {
     pub fn is_free(&self, change: &Move) -> bool {
         let path = &change.path;
         self.config.as_deref() == Some(Path::new(path))
-            || !self.used.values().any(|used| covers(used, path))
+            || !self.used.values().chain([&self.kept]).any(|used| covers(used, path))
     }
 
     /// The other services that use a path.

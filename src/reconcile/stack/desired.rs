@@ -18,11 +18,13 @@ use crate::sys::fs::real;
 /// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
 /// the result can change when the working tree at `top` moves.
 pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Changes) -> Desired {
+    let removes = service.remove_orphans || stacks.leaving.is_some();
     let mut desired = Desired {
         service: service.name.as_str().to_owned(),
-        orphans: if service.remove_orphans { Orphans::Remove } else { Orphans::Keep },
+        orphans: if removes { Orphans::Remove } else { Orphans::Keep },
         changes: policy::in_mode(service.policy.mode, changes),
         renamed: stacks.renamed.clone(),
+        leaving: stacks.leaving.clone(),
         ..Desired::default()
     };
     for stack in &stacks.list {

@@ -8,7 +8,7 @@ use super::Stack;
 use super::containment::Contained;
 use super::secrets::of_stack;
 use crate::config::Service;
-use crate::decide::plan::{Memory, Renamed, ServiceKey};
+use crate::decide::plan::{Leaving, Memory, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
 use crate::problem::{Problem, Trouble};
@@ -35,9 +35,16 @@ pub struct Stacks {
     pub renamed: Vec<Renamed>,
     /// The limits on access to the host, if the service is contained.
     pub contained: Option<Contained>,
+    /// Set if the service is to be taken down.
+    pub leaving: Option<Leaving>,
 }
 
 impl Stacks {
+    /// Stacks that have resolved, and have no limits.
+    pub fn new(list: Vec<Stack>, env: Env) -> Stacks {
+        Stacks { list, env, fallen_back: None, renamed: Vec::new(), contained: None, leaving: None }
+    }
+
     /// Resolves every stack of a service.
     ///
     /// # Errors
@@ -49,6 +56,9 @@ impl Stacks {
         lock: Option<&ServiceLock>,
         clients: &Clients<'_>,
     ) -> Result<Stacks, Problem> {
+        if let Some(leaving) = Stacks::of_leaving(service, resolver.git().base(), state)? {
+            return Ok(leaving);
+        }
         let mut list = Vec::new();
         let (env, mut fallen_back) = match env_of(service, resolver, clients) {
             Ok(env) => (env, None),
@@ -106,7 +116,7 @@ impl Stacks {
             let record = state.record(service.name.as_str())?;
             contained.disown(&list, &record, clients)?;
         }
-        let stacks = Stacks { list, env, fallen_back, renamed: Vec::new(), contained };
+        let stacks = Stacks { fallen_back, contained, ..Stacks::new(list, env) };
         let top = git.top();
         stacks.keep_secret(top, top);
         Ok(stacks)

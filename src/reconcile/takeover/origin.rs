@@ -122,9 +122,7 @@ impl Origin {
         resolver.reuse_version(&stack.resolved);
         let resolved = resolver.resolve(&stack.spec, env, cx.clients.clock.now())?;
         let stack = Stack::with_hashed_inputs(stack.spec.clone(), resolved);
-        let (list, renamed) = (vec![stack.clone()], Vec::new());
-        let (fallen_back, contained) = (None, None);
-        let stacks = Stacks { list, env: env.clone(), fallen_back, renamed, contained };
+        let stacks = Stacks::new(vec![stack.clone()], env.clone());
         let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
         let declared = desired.stacks.into_iter().next().unwrap_or_default();
         Origin::new(cx, stack, declared, &commit.id, all_unrecorded)

@@ -50,6 +50,8 @@ pub enum DangerKind {
     VolumeMoved,
     /// A compose service would first start with a blank mount path or password.
     UnsetVariable,
+    /// A whole stack would be taken down, and that may be a mistake or lose track of data.
+    Removal,
 }
 
 impl DangerKind {
@@ -64,6 +66,7 @@ impl DangerKind {
             DangerKind::NotAllowed => "not_allowed",
             DangerKind::ExposesRepository => "exposes_repository",
             DangerKind::UnsetVariable => "unset_variable",
+            DangerKind::Removal => "removal",
         }
     }
 }
@@ -73,7 +76,7 @@ impl Danger {
     pub fn is_caused_by(&self, action: &Action) -> bool {
         let named = self.services.is_empty() || self.services.contains(&action.compose_service);
         let causes = match self.kind {
-            DangerKind::ProjectLeft => action.step == Step::Remove,
+            DangerKind::ProjectLeft | DangerKind::Removal => action.step == Step::Remove,
             DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
             // A pull brings another image, which is judged by the plan after it.

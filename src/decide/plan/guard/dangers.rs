@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::danger::{Danger, DangerKind};
+use super::removal::removal;
 use super::renamed::renamed_project;
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, moved, moved_volumes};
@@ -16,6 +17,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
     for renamed in &desired.renamed {
         found.extend(renamed_project(renamed, desired, memory, observed));
     }
+    found.extend(desired.leaving.iter().flat_map(|leaving| removal(leaving, observed)));
     for stack in &desired.stacks {
         found.extend(moved_mounts(stack, observed));
         found.extend(moved_by_images(stack, observed));

@@ -1,0 +1,176 @@
+//! Stacks by folder. An entry with `discover` is a pattern and a service without a name; with the
+//! folders of a [`Catalogue`] it gives ordinary services, which follow the written ones.
+
+mod catalogue;
+mod entry;
+#[cfg(test)]
+mod tests;
+mod working_tree;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::value::choice::OnRemoved;
+use super::value::name::ServiceName;
+use super::{Config, SELF_LEASE, Service};
+use crate::problem::{Cause, Problem};
+use crate::sys::env;
+
+pub use catalogue::Member;
+pub(crate) use catalogue::{Catalogue, Departure, Extent, Moved, StackFolder};
+pub(crate) use entry::Entry;
+pub(super) use entry::{NAME, fill_in_names, read};
+pub(crate) use working_tree::{in_working_tree, with_working_tree};
+
+/// The entries of a configuration that find their stacks by folder.
+#[derive(Debug, Clone, Default)]
+pub struct Discovery {
+    /// The entries, in the order of the file.
+    pub(crate) entries: Vec<Entry>,
+    /// A problem for each match that cannot have the name of its folder.
+    pub(crate) clashes: Vec<Problem>,
+}
+
+/// The services that the entries make of a catalogue.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Matches {
+    /// The services by name.
+    pub members: BTreeMap<String, Member>,
+    clashes: Vec<Problem>,
+}
+
+impl Config {
+    /// Returns true if an entry has `discover`.
+    pub(crate) fn discovers(&self) -> bool {
+        !self.discovery.entries.is_empty()
+    }
+
+    /// The position of the first entry for this host that selects a folder.
+    pub(crate) fn entry_of(&self, folder: &str) -> Option<usize> {
+        let host = env::hostname();
+        self.discovery.entries.iter().position(|entry| entry.selects(folder, &host))
+    }
+
+    /// The same for a service, if it was discovered.
+    pub(crate) fn entry_of_service(&self, service: &Service) -> Option<usize> {
+        self.entry_of(&service.discovered.as_ref()?.folder)
+    }
+
+    /// Returns the configuration with the services of the last pass; before the first, with those
+    /// of the working tree.
+    pub(crate) fn with_known_folders(self) -> Config {
+        match self.discovers() {
+            true => self.with_folders(&self.known_folders()),
+            false => self,
+        }
+    }
+
+    /// Returns true if a pass has found other services since this value was made.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.discovers() && !self.has_services_of(&self.known_folders())
+    }
+
+    fn known_folders(&self) -> Catalogue {
+        Catalogue::load(self).unwrap_or_else(|| working_tree::catalogue(self))
+    }
+
+    /// Returns true if the discovered services are those of `catalogue`.
+    pub(crate) fn has_services_of(&self, catalogue: &Catalogue) -> bool {
+        let Matches { members, clashes } = self.matches(catalogue);
+        let own = self.services.iter().filter(|service| service.discovered.is_some());
+        clashes == self.discovery.clashes
+            && own.clone().count() == members.len()
+            && own.into_iter().all(|it| it.discovered.as_ref() == members.get(it.name.as_str()))
+    }
+
+    /// Returns a copy whose discovered services are those of `catalogue`. Those that leave come
+    /// first, since others may need their ports.
+    pub(crate) fn with_folders(&self, catalogue: &Catalogue) -> Config {
+        let Matches { members, clashes } = self.matches(catalogue);
+        let mut found = Vec::new();
+        for (name, member) in members {
+            let (Some(entry), Ok(name)) =
+                (self.entry_of(&member.folder), ServiceName::parse(&name))
+            else {
+                continue;
+            };
+            let place = (member.departure.is_none(), entry, name.clone());
+            found.push((place, self.discovery.entries[entry].service(name, member)));
+        }
+        found.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let mut config = self.clone();
+        config.services.retain(|service| service.discovered.is_none());
+        config.services.extend(found.into_iter().map(|(_, service)| service));
+        config.discovery.clashes = clashes;
+        config
+    }
+
+    /// Names the folders that the entries select, and adds the members that are to be taken down.
+    pub(crate) fn matches(&self, catalogue: &Catalogue) -> Matches {
+        let claimed = self.written_folders();
+        let entry_of = |folder: &str| {
+            let entry = self.entry_of(folder).filter(|_| !claimed.contains(Path::new(folder)))?;
+            self.discovery.entries.get(entry)
+        };
+        let mut folders: Vec<_> =
+            catalogue.folders.iter().filter(|(folder, _)| entry_of(folder).is_some()).collect();
+        // A name stays with the folder that had it.
+        let is_member = |it| catalogue.members.get(&name_of(it)).is_some_and(|m| m.folder == it);
+        folders.sort_by_cached_key(|(folder, _)| !is_member(folder.as_str()));
+        let mut found = Matches::default();
+        for (folder, stack) in folders {
+            let name = name_of(folder);
+            match self.obstacle(&name, &found) {
+                Some(why) => found.clashes.push(unnamed(folder, &why)),
+                None => drop(found.members.insert(name, Member::new(folder, stack))),
+            }
+        }
+        found.clashes.sort_by(|one, other| one.message.cmp(&other.message));
+        let continued: BTreeSet<String> =
+            found.members.values().filter_map(|it| Some(it.continues()?.folder.clone())).collect();
+        for (name, member) in &catalogue.members {
+            if member.departure.is_some()
+                && entry_of(&member.folder).is_some_and(|it| it.on_removed == OnRemoved::Down)
+                && !continued.contains(&member.folder)
+                && self.obstacle(name, &found).is_none()
+            {
+                found.members.insert(name.clone(), member.clone());
+            }
+        }
+        found
+    }
+
+    /// The folders whose stack a written entry has, for whichever host.
+    pub(crate) fn written_folders(&self) -> BTreeSet<&Path> {
+        let written = self.services.iter().filter(|service| service.discovered.is_none());
+        let files = written.flat_map(|service| service.stacks.iter().flatten());
+        files.flat_map(|file| file.ancestors().take(2)).collect()
+    }
+
+    /// Says why a match cannot have this name.
+    fn obstacle(&self, name: &str, found: &Matches) -> Option<String> {
+        let mut written = self.services.iter().take_while(|service| service.discovered.is_none());
+        if let Some(other) = found.members.get(name) {
+            Some(format!("the name {name} is that of the folder {}", other.folder))
+        } else if name == SELF_LEASE || written.any(|service| service.name.as_str() == name) {
+            Some(format!("the name {name} is taken in {}", self.path.display()))
+        } else {
+            ServiceName::parse(name).err().map(|error| error.message)
+        }
+    }
+}
+
+/// The name of a folder, with `-` for whatever the name of a service cannot have.
+fn name_of(folder: &str) -> String {
+    let name = folder.rsplit('/').next().unwrap_or(folder);
+    let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "-");
+    name.trim_start_matches(['.', '_', '-']).to_owned()
+}
+
+fn unnamed(folder: &str, why: &str) -> Problem {
+    Problem::setup(
+        Cause::FolderName,
+        format!("the stack in {} is not deployed: {why}", folder.escape_debug()),
+        "rename the folder, add it to `exclude`, or write an entry with a name of its own for it",
+    )
+}

@@ -1,0 +1,209 @@
+//! The stack folders of the last target, and the services that were made of them. A pass stores it,
+//! so that every command knows the services without git.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use chrono::{DateTime, TimeDelta, Utc};
+use serde::{Deserialize, Serialize};
+
+use crate::config::Config;
+use crate::problem::{Cause, Problem};
+use crate::sys::fs::{self, Stamp};
+use crate::sys::lock::Lock;
+use crate::sys::trust::{self, Owners};
+
+const FORMAT: u32 = 1;
+const FILE: &str = "folders.json";
+const BYTES_MAX: u64 = 64 << 20;
+/// The time for which a pushed folder that no service has is mentioned.
+const NEW_FOR: TimeDelta = TimeDelta::days(7);
+
+/// The stack folders of one commit. Paths are relative to `repo.dir`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Catalogue {
+    /// The `repo.dir` that it is about.
+    pub dir: PathBuf,
+    /// The tree of the commit. Empty without `discover`, so that most commits cause no write.
+    pub tree: String,
+    /// Every folder with a compose file of a default name, whether or not an entry selects it.
+    pub folders: BTreeMap<String, StackFolder>,
+    /// The services that entries have made, by name. Only these are ever taken down.
+    pub members: BTreeMap<String, Member>,
+}
+
+/// A folder in which compose finds a stack by itself.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StackFolder {
+    /// The names of its compose files.
+    pub files: Vec<String>,
+    /// The time at which a commit brought it; `None` if it was there before renew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<DateTime<Utc>>,
+    /// The stack whose compose file was moved here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved: Option<Moved>,
+}
+
+/// The earlier place of a stack.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Moved {
+    /// The folder.
+    pub folder: String,
+    /// The name of the compose file there.
+    pub file: String,
+    /// True if data was tied to that folder or to its project. The service then goes on under the
+    /// new name, and the data guard judges the change.
+    pub had_data: bool,
+}
+
+/// The origin of a service that `discover` has found.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Member {
+    /// Its folder.
+    pub(crate) folder: String,
+    /// The names of its compose files.
+    pub(crate) files: Vec<String>,
+    /// Its earlier place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) moved: Option<Moved>,
+    /// Set once the target no longer has its compose file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) departure: Option<Departure>,
+}
+
+/// The circumstances in which a stack left git.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Departure {
+    /// The most stacks that have been leaving with it.
+    pub extent: Extent,
+    /// True if the target still has the folder, so that the file may only be misnamed.
+    pub folder_remains: bool,
+}
+
+/// The number of stacks that leave together.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Extent {
+    /// At most [`Extent::FEW_MAX`].
+    #[default]
+    Few,
+    /// More.
+    Many,
+    /// All that the entry matched.
+    All,
+}
+
+impl Extent {
+    /// The most stacks that are taken down together without an operator.
+    pub const FEW_MAX: usize = 3;
+}
+
+impl Departure {
+    /// The reason why the removal may be a mistake, if there is one.
+    pub fn doubt(self) -> Option<&'static str> {
+        match self.extent {
+            Extent::All => Some("the pattern matches no folder any more"),
+            Extent::Many => Some("more than three stacks leave at once"),
+            Extent::Few => self.folder_remains.then_some("only its compose file is gone"),
+        }
+    }
+}
+
+impl Member {
+    pub(super) fn new(folder: &str, stack: &StackFolder) -> Member {
+        let (files, moved) = (stack.files.clone(), stack.moved.clone());
+        Member { folder: folder.to_owned(), files, moved, departure: None }
+    }
+
+    /// Its compose files, relative to `repo.dir`.
+    pub(crate) fn files(&self) -> impl Iterator<Item = PathBuf> {
+        self.files.iter().map(|name| Path::new(&self.folder).join(name))
+    }
+
+    /// The stack whose state it takes on.
+    pub(crate) fn continues(&self) -> Option<&Moved> {
+        self.moved.as_ref().filter(|moved| moved.had_data)
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct File {
+    format: u32,
+    /// By configuration file: several may share a state directory.
+    #[serde(default)]
+    configs: BTreeMap<PathBuf, Catalogue>,
+}
+
+impl File {
+    /// A file that is missing, damaged or open to others counts as empty.
+    fn read(config: &Config) -> File {
+        let text = trust::read(&config.state_dir.join(FILE), Owners::Root, BYTES_MAX);
+        text.ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
+    }
+}
+
+impl Catalogue {
+    /// A catalogue of these folders, without members.
+    pub fn of_folders(folders: BTreeMap<String, StackFolder>) -> Catalogue {
+        Catalogue { folders, ..Catalogue::default() }
+    }
+
+    /// The stored catalogue of a configuration.
+    pub fn load(config: &Config) -> Option<Catalogue> {
+        let mut file = Some(File::read(config)).filter(|file| file.format == FORMAT)?;
+        file.configs.remove(&config.path).filter(|stored| stored.dir == config.repo.dir)
+    }
+
+    /// A value that changes whenever a catalogue is stored.
+    pub fn stamp(config: &Config) -> Stamp {
+        Stamp::of(&config.state_dir.join(FILE))
+    }
+
+    /// Stores it.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be replaced, or a newer renew wrote it.
+    pub fn store(&self, config: &Config, _repository: &Lock) -> io::Result<()> {
+        let File { format, mut configs } = File::read(config);
+        if format > FORMAT {
+            return Err(io::Error::other("a newer renew wrote it"));
+        }
+        configs.retain(|other, _| other.is_file());
+        configs.insert(config.path.clone(), self.clone());
+        let text = serde_json::to_vec_pretty(&File { format: FORMAT, configs })?;
+        fs::replace(&config.state_dir.join(FILE), &text)
+    }
+
+    /// Mentions the lately pushed stacks that no service has, in a configuration without `discover`.
+    /// `is_used` says if a service reads a file, as through `include`.
+    pub fn unclaimed(
+        &self,
+        config: &Config,
+        now: DateTime<Utc>,
+        is_used: &dyn Fn(&Path) -> bool,
+    ) -> Option<Problem> {
+        let claimed = config.written_folders();
+        let mut new = Vec::new();
+        for (folder, stack) in &self.folders {
+            let path = Path::new(folder);
+            if stack.since.is_some_and(|since| now - since < NEW_FOR)
+                && !folder.split('/').any(|name| name.starts_with(['.', '_']))
+                && !claimed.contains(path)
+                && !stack.files.iter().any(|name| is_used(&path.join(name)))
+            {
+                new.push(folder.as_str());
+            }
+        }
+        let parent = Path::new(new.first().filter(|_| !config.discovers())?).parent()?;
+        Some(Problem::setup(
+            Cause::NewStack,
+            format!("no service has the new stack in {}", new.join(", ")),
+            format!(
+                "add an entry for it to `services`; {{\"discover\": {:?}}} deploys every folder there",
+                parent.join("*")
+            ),
+        ))
+    }
+}

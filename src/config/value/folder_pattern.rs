@@ -1,0 +1,125 @@
+//! Patterns of folders in the repository. `*` and `?` stay within one name, and `{host}` is the name
+//! of this host.
+
+use std::fmt;
+use std::path::Path;
+
+use super::glob::wildcard;
+use super::{ValueError, path};
+
+const HOST: &str = "{host}";
+
+/// A checked pattern, relative to `repo.dir`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FolderPattern(Vec<String>);
+
+impl FolderPattern {
+    /// Checks a pattern.
+    ///
+    /// # Errors
+    /// A path outside the repository, a compose file, or a wildcard of another dialect.
+    pub fn parse(text: &str) -> Result<FolderPattern, ValueError> {
+        let refuse =
+            |what: &str, hint: &str| Err(ValueError::new(format!("{text:?} {what}"), hint));
+        if text.contains("**") {
+            return refuse("has \"**\"", "write one entry for each depth, like \"apps/*/*\"");
+        }
+        if text.replace(HOST, "").contains(['{', '}', '[', ']', '\\']) {
+            return refuse(
+                "is not a pattern of folders",
+                "it may have \"*\", \"?\" and \"{host}\"",
+            );
+        }
+        if text.ends_with(".yml") || text.ends_with(".yaml") {
+            return refuse("names files", "name their folders, like \"apps/*\"");
+        }
+        if Path::new(text) == Path::new(".") {
+            return refuse("is the repository itself", "\"*\" stands for the folders in it");
+        }
+        let clean = path::in_repository(text.strip_suffix('/').unwrap_or(text))?;
+        Ok(FolderPattern(clean.iter().map(|part| part.to_string_lossy().into_owned()).collect()))
+    }
+
+    /// The number of names in a matching path.
+    pub fn depth(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Returns true if the names of `folder` fit as far as both go. A wildcard does not stand for a
+    /// leading `.` or `_`.
+    pub fn fits_so_far(&self, folder: &str, host: &str) -> bool {
+        let is_hidden = |name: &str| name.starts_with(['.', '_']);
+        let mut pairs = self.0.iter().zip(folder.split('/'));
+        pairs.all(|(part, name)| fits(part, name, host) && (is_hidden(part) || !is_hidden(name)))
+    }
+
+    /// Returns true if `folder` matches, and none of the `excluded` patterns does. One of a single
+    /// name is compared with each name that is not fixed; a longer one with the start of the path.
+    pub fn selects(&self, folder: &str, excluded: &[FolderPattern], host: &str) -> bool {
+        let is_excluded = |other: &FolderPattern| match other.0.as_slice() {
+            [only] => {
+                let mut pairs = self.0.iter().zip(folder.split('/'));
+                pairs.any(|(part, name)| part != name && fits(only, name, host))
+            }
+            _ => other.depth() <= self.depth() && other.fits_so_far(folder, host),
+        };
+        folder.split('/').count() == self.depth()
+            && self.fits_so_far(folder, host)
+            && !excluded.iter().any(is_excluded)
+    }
+}
+
+impl fmt::Display for FolderPattern {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.pad(&self.0.join("/"))
+    }
+}
+
+/// Compares one name. A host's name fits in any letter case, with or without its domain.
+fn fits(part: &str, name: &str, host: &str) -> bool {
+    if !part.contains(HOST) {
+        return wildcard(part, name);
+    }
+    let short = host.split('.').next().unwrap_or(host);
+    let name = name.to_ascii_lowercase();
+    [host, short].iter().any(|host| wildcard(&part.replace(HOST, host).to_ascii_lowercase(), &name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FolderPattern;
+
+    #[test]
+    fn a_pattern_selects_folders_at_its_depth() {
+        for (pattern, excluded, folder, expected) in [
+            ("apps/*", "", "apps/wiki", true),
+            ("./apps/*/", "", "apps/wiki", true),
+            ("apps/*", "", "apps/wiki/old", false),
+            ("apps/*", "", "apps", false),
+            ("apps/*", "", "Apps/wiki", false),
+            ("apps/*", "", "apps/_template", false),
+            ("*/*", "", ".github/x", false),
+            ("_live/*", "", "_live/wiki", true),
+            ("hosts/{host}/*", "", "hosts/attic/db", true),
+            ("hosts/{host}/*", "", "hosts/attic.example.org/db", true),
+            ("hosts/{host}/*", "", "hosts/cellar/db", false),
+            ("*-{host}", "", "db-ATTIC", true),
+            ("apps/*", "wiki", "apps/wiki", false),
+            ("apps/*", "wiki", "apps/wiki2", true),
+            ("apps/*", "x tmp-*", "apps/tmp-1", false),
+            ("apps/*", "apps", "apps/wiki", true),
+            ("apps/*", "apps/wiki/", "apps/wiki", false),
+            ("apps/*", "apps/wiki/old", "apps/wiki", true),
+            ("*/*", "archive", "archive/wiki", false),
+        ] {
+            let parse = |text| FolderPattern::parse(text).unwrap();
+            let excluded: Vec<_> = excluded.split_whitespace().map(parse).collect();
+            let selects = parse(pattern).selects(folder, &excluded, "Attic.example.org");
+            assert_eq!(selects, expected, "{pattern} without {excluded:?}: {folder}");
+        }
+        for text in ["", ".", "./", "/srv/*", "../*", "apps/**", "{a,b}", "{name}", "*/compose.yml"]
+        {
+            assert!(FolderPattern::parse(text).is_err(), "{text:?}");
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Keeps the list of containers that nobody looks after since their service left the configuration.
+//! Changes no container.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, State};
+use crate::problem::Problem;
+use crate::reconcile::context::Context;
+use crate::reconcile::context::shared_projects::NamesByProject;
+use crate::state::Record;
+use crate::state::left_running::{self, LeftRunning};
+
+/// Finds the containers of a removed service that are not `declared` by another, and warns if any
+/// of them runs.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn find(
+    cx: &Context<'_>,
+    name: &str,
+    record: &Record,
+    declared: &NamesByProject,
+) -> Result<Option<LeftRunning>, Problem> {
+    let (mut projects, mut mounted) = (BTreeMap::new(), BTreeSet::new());
+    let (mut parts, mut commands, mut runs) = (Vec::new(), Vec::new(), false);
+    for (project, past) in &record.projects {
+        let others = declared.get(project);
+        let all = cx.clients.engine()?.containers(project)?;
+        let is_left = |container: &&Container| {
+            past.services.contains_key(&container.compose_service)
+                && others.is_none_or(|others| !others.contains(&container.compose_service))
+        };
+        let left: Vec<&Container> = all.iter().filter(is_left).collect();
+        if left.is_empty() {
+            continue;
+        }
+        runs |= left.iter().any(|it| !matches!(it.state, State::Exited | State::Created));
+        let services: BTreeSet<String> = left.iter().map(|it| it.compose_service.clone()).collect();
+        mounted.extend(services.iter().flat_map(|it| past.services[it].files.keys().cloned()));
+        parts.push(format!("{} of project {project}", Vec::from_iter(services.clone()).join(", ")));
+        projects.insert(project.clone(), services);
+        // `down` would also remove the containers of other services in the project.
+        commands.push(if left.len() == all.len() && others.is_none() {
+            format!("`docker compose -p {project} down`")
+        } else {
+            let names: Vec<&str> = left.iter().map(|it| it.name.as_str()).collect();
+            format!("`docker rm -f {}`", names.join(" "))
+        });
+    }
+    if projects.is_empty() {
+        return Ok(None);
+    }
+    let state = if runs { "run on" } else { "are stopped" };
+    let message = format!(
+        "{}: {} {state}, and renew does not look after them",
+        cause(cx, name, record),
+        parts.join("; ")
+    );
+    let resolution = format!("{} removes them and leaves their volumes", commands.join(" and "));
+    if runs {
+        log::warn!("{message}; {resolution}");
+    }
+    Ok(Some(LeftRunning { since: cx.clients.clock.now(), projects, mounted, message, resolution }))
+}
+
+/// Says why a service is gone.
+fn cause(cx: &Context<'_>, name: &str, record: &Record) -> String {
+    let is_yaml = |path: &&String| path.ends_with(".yml") || path.ends_with(".yaml");
+    let renamed = cx.git.renamed(&record.commit, &cx.target.id);
+    let mut files = record.paths.iter().filter(is_yaml);
+    match files.find_map(|file| Some((file, renamed.get(Path::new(file))?))) {
+        Some((from, to)) => format!("{name} is gone, since {from} moved to {}", to.display()),
+        None if cx.config.discovers() => format!("no entry or folder gives {name} any more"),
+        None => format!("{name} is not in {} any more", cx.config.path.display()),
+    }
+}
+
+/// Stores the remains of a service, or that there are none.
+///
+/// # Errors
+/// Fails if the repository cannot be locked, or the file cannot be written.
+pub(super) fn store(
+    cx: &Context<'_>,
+    name: &str,
+    remains: Option<LeftRunning>,
+) -> Result<(), Problem> {
+    let Some(repository) = &cx.worktree.repository else { return Ok(()) };
+    left_running::set(&cx.state, &repository.lock()?, name, remains)
+}
+
+/// Drops the entries whose containers are gone, or belong to a service again.
+///
+/// # Errors
+/// Fails if the engine does not answer, or as [`store`].
+pub(super) fn review(cx: &Context<'_>) -> Result<(), Problem> {
+    for (name, LeftRunning { projects, .. }) in left_running::load(&cx.state) {
+        let is_adopted = |key: &ServiceKey| {
+            cx.shared_projects.is_claimed(key)
+                || !cx.worktree.ownership().recorded_owners(key).is_empty()
+        };
+        let mut remains = false;
+        for (project, services) in &projects {
+            remains |= (cx.clients.engine()?.containers(project)?.iter())
+                .any(|it| services.contains(&it.compose_service) && !is_adopted(&it.key()));
+        }
+        if !remains {
+            store(cx, &name, None)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,23 @@
+//! Says what became of a compose file that a service had and the target lacks.
+
+use crate::problem::{Cause, Problem};
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+
+/// Adds the new path to the problem of a missing compose file, or the way to retire its stack.
+pub(super) fn explain(scope: RunScope<'_>, record: &Record, mut problem: Problem) -> Problem {
+    let Some(project) = record.projects.keys().next() else { return problem };
+    if problem.cause != Cause::ComposeFileMissing {
+        return problem;
+    }
+    let git = scope.cx.git;
+    let renamed = git.renamed(&record.commit, &scope.cx.target.id);
+    let mut files = scope.service.stacks.iter().flatten();
+    match files.find_map(|file| renamed.get(&git.base().join(file))) {
+        Some(to) => problem.message.push_str(&format!(": it moved to {}", to.display())),
+        None => problem.resolution.push_str(&format!(
+            "; to retire the stack, remove its entry and run `docker compose -p {project} down`"
+        )),
+    }
+    problem
+}

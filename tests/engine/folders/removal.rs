@@ -1,0 +1,178 @@
+//! What keeps a stack from being taken down, and what a renamed folder does.
+
+use serde_json::json;
+
+use super::repository::{CREATES, JOINS, VOLUME, discovering, entry, stack};
+use crate::support::{Endpoint, Sandbox};
+
+fn running(stacks: &[(&str, &str)]) -> Option<Sandbox> {
+    let sandbox = discovering(&json!({ "on_removed": "down" }))?;
+    sandbox.push_stacks(stacks);
+    sandbox.renew(["sync"]).expect(0);
+    Some(sandbox)
+}
+
+#[test]
+fn a_doubtful_removal_waits_for_accept() {
+    for (stacks, change, why) in [
+        (&[("a", "")][..], "rm -r apps", "matches no folder"),
+        (&[("a", "    volumes: [/data]\n"), ("b", "")], "rm -r apps/a", "anonymous volume"),
+        (&[("a", ""), ("b", "")], "mv apps/a/compose.yaml apps/a/compose.ymal", "only its compose"),
+    ] {
+        let Some(sandbox) = running(stacks) else { return };
+        let before = sandbox.ids();
+        let mounts = sandbox.container("a")["Mounts"].clone();
+        sandbox.push_after(change);
+        sandbox.plan_then_sync(3).result("a", "refused");
+        sandbox.renew(["plan", "--json"]).shows(&[why, "renew accept a"]);
+        sandbox.only_changed(&before, &[]);
+        sandbox.renew(["accept", "a"]).expect(0).shows(&["removal"]);
+        sandbox.plan_then_sync(0).result("a", "changed");
+        assert!(!sandbox.ids().contains_key("a"), "{change}");
+        sandbox.settled();
+        // The volume is still there, and nothing else would clean it up.
+        mounts[0]["Name"].as_str().map(|volume| sandbox.docker(["volume", "rm", volume]));
+    }
+}
+
+#[test]
+fn consent_for_one_of_many_removals_is_none_for_the_rest() {
+    let Some(sandbox) = running(&["a", "b", "c", "d", "e"].map(|name| (name, ""))) else { return };
+    sandbox.push_after("rm -r apps/a apps/b apps/c apps/d");
+    sandbox.plan_then_sync(3);
+    sandbox.renew(["accept", "a"]).expect(0);
+    sandbox.renew(["sync"]).expect(3);
+    sandbox.commit(&[("README.md", "Fewer")], "Another commit");
+    sandbox.plan_then_sync(3).result("b", "refused");
+    sandbox.runs(&["b", "c", "d", "e"]);
+    let before = sandbox.ids();
+    sandbox.push_after("revert --no-commit HEAD~1");
+    sandbox.plan_then_sync(0);
+    sandbox.only_changed(&before, &["a"]);
+}
+
+#[test]
+fn a_removal_obeys_window_pause_mode_and_gate() {
+    let Some(sandbox) = running(&[("a", ""), ("b", "")]) else { return };
+    let (before, peer) = (sandbox.ids(), Endpoint::at("127.0.0.2"));
+    peer.says(503);
+    sandbox.push_after("rm -r apps/a");
+    let in_two_days = (chrono::Utc::now() + chrono::TimeDelta::days(2)).format("%a 03:00-04:00");
+    for (key, value, code, result) in [
+        ("windows", json!([in_two_days.to_string()]), 0, "deferred"),
+        ("mode", json!("observe"), 0, "observed"),
+        ("health", json!({ "peer_urls": [peer.url()] }), 3, "refused"),
+    ] {
+        sandbox.config(json!([entry(&json!({ "on_removed": "down", key: value }))]));
+        sandbox.plan_then_sync(code).result("a", result);
+        sandbox.only_changed(&before, &[]);
+        assert!(sandbox.host.join("apps/a/compose.yaml").exists(), "{key}");
+        if key == "windows" {
+            sandbox.docker(["stop", &before["a"][0]]);
+            sandbox.renew(["sync"]).expect(0);
+            sandbox.runs(&["a", "b"]);
+        }
+    }
+    sandbox.config(json!([entry(&json!({ "on_removed": "down" }))]));
+    sandbox.renew(["pause", "a"]).expect(0);
+    sandbox.plan_then_sync(0).result("a", "paused");
+    sandbox.renew(["resume", "a"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.runs(&["b"]);
+}
+
+#[test]
+fn nothing_is_removed_for_a_broken_file_or_another_selection() {
+    let Some(sandbox) = running(&[("a", ""), ("b", ""), ("c", "")]) else { return };
+    let before = sandbox.ids();
+    sandbox.commit(&[("apps/a/compose.yaml", "services: [")], "Break it");
+    sandbox.plan_then_sync(1).result("a", "failed").result("b", "ok");
+    sandbox.push_after("revert --no-commit HEAD");
+    for (key, value, left) in
+        [("exclude", json!(["a"]), "-a down"), ("discover", json!("x/*"), "-b down")]
+    {
+        sandbox.config(json!([entry(&json!({ "on_removed": "down", key: value }))]));
+        sandbox.plan_then_sync(0);
+        sandbox.only_changed(&before, &[]);
+        assert!(sandbox.status_warnings().contains(left), "{key}");
+    }
+    sandbox.config(json!([entry(&json!({ "on_removed": "down" }))]));
+    sandbox.plan_then_sync(0).assert_actions("a none adopted\n b none adopted\n c none adopted");
+    assert!(!sandbox.status_warnings().contains("down"));
+}
+
+#[test]
+fn a_removal_spares_a_network_in_use_and_containers_of_others() {
+    let Some(sandbox) = running(&[("app", JOINS), ("proxy", CREATES), ("wiki", "")]) else {
+        return;
+    };
+    sandbox.write("extra.yaml", &sandbox.fill(&stack("extra", "")));
+    let (file, project) = (sandbox.root().join("extra.yaml"), sandbox.fill("SANDBOX-wiki"));
+    sandbox.docker(["compose", "-p", &project, "-f", &file.to_string_lossy(), "up", "-d"]);
+    sandbox.renew(["pause", "app"]).expect(0);
+    let app = sandbox.ids()["app"][0].clone();
+    sandbox.docker(["stop", &app]);
+    sandbox.push_after("rm -r apps/proxy apps/wiki");
+    sandbox.plan_then_sync(0);
+    sandbox.docker(["start", &app]);
+    sandbox.runs(&["app", "extra"]);
+}
+
+#[test]
+fn dependents_stop_first_and_with_their_grace_period() {
+    let script = |name, seconds| {
+        let trap = format!("trap 'sleep {seconds}; echo {name} >>/log/stops; exit' TERM");
+        format!(
+            "    volumes: [\"../../../log:/log\"]\n    stop_grace_period: 60s\n    \
+             command: [/bin/sh, -c, \"{trap}; sleep 9999 & wait\"]\n"
+        )
+    };
+    let web =
+        format!("  web:\n    image: IMAGES/web:1\n    depends_on: [db]\n{}", script("web", 12));
+    let Some(sandbox) = running(&[("db", &(script("db", 0) + &web)), ("z", "")]) else { return };
+    sandbox.push_after("rm -r apps/db");
+    sandbox.renew(["sync"]).expect(0);
+    let stops = std::fs::read_to_string(sandbox.root().join("log/stops")).expect("a file");
+    assert_eq!(stops, "web\ndb\n");
+}
+
+#[test]
+fn a_rename_that_would_leave_data_behind_waits_under_either_setting() {
+    for (on_removed, data) in [("keep", VOLUME), ("down", "    volumes: [\"./data:/data\"]\n")] {
+        let Some(sandbox) = discovering(&json!({ "on_removed": on_removed })) else { return };
+        sandbox.push_stacks(&[("polls", data)]);
+        sandbox.renew(["sync"]).expect(0);
+        let before = sandbox.ids();
+        sandbox.push_after("mv apps/polls apps/ballots");
+        sandbox.plan_then_sync(3).result("ballots", "refused");
+        sandbox.renew(["sync", "--json"]).expect(3).shows(&["project_renamed", "accept ballots"]);
+        sandbox.only_changed(&before, &[]);
+        sandbox.push_after("mv apps/ballots apps/polls");
+        sandbox.plan_then_sync(0).assert_actions("polls none settled");
+        sandbox.push_after("mv apps/polls apps/ballots");
+        sandbox.renew(["accept", "ballots"]).expect(0);
+        sandbox.renew(["sync"]).expect(0);
+        assert_eq!(sandbox.container("polls")["Name"], sandbox.fill("/SANDBOX-ballots-polls-1"));
+        sandbox.settled();
+    }
+}
+
+#[test]
+fn a_rename_goes_through_if_no_data_stays_behind() {
+    let named = "    container_name: SANDBOX-only\n";
+    let Some(sandbox) = running(&[("polls", named)]) else { return };
+    sandbox.push_after("mv apps/polls apps/ballots");
+    sandbox.plan_then_sync(0).assert_actions("polls remove orphan\n polls start missing");
+    sandbox.settled();
+
+    sandbox.config(json!([{ "discover": "apps/*" }]));
+    sandbox.push_stacks(&[("wiki", &format!("{VOLUME}name: SANDBOX-pinned\n"))]);
+    sandbox.renew(["sync", "wiki"]).expect(0);
+    sandbox.shell_in("wiki", "echo page >/data/page");
+    sandbox.push_after("mv apps/wiki apps/notes");
+    sandbox.renew(["sync", "notes"]).expect(0);
+    let changed = stack("wiki", &format!("    init: false\n{VOLUME}name: SANDBOX-pinned\n"));
+    sandbox.commit(&[("apps/notes/compose.yaml", &changed)], "A change");
+    sandbox.renew(["sync", "notes", "--json"]).expect(0).shows(&["recreate"]);
+    assert_eq!(sandbox.shell_in("wiki", "busybox cat /data/page").trim(), "page");
+}
