@@ -3,8 +3,10 @@
 
 mod catalogue;
 mod entry;
+mod offline;
 #[cfg(test)]
 mod tests;
+mod unclaimed;
 mod working_tree;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,12 +17,14 @@ use super::value::name::ServiceName;
 use super::{Config, SELF_LEASE, Service};
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
+use catalogue::StoredCatalogue;
 
 pub use catalogue::Member;
 pub(crate) use catalogue::{Catalogue, Departure, Extent, Moved, StackFolder};
 pub(crate) use entry::Entry;
-pub(super) use entry::{NAME, fill_in_names, read};
-pub(crate) use working_tree::{in_working_tree, with_working_tree};
+pub(super) use entry::{fill_in_names, read};
+pub(crate) use offline::{in_working_tree, with_working_tree};
+pub(crate) use unclaimed::unclaimed;
 
 /// The entries of a configuration that find their stacks by folder.
 #[derive(Debug, Clone, Default)]
@@ -71,7 +75,14 @@ impl Config {
     }
 
     fn known_folders(&self) -> Catalogue {
-        Catalogue::load(self).unwrap_or_else(|| working_tree::catalogue(self))
+        let on_disk = || working_tree::catalogue(&self.repo.dir, &self.discovery.entries);
+        self.stored_folders().load().unwrap_or_else(on_disk)
+    }
+
+    /// The catalogue in the state directory.
+    pub(crate) fn stored_folders(&self) -> StoredCatalogue<'_> {
+        let Config { state_dir, path, repo, .. } = self;
+        StoredCatalogue { state_dir, config_path: path, repo_dir: &repo.dir }
     }
 
     /// Returns true if the discovered services are those of `catalogue`.

@@ -303,7 +303,7 @@ fn read_services(
             origins.push(entry);
         }
     }
-    discover::fill_in_names(&mut services, marks, discovery);
+    discover::fill_in_names(&mut services, marks, &discovery.entries);
     cross_checks::check(&services, &origins, sink);
     Some(services)
 }

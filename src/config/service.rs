@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::discover::{Member, NAME};
+use super::discover::Member;
 use super::lease::{self, Lease};
 use super::place::PlaceKind;
 use super::value::choice::Mode;
@@ -257,7 +257,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
 
 /// Checks the name of a project, in which the name of the service may stand.
 fn parse_project(text: &str) -> Result<String, ValueError> {
-    name::compose_project(&text.replace(NAME, "name")).map(|_| text.to_owned())
+    name::compose_project(&text.replace(name::NAME, "name")).map(|_| text.to_owned())
 }
 
 /// Reads `env_file` and `env_command`. One of them in a service replaces the other in `defaults`.

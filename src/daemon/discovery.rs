@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Daemon;
-use crate::config::discover::Catalogue;
 use crate::config::{Config, Service};
 use crate::decide::schedule::Schedule;
 use crate::decide::scheduler::First;
@@ -71,7 +70,7 @@ impl Daemon<'_> {
         if !self.config.discovers() || self.stopping.is_some() {
             return;
         }
-        let stamp = Some(Catalogue::stamp(&self.config));
+        let stamp = Some(self.config.stored_folders().stamp());
         if stamp == self.newcomers.seen {
             return;
         }

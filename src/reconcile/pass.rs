@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use crate::config::discover::unclaimed;
 use crate::config::{Config, Service};
 use crate::git::Git;
 use crate::problem::Problem;
@@ -128,7 +129,7 @@ fn unclaimed_stacks(cx: &Context<'_>) -> Option<Problem> {
     let ownership = cx.worktree.ownership();
     let is_used =
         |file: &Path| !ownership.others("", &cx.git.base().join(file).to_string_lossy()).is_empty();
-    cx.folders().preview().ok()?.unclaimed(cx.config, cx.clients.clock.now(), &is_used)
+    unclaimed(&cx.folders().preview().ok()?, cx.config, cx.clients.clock.now(), &is_used)
 }
 
 /// Returns the configuration with the services that the next sync would discover. A repository that

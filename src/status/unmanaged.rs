@@ -5,7 +5,7 @@ use std::path::Path;
 use super::HostStatus;
 use super::needs_human::Attention;
 use crate::config::Config;
-use crate::config::discover::Catalogue;
+use crate::config::discover::unclaimed;
 use crate::problem::Cause;
 use crate::state::{StateDir, left_running};
 
@@ -21,7 +21,10 @@ impl HostStatus {
             let mut paths = self.services.iter().flat_map(|service| &service.record.paths);
             paths.any(|path| Path::new(path).ends_with(file))
         };
-        let new = Catalogue::load(config).and_then(|all| all.unclaimed(config, self.at, &is_used));
+        let new = config
+            .stored_folders()
+            .load()
+            .and_then(|all| unclaimed(&all, config, self.at, &is_used));
         self.warnings.extend(new.map(Attention::from));
     }
 }

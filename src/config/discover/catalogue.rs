@@ -5,11 +5,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use chrono::{DateTime, TimeDelta, Utc};
+use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::config::Config;
-use crate::problem::{Cause, Problem};
 use crate::sys::fs::{self, Stamp};
 use crate::sys::lock::Lock;
 use crate::sys::trust::{self, Owners};
@@ -17,8 +15,6 @@ use crate::sys::trust::{self, Owners};
 const FORMAT: u32 = 1;
 const FILE: &str = "folders.json";
 const BYTES_MAX: u64 = 64 << 20;
-/// The time for which a pushed folder that no service has is mentioned.
-const NEW_FOR: TimeDelta = TimeDelta::days(7);
 
 /// The stack folders of one commit. Paths are relative to `repo.dir`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -111,6 +107,13 @@ impl Departure {
     }
 }
 
+impl Catalogue {
+    /// A catalogue of these folders, without members.
+    pub fn of_folders(folders: BTreeMap<String, StackFolder>) -> Catalogue {
+        Catalogue { folders, ..Catalogue::default() }
+    }
+}
+
 impl Member {
     pub(super) fn new(folder: &str, stack: &StackFolder) -> Member {
         let (files, moved) = (stack.files.clone(), stack.moved.clone());
@@ -136,74 +139,43 @@ struct File {
     configs: BTreeMap<PathBuf, Catalogue>,
 }
 
-impl File {
-    /// A file that is missing, damaged or open to others counts as empty.
-    fn read(config: &Config) -> File {
-        let text = trust::read(&config.state_dir.join(FILE), Owners::Root, BYTES_MAX);
-        text.ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
-    }
+/// The place of the stored catalogue of one configuration.
+pub(crate) struct StoredCatalogue<'a> {
+    pub(super) state_dir: &'a Path,
+    pub(super) config_path: &'a Path,
+    pub(super) repo_dir: &'a Path,
 }
 
-impl Catalogue {
-    /// A catalogue of these folders, without members.
-    pub fn of_folders(folders: BTreeMap<String, StackFolder>) -> Catalogue {
-        Catalogue { folders, ..Catalogue::default() }
-    }
-
-    /// The stored catalogue of a configuration.
-    pub fn load(config: &Config) -> Option<Catalogue> {
-        let mut file = Some(File::read(config)).filter(|file| file.format == FORMAT)?;
-        file.configs.remove(&config.path).filter(|stored| stored.dir == config.repo.dir)
+impl StoredCatalogue<'_> {
+    /// Reads it, unless it is about another `repo.dir`.
+    pub fn load(&self) -> Option<Catalogue> {
+        let mut file = Some(self.read()).filter(|file| file.format == FORMAT)?;
+        file.configs.remove(self.config_path).filter(|stored| stored.dir == self.repo_dir)
     }
 
     /// A value that changes whenever a catalogue is stored.
-    pub fn stamp(config: &Config) -> Stamp {
-        Stamp::of(&config.state_dir.join(FILE))
+    pub fn stamp(&self) -> Stamp {
+        Stamp::of(&self.state_dir.join(FILE))
     }
 
-    /// Stores it.
+    /// Replaces it.
     ///
     /// # Errors
     /// Fails if the file cannot be replaced, or a newer renew wrote it.
-    pub fn store(&self, config: &Config, _repository: &Lock) -> io::Result<()> {
-        let File { format, mut configs } = File::read(config);
+    pub fn store(&self, catalogue: &Catalogue, _repository: &Lock) -> io::Result<()> {
+        let File { format, mut configs } = self.read();
         if format > FORMAT {
             return Err(io::Error::other("a newer renew wrote it"));
         }
         configs.retain(|other, _| other.is_file());
-        configs.insert(config.path.clone(), self.clone());
+        configs.insert(self.config_path.to_owned(), catalogue.clone());
         let text = serde_json::to_vec_pretty(&File { format: FORMAT, configs })?;
-        fs::replace(&config.state_dir.join(FILE), &text)
+        fs::replace(&self.state_dir.join(FILE), &text)
     }
 
-    /// Mentions the lately pushed stacks that no service has, in a configuration without `discover`.
-    /// `is_used` says if a service reads a file, as through `include`.
-    pub fn unclaimed(
-        &self,
-        config: &Config,
-        now: DateTime<Utc>,
-        is_used: &dyn Fn(&Path) -> bool,
-    ) -> Option<Problem> {
-        let claimed = config.written_folders();
-        let mut new = Vec::new();
-        for (folder, stack) in &self.folders {
-            let path = Path::new(folder);
-            if stack.since.is_some_and(|since| now - since < NEW_FOR)
-                && !folder.split('/').any(|name| name.starts_with(['.', '_']))
-                && !claimed.contains(path)
-                && !stack.files.iter().any(|name| is_used(&path.join(name)))
-            {
-                new.push(folder.as_str());
-            }
-        }
-        let parent = Path::new(new.first().filter(|_| !config.discovers())?).parent()?;
-        Some(Problem::setup(
-            Cause::NewStack,
-            format!("no service has the new stack in {}", new.join(", ")),
-            format!(
-                "add an entry for it to `services`; {{\"discover\": {:?}}} deploys every folder there",
-                parent.join("*")
-            ),
-        ))
+    /// A file that is missing, damaged or open to others counts as empty.
+    fn read(&self) -> File {
+        let text = trust::read(&self.state_dir.join(FILE), Owners::Root, BYTES_MAX);
+        text.ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
     }
 }

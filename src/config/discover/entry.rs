@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Discovery;
 use super::catalogue::Member;
 use crate::config::place::PlaceKind;
 use crate::config::read::Reader;
@@ -12,10 +11,7 @@ use crate::config::stack::Mark;
 use crate::config::value::ValueError;
 use crate::config::value::choice::OnRemoved;
 use crate::config::value::folder_pattern::FolderPattern;
-use crate::config::value::name::{ServiceName, normalised_project};
-
-/// Stands for the name of a service in its paths and its project.
-pub(in crate::config) const NAME: &str = "{name}";
+use crate::config::value::name::{NAME, ServiceName, normalised_project};
 
 /// An entry of `services` that has `discover`.
 #[derive(Debug, Clone)]
@@ -85,10 +81,10 @@ impl Entry {
 pub(in crate::config) fn fill_in_names(
     services: &mut [Service],
     marks: &mut [Mark],
-    discovery: &Discovery,
+    entries: &[Entry],
 ) {
     let in_project = |it: &Service| it.compose_project_name.iter().any(|it| it.contains(NAME));
-    if discovery.entries.is_empty() && !services.iter().any(in_project) {
+    if entries.is_empty() && !services.iter().any(in_project) {
         return;
     }
     for service in &mut *services {

@@ -7,6 +7,9 @@ use crate::config::value::ValueError;
 /// Long enough for any name, short enough for a file name in the state directory.
 const CHARS_MAX: usize = 128;
 
+/// Stands for the name of a service in its paths and its project.
+pub(crate) const NAME: &str = "{name}";
+
 /// The name of an entry under `services`: unique in the file, and its key in the state.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ServiceName(String);

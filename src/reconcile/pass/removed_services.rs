@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::left_running;
-use crate::config::discover::Catalogue;
 use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
@@ -90,17 +89,17 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
             names.insert(name);
         }
     }
+    let is_done =
+        |report: &&ServiceReport| matches!(report.result, Some(Outcome::Ok | Outcome::Changed));
+    let done = reports.iter().filter(is_done).filter_map(|report| config.service(&report.name));
+    for service in done.filter(|service| service.is_leaving()) {
+        match retire(cx, service) {
+            Ok(()) => drop(names.remove(service.name.as_str())),
+            Err(problem) => log::debug!("{} is kept for now: {problem}", service.name),
+        }
+    }
     if let Err(problem) = known_services::save(state, &config.path, names) {
         log::debug!("{problem}");
-    }
-    for report in
-        reports.iter().filter(|it| matches!(it.result, Some(Outcome::Ok | Outcome::Changed)))
-    {
-        if let Some(service) = config.service(&report.name).filter(|service| service.is_leaving())
-            && let Err(problem) = retire(cx, service)
-        {
-            log::debug!("{} is taken down, and its state is kept for now: {problem}", report.name);
-        }
     }
 }
 
@@ -110,17 +109,17 @@ fn retire(cx: &Context<'_>, service: &Service) -> Result<(), Problem> {
     let name = service.name.as_str();
     let record = cx.state.record(name)?;
     if record.services().next().is_some() || !record.attempts.is_empty() {
-        return Ok(());
+        return Err(Problem::setup(Cause::NotReached, "it still has containers", ""));
     }
     for project in record.projects.keys().filter(|_| !service.is_observed()) {
         networks::remove_unused(cx.clients, project)?;
     }
     forget_service(cx, name)?;
     let Some(repository) = &cx.worktree.repository else { return Ok(()) };
-    let (lock, mut catalogue) =
-        (repository.lock()?, Catalogue::load(cx.config).unwrap_or_default());
+    let (lock, stored) = (repository.lock()?, cx.config.stored_folders());
+    let mut catalogue = stored.load().unwrap_or_default();
     if catalogue.members.remove(name).is_some_and(|member| member.departure.is_some())
-        && let Err(cause) = catalogue.store(cx.config, &lock)
+        && let Err(cause) = stored.store(&catalogue, &lock)
     {
         log::debug!("cannot store the stack folders: {cause}");
     }

@@ -7,6 +7,7 @@ use super::target::TargetChoice;
 use crate::config::Config;
 use crate::config::default_files::compose_files_among;
 use crate::config::discover::{Catalogue, Departure, Extent, Member, Moved, StackFolder};
+use crate::docker::engine::Container;
 use crate::git::{self, EntryKind, Git, Listing};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -40,10 +41,10 @@ impl Folders<'_> {
         if !self.config.discovers() && self.choice.listing.is_none() {
             return Ok(true);
         }
-        let stored = Catalogue::load(self.config);
+        let stored = self.config.stored_folders().load();
         let new = self.after(stored.clone())?;
         if stored.as_ref() != Some(&new)
-            && let Err(cause) = new.store(self.config, lock)
+            && let Err(cause) = self.config.stored_folders().store(&new, lock)
         {
             log::warn!("cannot store the stack folders of the target: {cause}");
         }
@@ -55,7 +56,7 @@ impl Folders<'_> {
     /// # Errors
     /// Fails if git cannot list the target.
     pub fn preview(&self) -> Result<Catalogue, Problem> {
-        match Catalogue::load(self.config) {
+        match self.config.stored_folders().load() {
             None if !self.config.discovers() && self.choice.listing.is_none() => {
                 Ok(Catalogue::default())
             }
@@ -112,13 +113,16 @@ impl Folders<'_> {
     /// Lists the folders below `repo.dir` in which compose finds a stack.
     fn stack_folders(&self, listing: &Listing) -> Result<BTreeMap<String, StackFolder>, Problem> {
         let mut found = BTreeMap::new();
-        for entry in listing.entries().filter(|entry| entry.kind == EntryKind::Folder) {
+        for (folder, name) in listing.entries().filter_map(|entry| entry.path.rsplit_once('/')) {
+            if compose_files_among(|default| default == name).is_empty() {
+                continue;
+            }
             let files = compose_files_among(|name| {
-                let kind = kind_of(listing, &Path::new(entry.path).join(name));
+                let kind = kind_of(listing, &Path::new(folder).join(name));
                 matches!(kind, Some(EntryKind::File | EntryKind::Program | EntryKind::Link))
             });
             if !files.is_empty() {
-                found.insert(Path::new(entry.path).to_owned(), files);
+                found.insert(Path::new(folder).to_owned(), files);
             }
         }
         // A folder for each host is often made of links to shared stacks.
@@ -161,27 +165,19 @@ impl Folders<'_> {
             let new = to.filter(|to| !before.contains_key(to));
             if let Some(stack) = new.and_then(|new| folders.get_mut(&new)) {
                 // Where that cannot be told, the data guard gets to judge.
-                let had_data = self.has_data(&name, &member).unwrap_or(true);
+                let had_data = self.has_data(&name).unwrap_or(true);
                 stack.moved = Some(Moved { folder: member.folder, file: file.clone(), had_data });
             }
         }
     }
 
-    /// Returns true if a member writes to its folder, or to a volume that goes with its project.
-    fn has_data(&self, name: &str, member: &Member) -> Result<bool, Problem> {
+    /// Returns true if a service may have data that its folder or its project leads to.
+    fn has_data(&self, name: &str) -> Result<bool, Problem> {
         let record = StateDir::at(&self.config.state_dir).record(name)?;
-        let folder = real(&self.config.repo.dir.join(&member.folder));
         let mut has_data = false;
         for project in record.projects.keys() {
             let containers = self.clients.engine()?.containers(project)?;
-            has_data |= containers.is_empty()
-                || containers.iter().flat_map(written_by).any(|data| match data {
-                    Data::Path(path) => path.starts_with(&folder),
-                    Data::Volume(name) => {
-                        name.starts_with(&format!("{project}_"))
-                            || name.len() == ANONYMOUS_NAME_CHARS
-                    }
-                });
+            has_data |= containers.is_empty() || containers.iter().any(writes_own_data);
         }
         Ok(has_data)
     }
@@ -216,6 +212,19 @@ impl Folders<'_> {
             member.departure = is_gone(member).then_some(Departure { extent, folder_remains });
         }
     }
+}
+
+/// Returns true if a container writes below the folder that it was made in, or to a volume that goes
+/// with its project.
+fn writes_own_data(container: &Container) -> bool {
+    let folder = real(Path::new(container.working_dir.as_deref().unwrap_or("/")));
+    written_by(container).iter().any(|data| match data {
+        Data::Path(path) => path.starts_with(&folder),
+        Data::Volume(name) => {
+            name.starts_with(&format!("{}_", container.project))
+                || name.len() == ANONYMOUS_NAME_CHARS
+        }
+    })
 }
 
 fn kind_of(listing: &Listing, path: &Path) -> Option<EntryKind> {

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::Stack;
 use super::containment::Contained;
 use super::secrets::of_stack;
+use super::{Stack, leaving};
 use crate::config::Service;
 use crate::decide::plan::{Leaving, Memory, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;
@@ -56,8 +56,8 @@ impl Stacks {
         lock: Option<&ServiceLock>,
         clients: &Clients<'_>,
     ) -> Result<Stacks, Problem> {
-        if let Some(leaving) = Stacks::of_leaving(service, resolver.git().base(), state)? {
-            return Ok(leaving);
+        if let Some((list, leaving)) = leaving::stacks(service, resolver.git().base(), state)? {
+            return Ok(Stacks { leaving: Some(leaving), ..Stacks::new(list, Env::None) });
         }
         let mut list = Vec::new();
         let (env, mut fallen_back) = match env_of(service, resolver, clients) {

@@ -28,30 +28,30 @@ struct Scenario<'a> {
     examine: &'a (dyn Fn(&Sandbox, &str) + Sync),
 }
 
+/// Has a run killed after each of its requests to the engine, and before each file that it stores.
+/// `survives` returns false if the run has fewer effects.
+pub fn at_each_point(survives: &(dyn Fn(Point) -> bool + Sync)) {
+    let rows = [
+        (Source::Engine, Moment::After, Victim::All),
+        (Source::Call(Call::Rename), Moment::Before, Victim::Renew),
+    ];
+    let stride = std::env::var("STRIDE").map_or(8, |text| text.parse().expect("a number"));
+    for (source, moment, victim) in rows {
+        let lane = |number| {
+            let point = |nth| Point { route: Route::Rollback, source, nth, moment, victim };
+            (1..).step_by(stride).skip(number).step_by(LANES).find(|nth| !survives(point(*nth)));
+        };
+        std::thread::scope(|threads| {
+            (0..LANES).for_each(|number| drop(threads.spawn(move || lane(number))));
+        });
+    }
+}
+
 impl Scenario<'_> {
-    /// Kills the run after each of its requests to the engine, and before each file that it stores.
     fn survives_each_kill(&self) {
-        let rows = [
-            (Source::Engine, Moment::After, Victim::All),
-            (Source::Call(Call::Rename), Moment::Before, Victim::Renew),
-        ];
-        let stride = std::env::var("STRIDE").map_or(8, |text| text.parse().expect("a number"));
-        for (source, moment, victim) in rows {
-            let lane = |number| {
-                let point = |nth| Point { route: Route::Rollback, source, nth, moment, victim };
-                (1..)
-                    .step_by(stride)
-                    .skip(number)
-                    .step_by(LANES)
-                    .find(|nth| !self.survives(point(*nth)));
-            };
-            std::thread::scope(|threads| {
-                (0..LANES).for_each(|number| drop(threads.spawn(move || lane(number))));
-            });
-        }
+        at_each_point(&|point| self.survives(point));
     }
 
-    /// Returns false if the run has fewer effects.
     fn survives(&self, point: Point) -> bool {
         let Some(sandbox) = host(&json!({})) else { return false };
         let traps = Traps::install(&sandbox, None);

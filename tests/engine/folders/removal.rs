@@ -3,6 +3,8 @@
 use serde_json::json;
 
 use super::repository::{CREATES, JOINS, VOLUME, discovering, entry, stack};
+use crate::chaos::Traps;
+use crate::faults::killed_in_remedy::at_each_point;
 use crate::support::{Endpoint, Sandbox};
 
 fn running(stacks: &[(&str, &str)]) -> Option<Sandbox> {
@@ -175,4 +177,26 @@ fn a_rename_goes_through_if_no_data_stays_behind() {
     sandbox.commit(&[("apps/notes/compose.yaml", &changed)], "A change");
     sandbox.renew(["sync", "notes", "--json"]).expect(0).shows(&["recreate"]);
     assert_eq!(sandbox.shell_in("wiki", "busybox cat /data/page").trim(), "page");
+}
+
+#[test]
+fn a_removal_is_finished_after_any_kill() {
+    at_each_point(&|point| {
+        let Some(sandbox) = discovering(&json!({ "on_removed": "down" })) else { return false };
+        let traps = Traps::install(&sandbox, None);
+        sandbox.amend_config(|config| config["docker"] = json!({ "host": traps.engine() }));
+        let two = format!("  db:\n    image: IMAGES/web:1\n{VOLUME}");
+        sandbox.push_stacks(&[("blog", ""), ("wiki", &two)]);
+        sandbox.renew(["sync"]).expect(0);
+        let blog = sandbox.ids()["blog"].clone();
+        sandbox.push_after("rm -r apps/wiki");
+        let killed = traps.sync_with_fault(&sandbox, point);
+        assert!(killed.reached || point.nth > 1, "{point}: nothing was killed\n{}", killed.output);
+        let log = format!("{point}\n{}\n{}", killed.output, sandbox.renew(["sync"]).expect(0));
+        assert_eq!(sandbox.ids(), [("blog".to_owned(), blog)].into(), "{log}");
+        assert_eq!(sandbox.count_networks_and_volumes(), (1, 1), "{log}");
+        let status = sandbox.renew(["status", "--json"]).expect(0);
+        assert!(!status.stdout.contains("wiki"), "{log}\n{status}");
+        killed.reached
+    });
 }

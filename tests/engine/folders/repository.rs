@@ -8,6 +8,8 @@ use crate::support::Sandbox;
 pub fn discovering(settings: &Value) -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     sandbox.publish("web:1");
+    // A plan shows a pull for each stack, and a sync pulls a shared image once.
+    sandbox.docker(["pull", "-q", &sandbox.fill("IMAGES/web:1")]);
     sandbox.config(json!([entry(settings)]));
     Some(sandbox)
 }

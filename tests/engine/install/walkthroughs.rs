@@ -95,6 +95,11 @@ fn the_moving_recipes_keep_the_data() {
 }
 
 #[test]
+fn the_recipes_for_folders_keep_the_data() {
+    walk("folders");
+}
+
+#[test]
 fn the_commands_of_the_faq_work_as_written() {
     walk("faq");
 }

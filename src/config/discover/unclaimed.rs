@@ -1,0 +1,43 @@
+//! The pushed stack folders that a configuration without `discover` ignores.
+
+use std::path::Path;
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use super::catalogue::Catalogue;
+use crate::config::Config;
+use crate::problem::{Cause, Problem};
+
+/// The time for which such a folder is mentioned.
+const NEW_FOR: TimeDelta = TimeDelta::days(7);
+
+/// Mentions the lately pushed stacks that no service has, in a configuration without `discover`.
+/// `is_used` says if a service reads a file, as through `include`.
+pub(crate) fn unclaimed(
+    catalogue: &Catalogue,
+    config: &Config,
+    now: DateTime<Utc>,
+    is_used: &dyn Fn(&Path) -> bool,
+) -> Option<Problem> {
+    let claimed = config.written_folders();
+    let mut new = Vec::new();
+    for (folder, stack) in &catalogue.folders {
+        let path = Path::new(folder);
+        if stack.since.is_some_and(|since| now - since < NEW_FOR)
+            && !folder.split('/').any(|name| name.starts_with(['.', '_']))
+            && !claimed.contains(path)
+            && !stack.files.iter().any(|name| is_used(&path.join(name)))
+        {
+            new.push(folder.as_str());
+        }
+    }
+    let parent = Path::new(new.first().filter(|_| !config.discovers())?).parent()?;
+    Some(Problem::setup(
+        Cause::NewStack,
+        format!("no service has the new stack in {}", new.join(", ")),
+        format!(
+            "add an entry for it to `services`; {{\"discover\": {:?}}} deploys every folder there",
+            parent.join("*")
+        ),
+    ))
+}
