@@ -64,7 +64,7 @@ const MOUNT: &str = "make the path on this host, or correct `volumes:`";
 const SHARE: &str = "bring back the disk or share behind the mount, or correct its definition; renew \
                      tries again by itself";
 const PARENT: &str = "start the container that it shares something with, see `docker ps -a`";
-const VANISHED: &str = "somebody else works on this stack; the next run takes it up";
+pub(crate) const VANISHED: &str = "somebody else works on this stack; the next run takes it up";
 const PLATFORM: &str = "the program is for another processor: push an image for this one";
 const DISK: &str = "docker's disk is full: free space there, see `docker system df` and \
                     `docker image prune`; renew tries again by itself";

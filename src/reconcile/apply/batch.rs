@@ -11,7 +11,7 @@ use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
 use crate::docker::engine::{Container, State};
 use crate::docker::temporary_name::is_temporary;
-use crate::problem::foreign::hints::diagnose;
+use crate::problem::foreign::hints::{VANISHED, diagnose};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::handover_order::rounds;
 use crate::reconcile::verify::Verdict;
@@ -125,10 +125,14 @@ pub(super) fn containers_of<'c>(containers: &'c [Container], name: &str) -> Vec<
 }
 
 /// Adds compose's complaints to the bad verdicts that do not quote them yet, with a resolution if
-/// one is known. Nothing else explains a container that was never created or started.
+/// one is known. Nothing else explains a container that was never created or started. One that is
+/// missing after a success was taken by somebody else, which says nothing about its version.
 pub(super) fn add_complaints(verdicts: &mut BTreeMap<String, Verdict>, complaints: &Complaints) {
-    for (name, complaint) in complaints.iter().filter(|(_, complaint)| !complaint.is_empty()) {
+    for (name, complaint) in complaints {
         let Some(Verdict::Bad(problem)) = verdicts.get_mut(name) else { continue };
+        if complaint.is_empty() && problem.cause == Cause::NotCreated {
+            (problem.cause, problem.resolution) = (Cause::Vanished, VANISHED.to_owned());
+        }
         if problem.message.contains(complaint) {
             continue;
         }

@@ -392,6 +392,25 @@ fn a_change_recovers_from_a_concurrent_compose_up() {
     assert_eq!(sandbox.ids()["db"], db, "db has no part in this");
 }
 
+#[test]
+fn a_container_that_is_removed_right_after_its_creation_is_not_rolled_back() {
+    let Some(sandbox) = three_running() else { return };
+    sandbox.publish("web:2");
+    sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "web 2");
+    let plugin = sandbox.root().join("docker/cli-plugins/docker-compose");
+    let (plain, compose) = (read(&plugin), sandbox.real_compose().display());
+    let meddling = format!(
+        "#!/bin/sh\n'{compose}' \"$@\" || exit\n\
+         case \"$*\" in *' up '*) docker rm -f SANDBOX-web-1 ;; esac\n"
+    );
+    fs::write(&plugin, sandbox.fill(&meddling)).expect("a wrapper");
+    let disturbed = sandbox.renew(["sync", "--json"]).expect(2);
+    assert_eq!(disturbed.json()["services"][0]["error"]["reason"], "vanished", "{disturbed}");
+    fs::write(&plugin, plain).expect("a wrapper");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.version("web").starts_with("web:2 "));
+}
+
 /// Sets the modification time of everything below a folder, including git's own files.
 fn set_times(dir: &Path, to: SystemTime) {
     for entry in fs::read_dir(dir).expect("a folder").flatten() {
