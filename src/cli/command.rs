@@ -143,6 +143,8 @@ pub const SERVICE: Flag = Flag::with_value(
 pub const ALL: Flag = Flag::switch("--all", "every service of renew.json that is for this host");
 /// Prints one JSON document.
 pub const JSON: Flag = Flag::switch("--json", "print one JSON document");
+/// Lists what a report on many services would only count.
+pub const VERBOSE: Flag = Flag::switch("--verbose", "list everything, however many are alike");
 
 /// The arguments that follow a command.
 #[derive(Debug, Default)]

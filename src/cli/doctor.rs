@@ -1,13 +1,15 @@
-//! `renew doctor`: checks the host and prints a line for each finding. Repairs nothing.
+//! `renew doctor`: checks the host and prints its findings by cause. Repairs nothing.
 
 use serde::Serialize;
 
 use super::clients::{clients, default_clients};
-use super::command::{Args, Command, JSON, Operands, Usage};
+use super::command::{Args, Command, JSON, Operands, Usage, VERBOSE};
+use super::diagnostics::HOW_TO_SILENCE;
+use super::group::{Detail, Item, by_cause};
 use super::screen::{Screen, Tone};
 use super::signals::Signals;
 use super::{load, output};
-use crate::config::{ConfigFile, risks};
+use crate::config::{ConfigFile, acknowledge, risks};
 use crate::doctor::{self, Finding, Severity};
 use crate::sys::clock::SystemClock;
 
@@ -16,18 +18,19 @@ pub(super) const COMMAND: Command = Command {
     name: "doctor",
     summary: "check this host, and say how to fix what is wrong",
     help: HELP,
-    options: &[JSON],
+    options: &[JSON, VERBOSE],
     operands: Operands::None,
     run,
 };
 
-const HELP: &str = "Usage: renew [--config PATH] doctor [--json]
+const HELP: &str = "Usage: renew [--config PATH] doctor [--json] [--verbose]
 
 Checks what renew needs: git, the engine, compose, the working tree and its
-remote, each stack, the state directory, free space, env files, peers, the
-clock and the unit. Also looks for what would work against it: other updaters,
-an old timer, override files that renew.json does not list. Each line is ok,
-warn or fail; the last two come with a way to fix it. Changes nothing.
+remote, each stack with its external networks and volumes, the state directory,
+free space, env files, peers, the clock and the unit. Also looks for what would
+work against it: other updaters, an old timer, override files that renew.json
+does not list. Each line is ok, warn or fail; the last two come with a way to
+fix it. Changes nothing.
 
 Run it as the user that renew runs as.
 
@@ -57,14 +60,23 @@ struct Check<'f> {
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let signals = Signals::listen();
-    let mut findings = Vec::new();
-    examine(file, &signals, &mut |finding| {
+    let (mut findings, mut printed) = (Vec::new(), 0);
+    let mut print_new = |findings: &[Finding]| {
         if !args.has(JSON) {
             // The summary fails in the same way, and sets the exit code.
-            output::print_text(&text(&finding), Vec::new());
+            output::print_text(&text(&findings[printed..], Detail::from(args)), Vec::new());
         }
+        printed = findings.len();
+    };
+    examine(file, &signals, &mut |finding| {
+        // Any other finding waits for those that are like it.
+        let stands_alone = finding.severity == Severity::Ok && finding.service.is_none();
         findings.push(finding);
+        if stands_alone {
+            print_new(&findings);
+        }
     });
+    print_new(&findings);
     if let Some(code) = signals.exit_code() {
         return Ok(code);
     }
@@ -75,7 +87,16 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         let document = Document { ok: fail == 0, checks: findings.iter().map(json).collect() };
         return Ok(output::print_json(&document, code));
     }
-    Ok(output::print_text(&format!("\n{ok} ok, {warn} warn, {fail} fail\n"), Vec::new()).max(code))
+    let advice = match findings.iter().any(can_be_silenced) {
+        true => format!("{HOW_TO_SILENCE}\n"),
+        false => String::new(),
+    };
+    let summary = format!("\n{advice}{ok} ok, {warn} warn, {fail} fail\n");
+    Ok(output::print_text(&summary, Vec::new()).max(code))
+}
+
+fn can_be_silenced(finding: &Finding) -> bool {
+    finding.severity == Severity::Warn && json(finding).reason.is_some_and(acknowledge::is_possible)
 }
 
 fn examine(file: Option<&ConfigFile>, signals: &Signals, report: &mut dyn FnMut(Finding)) {
@@ -113,13 +134,36 @@ fn json(finding: &Finding) -> Check<'_> {
     }
 }
 
-fn text(finding: &Finding) -> String {
-    let lead = format!("{:<5} {:<10} ", finding.severity.name(), finding.check);
-    let service = finding.service.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
-    let (screen, message) = (Screen::of_stdout(), service + &finding.message);
-    let Some((cause, resolution)) = &finding.remedy else { return screen.item(&lead, &message) };
-    let tone = if finding.severity == Severity::Fail { Tone::Bad } else { Tone::Waiting };
-    let arrow = format!("{:>1$}", "-> ", lead.len());
-    screen.paint(&screen.item(&lead, &format!("{message} ({cause})")), tone)
-        + &screen.item(&arrow, resolution)
+fn item(finding: &Finding) -> Item<'_> {
+    let Check { name, service, status, reason, message, resolution } = json(finding);
+    Item {
+        cause: format!("{status} {name} {}", reason.unwrap_or_default()),
+        service,
+        message: reason.map_or_else(|| message.to_owned(), |key| format!("{message} ({key})")),
+        remedy: resolution.unwrap_or_default(),
+    }
+}
+
+fn text(findings: &[Finding], detail: Detail) -> String {
+    let items: Vec<Item<'_>> = findings.iter().map(item).collect();
+    let (screen, mut text) = (Screen::of_stdout(), String::new());
+    for group in by_cause(&items, detail) {
+        let Finding { severity, check, remedy, .. } = &findings[group.first];
+        let lead = format!("{:<5} {check:<10} ", severity.name());
+        let behind = |mark: &str, line: &str| screen.item(&format!("{mark:>0$}", lead.len()), line);
+        let mut lines = String::new();
+        for (at, names) in &group.lines {
+            let colon = if names.is_empty() { "" } else { ": " };
+            lines += &screen.item(&lead, &format!("{}{colon}{}", names.join(", "), items[*at].message));
+        }
+        let Some((_, resolution)) = remedy else {
+            text += &lines;
+            text.extend(group.rest.map(|rest| behind("", &format!("and {} more like it", rest.count))));
+            continue;
+        };
+        text += &screen.paint(&lines, if *severity == Severity::Fail { Tone::Bad } else { Tone::Waiting });
+        text.extend(group.rest.map(|rest| behind("", &rest.line())));
+        text += &behind("-> ", resolution);
+    }
+    text
 }

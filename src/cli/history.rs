@@ -151,7 +151,7 @@ fn table(services: &[ServicePart], screen: Screen) -> String {
         let (result, id) = (entry.result.to_string(), entry.id.to_string());
         table.row(&[minute(entry.at).as_str(), *name, &result, short(&entry.commit), &id]);
     }
-    let mut blocks = table.blocks(screen.width);
+    let mut blocks = table.blocks(screen.table_width());
     for (block, (_, entry)) in blocks.iter_mut().skip(1).zip(rows) {
         block.push_str(&screen.say(&details(entry)));
     }

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
+use super::group::Detail;
 use super::render;
 use crate::problem::Problem;
 use crate::reconcile::Report;
@@ -25,7 +26,7 @@ pub fn print_text(text: &str, problems: Vec<Problem>) -> u8 {
     let written = io::stdout().lock().write_all(text.as_bytes());
     let code = if problems.is_empty() { 0 } else { EXIT_SETUP };
     let report = Report { problems, ..Report::default() };
-    exit_after(render::problems(&mut io::stderr().lock(), &report).and(written), code)
+    exit_after(render::problems(&mut io::stderr().lock(), &report, Detail::Full).and(written), code)
 }
 
 /// Prints either the text or the problems. Returns the exit code.

@@ -1,22 +1,22 @@
 //! Renders the report of a pass as one JSON document, or as text that fits the terminal.
 
+mod brief;
+
 use std::io::{self, IsTerminal, Write};
 
 use serde::Serialize;
 
+use super::group::{Detail, FEW, Item, by_cause, classes};
 use super::last_output;
 use super::screen::Screen;
 use super::table::Table;
 use super::untrusted_text::{self, one_line};
 use crate::config::hints;
 use crate::decide::plan::{Action, Reason, Step};
-use crate::problem::Problem;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
 use crate::state::history::{self, ContainerEvidence};
 use crate::status::time;
-
-/// Services with the same problem are named up to this number, and counted above it.
-const NAMES_MAX: usize = 4;
+use brief::Omitted;
 
 #[derive(Serialize)]
 struct Document<'r> {
@@ -102,23 +102,30 @@ fn action_part(action: &Action) -> ActionPart<'_> {
     }
 }
 
-/// Writes a plan as text: a line per compose service, and the totals. Services without a plan are
-/// left out; [`problems`] reports them.
+/// Writes a plan as text: a line per compose service, as far as `detail` asks for it, and the
+/// totals. Services without a plan are only counted; [`problems`] reports them.
 ///
 /// # Errors
 /// Fails if `out` cannot be written.
-pub fn plan(out: &mut impl Write, report: &Report) -> io::Result<()> {
-    if report.services.iter().all(|service| service.error.is_some() && service.actions.is_empty()) {
+pub fn plan(out: &mut impl Write, report: &Report, detail: Detail) -> io::Result<()> {
+    if report.services.iter().all(is_unplanned) {
         return Ok(());
     }
     commit_line(out, report)?;
-    let table = table(report, |_| true, |_, action| planned_step(action));
-    write!(out, "{}", table.render(Screen::of_stdout().width))?;
-    let notes = report.services.iter().flat_map(|service| &service.notes);
-    for note in notes.chain(&report.notes) {
-        write_line(out, &format!("note: {note}"))?;
+    let omitted = Omitted::of(report, detail);
+    let table = table(report, |action| !omitted.has(action), |_, action| planned_step(action));
+    if !table.is_empty() {
+        write!(out, "{}", table.render(Screen::of_stdout().table_width()))?;
+    }
+    for line in omitted.line().into_iter().chain(brief::notes(report, detail)) {
+        write_line(out, &line)?;
     }
     writeln!(out, "{}", totals(report))
+}
+
+/// Returns true if no plan could be made for the service.
+pub fn is_unplanned(service: &ServiceReport) -> bool {
+    service.error.is_some() && service.actions.is_empty()
 }
 
 fn planned_step(action: &Action) -> String {
@@ -166,6 +173,14 @@ fn totals(report: &Report) -> String {
     if count(Step::Signal) > 0 {
         line.push_str(&format!(", {} signal", count(Step::Signal)));
     }
+    for reason in Reason::ALL.iter().filter(|reason| reason.is_pending()) {
+        if let count @ 1.. = actions.iter().filter(|action| action.reason == *reason).count() {
+            line.push_str(&format!(", {count} {reason}"));
+        }
+    }
+    if let count @ 1.. = report.services.iter().filter(|service| is_unplanned(service)).count() {
+        line.push_str(&format!("; no plan for {count} of {} services", report.services.len()));
+    }
     if actions.iter().any(|action| action.pull) {
         let size = report.pull_bytes.map_or_else(|| "?".to_owned(), bytes);
         line.push_str(&format!("; pull {size}"));
@@ -195,7 +210,7 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
         commit_line(out, report)?;
     }
     if !table.is_empty() {
-        write!(out, "{}", table.render(Screen::of_stdout().width))?;
+        write!(out, "{}", table.render(Screen::of_stdout().table_width()))?;
     }
     for service in &report.services {
         let result = service.result.map_or("not run", Outcome::name);
@@ -242,24 +257,25 @@ pub fn is_news(action: &Action) -> bool {
         || action.reason.needs_operator()
 }
 
-/// Writes each distinct problem once, with its resolution.
+/// Writes the problems by cause, each resolution once.
 ///
 /// # Errors
 /// Fails if `err` cannot be written.
-pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
-    for problem in &report.problems {
-        write_problem(err, "renew", problem)?;
-    }
-    let mut groups: Vec<(&Problem, Vec<&str>)> = Vec::new();
+pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Result<()> {
+    let of_pass: Vec<Item<'_>> = report.problems.iter().map(|it| brief::item(None, it)).collect();
+    write_groups(err, &of_pass, Detail::Full, |_| "renew".to_owned())?;
+    let mut items = Vec::new();
     for service in &report.services {
-        let Some(problem) = &service.error else { continue };
-        match groups.iter_mut().find(|(other, _)| *other == problem) {
-            Some((_, names)) => names.push(&service.name),
-            None => groups.push((problem, vec![&service.name])),
+        let all = service.error.iter().chain(&service.obstacles);
+        for same in classes(all, |a, b| a.cause == b.cause && a.resolution == b.resolution) {
+            items.push(brief::item(Some(&service.name), same[0]));
         }
     }
-    for (problem, names) in groups {
-        write_problem(err, &subject(&names), problem)?;
+    let stops_all = items.len() == report.services.len()
+        && items.iter().all(|item| item.message == items[0].message);
+    match stops_all {
+        true => write_groups(err, &items, Detail::Full, subject)?,
+        false => write_groups(err, &items, detail, |names| names.join(", "))?,
     }
     for service in &report.services {
         for line in last_output::lines(&service.evidence, "  ") {
@@ -272,7 +288,7 @@ pub fn problems(err: &mut impl Write, report: &Report) -> io::Result<()> {
 /// Names the services that share a problem, or counts them.
 pub fn subject(names: &[&str]) -> String {
     match names.len() {
-        0..=NAMES_MAX => names.join(", "),
+        0..=FEW => names.join(", "),
         count => format!("{count} services"),
     }
 }
@@ -294,21 +310,36 @@ fn write_line(out: &mut impl Write, line: &str) -> io::Result<()> {
     }
 }
 
-fn write_problem(err: &mut impl Write, subject: &str, problem: &Problem) -> io::Result<()> {
-    let mut lines = untrusted_text::lines(&problem.message);
-    write_line(err, &format!("{subject}: {}", lines.next().unwrap_or_default()))?;
-    for line in lines {
-        write_line(err, &format!("    {line}"))?;
-    }
-    if !problem.resolution.is_empty() {
-        write_line(err, &format!("  -> {}", problem.resolution))?;
+/// Writes problems by cause. `subject` words the services that share a message.
+fn write_groups(
+    err: &mut impl Write,
+    items: &[Item<'_>],
+    detail: Detail,
+    subject: fn(&[&str]) -> String,
+) -> io::Result<()> {
+    for group in by_cause(items, detail) {
+        for (at, names) in &group.lines {
+            let mut lines = untrusted_text::lines(&items[*at].message);
+            write_line(err, &format!("{}: {}", subject(names), lines.next().unwrap_or_default()))?;
+            for line in lines {
+                write_line(err, &format!("    {line}"))?;
+            }
+        }
+        if let Some(rest) = group.rest {
+            write_line(err, &format!("    {}", rest.line()))?;
+        }
+        let remedy = items[group.first].remedy;
+        if !remedy.is_empty() {
+            write_line(err, &format!("  -> {remedy}"))?;
+        }
     }
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{plan, problems};
+    use super::{Detail, plan, problems};
+    use crate::decide::plan::{Action, ImagePair, Reason, Step};
     use crate::problem::{Cause, Problem};
     use crate::reconcile::{Report, ServiceReport};
 
@@ -326,7 +357,7 @@ mod tests {
             (&["a", "b", "c", "d", "e"], "5 services"),
         ] {
             let mut output = Vec::new();
-            problems(&mut output, &stopped(names)).unwrap();
+            problems(&mut output, &stopped(names), Detail::Brief).unwrap();
             let expected = format!("{subject}: fatal: \\u{{1b}}[31ma\n     b\n  -> mend it\n");
             assert_eq!(String::from_utf8(output).unwrap(), expected);
         }
@@ -335,7 +366,67 @@ mod tests {
     #[test]
     fn no_plan_is_not_shown_as_an_empty_one() {
         let mut output = Vec::new();
-        plan(&mut output, &stopped(&["a"])).unwrap();
+        plan(&mut output, &stopped(&["a"]), Detail::Brief).unwrap();
         assert!(output.is_empty());
+    }
+
+    /// Sixty stacks of which one changes, and the others have all that can be said about them.
+    fn sixty() -> Report {
+        let service = |n: usize| {
+            let name = format!("app{n:02}");
+            let action = |compose_service: &str, step, reason, detail: &str| Action {
+                project: name.clone(),
+                compose_service: compose_service.to_owned(),
+                step,
+                pull: false,
+                reason,
+                detail: detail.to_owned(),
+                image: ImagePair::default(),
+                containers: Vec::new(),
+            };
+            let mut report = ServiceReport::new(&name);
+            report.actions.push(action("db", Step::Nothing, Reason::Settled, ""));
+            report.actions.push(match n {
+                0..20 => action("web", Step::Nothing, Reason::Blocked, "network_missing: no lan"),
+                20 => action("web", Step::Nothing, Reason::Blocked, "port_taken: 80"),
+                21..40 => action("web", Step::Nothing, Reason::Unknown, "cannot ask"),
+                59 => action("web", Step::Recreate, Reason::Image, "another image"),
+                _ => action("web", Step::Nothing, Reason::Completed, "exited with code 0"),
+            });
+            let unset = format!("{name}: nothing sets V{n}");
+            report.warn(Problem::setup(Cause::UnsetVariable, unset, "set them"));
+            report.notes.push(format!("{name}.conf was edited"));
+            report
+        };
+        let mut services: Vec<ServiceReport> = (0..60).map(service).collect();
+        services.extend(stopped(&["broken"]).services);
+        Report { services, ..Report::default() }
+    }
+
+    #[test]
+    fn a_plan_of_sixty_stacks_shows_the_change_and_counts_the_rest() {
+        let text = |detail| {
+            let mut output = Vec::new();
+            plan(&mut output, &sixty(), detail).unwrap();
+            String::from_utf8(output).unwrap()
+        };
+        let flat = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+        let brief = text(Detail::Brief);
+        assert!(brief.lines().count() <= 40, "{brief}");
+        for part in [
+            "app59 web recreate image",
+            "app20 web none blocked port_taken",
+            "60 settled; 19 completed; 19 more blocked (network_missing) in app01, app02",
+            "note: app00: nothing sets V0 (unset_variable) and 59 more like it",
+            "-> set them note: app59.conf was edited",
+            "52 more notes",
+            "1 recreate, 0 start, 0 remove, 21 blocked; no plan for 1 of 61 services.",
+        ] {
+            assert!(flat(&brief).contains(part), "{part} is not in\n{brief}");
+        }
+        let full = flat(&text(Detail::Full));
+        for (part, count) in [(" db none ", 60), ("nothing sets", 60), ("edited", 60), ("->", 1)] {
+            assert_eq!(full.matches(part).count(), count, "{part} in {full}");
+        }
     }
 }

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use super::clients::clients;
 use super::command::{Args, Command, Flag, Operands, Usage};
+use super::group::Detail;
 use super::pushed_sync::PushedSync;
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
-use super::{load, logging, output, self_update, starter};
+use super::{diagnostics, load, logging, output, self_update, starter};
 use crate::config::value::duration;
 use crate::config::{self, Config, ConfigFile, Loaded};
 use crate::daemon::{self, JobResult, ParkedRun, RunJob, Setup, Succession};
@@ -171,9 +172,7 @@ fn start_daemon(
 fn reload(file: &ConfigFile, overrides: Overrides) -> Result<Loaded, Vec<Problem>> {
     let mut loaded = config::load(file).map_err(|error| load::problems_of(&error.errors))?;
     overrides.apply(&mut loaded.config);
-    for warning in &loaded.warnings {
-        log::warn!("{}", warning.headline());
-    }
+    diagnostics::log_warnings(&loaded.warnings, Detail::Full);
     logging::format(loaded.config.log_format);
     Ok(loaded)
 }

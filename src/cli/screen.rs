@@ -14,6 +14,8 @@ pub struct Screen {
     /// The number of lines; unlimited in a pipe.
     pub height: usize,
     has_colour: bool,
+    /// True if `grep` has to find every name and path.
+    keeps_words: bool,
 }
 
 /// The meaning of a colour. Its value is the parameter of ECMA-48's `SGR`.
@@ -28,9 +30,10 @@ pub enum Tone {
 }
 
 impl Screen {
-    /// The terminal; in a pipe, the width of all other output.
+    /// The terminal. In a pipe, text gets the width of all other output but is broken only between
+    /// words, and a row of a table is not broken at all.
     pub fn of_stdout() -> Screen {
-        Screen::terminal().unwrap_or(Screen { width: WIDTH, ..Screen::ENDLESS })
+        Screen::terminal().unwrap_or(Screen { keeps_words: true, ..Screen::NARROW })
     }
 
     /// The terminal; in a pipe, lines of any length, so that `grep` finds whole messages.
@@ -38,7 +41,11 @@ impl Screen {
         Screen::terminal().unwrap_or(Screen::ENDLESS)
     }
 
-    const ENDLESS: Screen = Screen { width: usize::MAX, height: usize::MAX, has_colour: false };
+    /// The narrowest terminal, without colours.
+    pub const NARROW: Screen = Screen { width: WIDTH, ..Screen::ENDLESS };
+
+    const ENDLESS: Screen =
+        Screen { width: usize::MAX, height: usize::MAX, has_colour: false, keeps_words: false };
 
     fn terminal() -> Option<Screen> {
         let (columns, rows) = env::terminal_size()?;
@@ -47,7 +54,13 @@ impl Screen {
             height: if rows == 0 { usize::MAX } else { rows },
             has_colour: env::text("NO_COLOR").is_none()
                 && env::text("TERM").as_deref() != Some("dumb"),
+            keeps_words: false,
         })
+    }
+
+    /// The width into which a table has to fit.
+    pub fn table_width(self) -> usize {
+        if self.keeps_words { usize::MAX } else { self.width }
     }
 
     /// Colours each line of a text.
@@ -93,7 +106,7 @@ impl Screen {
                     last.push_str(&format!(" {word}"));
                 }
                 // A command is never broken, so that it can be copied.
-                _ if word.contains('`') => parts.push(word.to_owned()),
+                _ if self.keeps_words || word.contains('`') => parts.push(word.to_owned()),
                 _ => parts.extend(wrap(word, room)),
             }
         }
@@ -135,5 +148,7 @@ mod tests {
             assert_eq!(narrow.fold(line), expected);
             assert_eq!(Screen::ENDLESS.fold(line), format!("{line}\n"));
         }
+        let pipe = Screen { keeps_words: true, ..narrow };
+        assert_eq!(pipe.fold("in apps/a-long-name/.env now"), "in\n  apps/a-long-name/.env\n  now\n");
     }
 }

@@ -5,12 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, Operands, SERVICE};
+use super::command::{Args, Command, Flag, JSON, Operands, SERVICE, VERBOSE};
+use super::group::Detail;
 use super::load::{self, UsableConfig, problems_of};
 use super::output::{EXIT_SETUP, exit_after, print_json, print_text};
 use super::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::signals::Signals;
-use super::{logging, render, self_update, starter};
+use super::{diagnostics, logging, render, self_update, starter};
 use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::events::{self, Event};
@@ -26,7 +27,7 @@ pub(super) const COMMAND: Command = Command {
     name: "sync",
     summary: "bring the stacks in step with the repository, once",
     help: HELP,
-    options: &[SERVICE, DRY_RUN, NOW, JSON],
+    options: &[SERVICE, DRY_RUN, NOW, JSON, VERBOSE.described("with --dry-run, list everything")],
     operands: Operands::Services,
     run: |file, args| Ok(run(file, &SyncArgs::from(args), &Signals::listen())),
 };
@@ -41,6 +42,7 @@ pub const NOW: Flag = Flag::switch(
 );
 
 const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--now] [--json]
+                                  [--verbose]
 
 Brings the stacks in step with the repository, once: fetches, compares what
 runs with what git declares, and changes only what differs. All other
@@ -83,6 +85,8 @@ pub struct SyncArgs {
     pub dry_run: bool,
     /// Print one JSON document.
     pub json: bool,
+    /// The length of a plan.
+    pub detail: Detail,
     /// Act past windows and back-offs.
     pub now: bool,
     /// Report by the exit code whether something would change.
@@ -102,6 +106,7 @@ impl From<&Args> for SyncArgs {
             dry_run: args.has(DRY_RUN),
             now: args.has(NOW),
             json: args.has(JSON),
+            detail: Detail::from(args),
             ..SyncArgs::default()
         }
     }
@@ -233,11 +238,14 @@ fn shows_warnings(args: &SyncArgs) -> bool {
     args.dry_run || io::stderr().is_terminal()
 }
 
+/// Only a plan is cut short: a sync cannot be repeated to see the rest.
+fn detail(args: &SyncArgs) -> Detail {
+    if args.dry_run { args.detail } else { Detail::Full }
+}
+
 fn warn(loaded: &Loaded, args: &SyncArgs) {
     if shows_warnings(args) {
-        for warning in &loaded.warnings {
-            log::warn!("{}", warning.headline());
-        }
+        diagnostics::log_warnings(&loaded.warnings, detail(args));
     }
 }
 
@@ -349,8 +357,7 @@ fn final_request<'c>(
 /// The exit code of a plan: 1 if a service could not be planned, else 2 if something would change
 /// and `--exit-code` was given.
 pub fn plan_code(report: &Report, args: &SyncArgs) -> u8 {
-    let unplanned =
-        report.services.iter().any(|service| service.error.is_some() && service.actions.is_empty());
+    let unplanned = report.services.iter().any(render::is_unplanned);
     let stopped = report.commit.is_none() && !report.problems.is_empty();
     if stopped || unplanned {
         return EXIT_SETUP;
@@ -387,7 +394,7 @@ fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -
     }
     let mut out = io::stdout().lock();
     let written = if args.dry_run {
-        render::plan(&mut out, report)
+        render::plan(&mut out, report, args.detail)
     } else if out.is_terminal() || !resolved.is_empty() || has_news(report) {
         render::sync(&mut out, report, logging::logged())
             .and_then(|()| resolved.iter().try_for_each(|line| writeln!(out, "{line}")))
@@ -395,5 +402,5 @@ fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -
         Ok(())
     };
     // Standard error may be open even if standard output is closed.
-    exit_after(render::problems(&mut io::stderr().lock(), report).and(written), code)
+    exit_after(render::problems(&mut io::stderr().lock(), report, detail(args)).and(written), code)
 }

@@ -9,13 +9,15 @@ use std::path::Path;
 use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
 use serde::Serialize;
 
-use super::command::{Args, Command, Flag, JSON, Operands};
+use super::command::{Args, Command, Flag, JSON, Operands, VERBOSE};
+use super::diagnostics::{HOW_TO_SILENCE, Paragraph, paragraphs};
+use super::group::{Detail, FEW, classes};
 use super::load::NO_CONFIG;
 use super::output::{EXIT_SETUP, exit_after};
-use super::table::{Table, WIDTH, wrap};
-use super::untrusted_text::one_line;
+use super::screen::Screen;
+use super::table::Table;
 use crate::config::value::ValueError;
-use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
+use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, acknowledge, disk};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::{env, zone};
 
@@ -24,18 +26,18 @@ pub(super) const COMMAND: Command = Command {
     name: "validate",
     summary: "check renew.json, offline",
     help: HELP,
-    options: &[JSON, SCHEMA],
+    options: &[JSON, SCHEMA, VERBOSE],
     operands: Operands::None,
     run: |file, args| Ok(run_on_stdio(file, args)),
 };
 
 const SCHEMA: Flag = Flag::switch("--schema", "print the JSON Schema of renew.json");
 
-const HELP: &str = "Usage: renew [--config PATH] validate [--json] [--schema]
+const HELP: &str = "Usage: renew [--config PATH] validate [--json] [--schema] [--verbose]
 
 Checks renew.json offline: no git, no docker, no network. Shows how compose
-files group into stacks, each service's schedule and its next five times,
-and every warning and error with file, line and column.
+files group into stacks, each schedule with its next five times, and the
+warnings and errors by cause, with file, line and column.
 
 {options}
 
@@ -93,12 +95,31 @@ pub struct ValidatedService {
 fn run_on_stdio(file: Option<&ConfigFile>, args: &Args) -> u8 {
     let options =
         ValidateOptions { config: file.cloned(), json: args.has(JSON), schema: args.has(SCHEMA) };
-    run(&options, SystemClock::default().now(), &mut io::stdout().lock(), &mut io::stderr().lock())
+    let layout = Layout { screen: Screen::of_stdout(), detail: Detail::from(args) };
+    let (out, err) = (&mut io::stdout().lock(), &mut io::stderr().lock());
+    run_in(layout, &options, SystemClock::default().now(), out, err)
+}
+
+/// The form of the text.
+#[derive(Clone, Copy)]
+struct Layout {
+    screen: Screen,
+    detail: Detail,
 }
 
 /// Runs the command and returns its exit code: 0, or 1 if there is an error or the report cannot be
-/// written.
+/// written. The text is that of a narrow terminal.
 pub fn run(
+    options: &ValidateOptions,
+    now: DateTime<Utc>,
+    out: &mut dyn io::Write,
+    err: &mut dyn io::Write,
+) -> u8 {
+    run_in(Layout { screen: Screen::NARROW, detail: Detail::Brief }, options, now, out, err)
+}
+
+fn run_in(
+    layout: Layout,
     options: &ValidateOptions,
     now: DateTime<Utc>,
     out: &mut dyn io::Write,
@@ -118,7 +139,7 @@ pub fn run(
     }
     let written = match options.json {
         true => write_json(&report, out),
-        false => out.write_all(as_text(&report, path).as_bytes()),
+        false => out.write_all(as_text(&report, path, layout).as_bytes()),
     };
     exit_after(written, if report.errors.is_empty() { 0 } else { EXIT_SETUP })
 }
@@ -145,6 +166,9 @@ where
     warnings.extend(config::missed_windows(&loaded, path, now, zone));
     let asked = privileges::check(&loaded, path);
     warnings.extend(asked.warnings);
+    warnings.retain(|Diagnostic { service, reason, .. }| {
+        !reason.as_ref().is_some_and(|key| loaded.config.acknowledges_key(service.as_deref(), key))
+    });
     warnings.sort_by_key(|warning| (warning.line, warning.column));
     let mut services = Vec::new();
     let details = checked.projects.into_iter().zip(asked.by_service);
@@ -196,18 +220,16 @@ fn write_json(report: &ValidationReport, out: &mut dyn io::Write) -> io::Result<
 }
 
 /// The report as text: stacks, schedules, then warnings and errors.
-fn as_text(report: &ValidationReport, path: &Path) -> String {
+fn as_text(report: &ValidationReport, path: &Path, layout: Layout) -> String {
     let mut text = String::new();
     if !report.services.is_empty() {
-        text = format!("{}\n{}\n", stacks(report), schedules(report));
-        text.extend(report.services.iter().map(asks));
-    }
-    for (title, findings) in [("warnings", &report.warnings), ("errors", &report.errors)] {
-        if !findings.is_empty() {
-            let findings: String = findings.iter().map(format_finding).collect();
-            text.push_str(&format!("{title}:\n{findings}\n"));
+        for table in [stacks(report), schedules(report, layout.detail)] {
+            text += &(table.render(layout.screen.table_width()) + "\n");
         }
+        text.extend(classes(&report.services, |a, b| a.asks == b.asks).iter().map(|it| asks(it, layout.screen)));
     }
+    text += &section("warnings", &report.warnings, layout);
+    text += &section("errors", &report.errors, Layout { detail: Detail::Full, ..layout });
     text.push_str(&format!(
         "{}: {}, {}, {}\n",
         path.display(),
@@ -222,7 +244,7 @@ fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-fn stacks(report: &ValidationReport) -> String {
+fn stacks(report: &ValidationReport) -> Table {
     let mut table = Table::new(&["SERVICE", "STACK", "PROJECT", "FILES"]);
     for service in &report.services {
         let note = if service.here { "" } else { "\n(other hosts)" };
@@ -232,39 +254,60 @@ fn stacks(report: &ValidationReport) -> String {
             table.row(&[name, (index + 1).to_string(), project, files.join("\n")]);
         }
     }
-    table.render(WIDTH)
+    table
 }
 
-fn schedules(report: &ValidationReport) -> String {
+/// A row for each schedule. Of many schedules only the first time is shown.
+fn schedules(report: &ValidationReport, detail: Detail) -> Table {
     let mut table = Table::new(&["SERVICE", "SCHEDULE", "NEXT"]);
-    for service in &report.services {
-        let next = match service.next.is_empty() {
-            true => "never".to_owned(),
-            false => service.next.join("\n"),
+    let rows = classes(&report.services, |a, b| a.schedule == b.schedule);
+    let fires = if detail == Detail::Brief && rows.len() > FEW { 1 } else { FIRES };
+    for services in rows {
+        let names = match detail.folds(services.len(), 1) {
+            true => count(services.len(), "service"),
+            false => names(&services).join("\n"),
         };
-        table.row(&[service.name.as_str(), service.schedule.as_str(), next.as_str()]);
+        let ValidatedService { schedule, next, .. } = services[0];
+        let next = match next.is_empty() {
+            true => "never".to_owned(),
+            false => next[..next.len().min(fires)].join("\n"),
+        };
+        table.row(&[names.as_str(), schedule.as_str(), next.as_str()]);
     }
-    table.render(WIDTH)
+    table
 }
 
-/// The privileges that a service asks for, ready to be copied into the configuration.
-fn asks(service: &ValidatedService) -> String {
-    let Some(asks) = &service.asks else { return String::new() };
-    let name = &service.name;
+fn names<'r>(services: &[&'r ValidatedService]) -> Vec<&'r str> {
+    services.iter().map(|service| service.name.as_str()).collect()
+}
+
+/// The privileges that each of `services` asks for, ready to be copied into the configuration.
+fn asks(services: &[&ValidatedService], screen: Screen) -> String {
+    let Some(asks) = &services[0].asks else { return String::new() };
+    let verb = if services.len() == 1 { "asks" } else { "ask" };
+    let say = |what| screen.item("", &format!("{} {verb} this host for {what}", names(services).join(", ")));
     if asks.is_empty() {
-        return format!("{name} asks this host for nothing that must be allowed\n\n");
+        return say("nothing that must be allowed") + "\n";
     }
     let all: Vec<String> = asks.iter().map(|ask| format!("  {ask:?}")).collect();
-    format!("{name} asks this host for this:\n\"allow\": [\n{}\n]\n\n", all.join(",\n"))
+    format!("{}\"allow\": [\n{}\n]\n\n", say("this:"), all.join(",\n"))
 }
 
-/// `file:line:col: path: message` unbroken for tools, the hint wrapped for people.
-fn format_finding(finding: &Diagnostic) -> String {
-    let mut text = format!("{}\n", one_line(&finding.headline()));
-    let hint = wrap(finding.hint.as_deref().unwrap_or_default(), WIDTH - 8);
-    for (index, line) in hint.iter().enumerate() {
-        let lead = if index == 0 { "  hint: " } else { "        " };
-        text.push_str(&format!("{lead}{line}\n"));
+/// Findings by cause: their headlines unbroken for tools, the rest wrapped for people.
+fn section(title: &str, findings: &[Diagnostic], Layout { screen, detail }: Layout) -> String {
+    if findings.is_empty() {
+        return String::new();
     }
-    text
+    let mut text = format!("{title}:\n");
+    for Paragraph { headlines, rest, hint } in paragraphs(findings, detail) {
+        text += &(headlines.join("\n") + "\n");
+        text.extend(rest.map(|rest| screen.item("  ", &rest)));
+        if !hint.is_empty() {
+            text += &screen.item("  hint: ", hint);
+        }
+    }
+    if findings.iter().filter_map(|it| it.reason.as_deref()).any(acknowledge::is_possible) {
+        text += &format!("{HOW_TO_SILENCE}\n");
+    }
+    text + "\n"
 }

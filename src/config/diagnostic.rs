@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::Place;
 use crate::config::value::ValueError;
+use crate::problem::Cause;
 
 /// Limit for errors, and for warnings. It bounds the work on a hostile file.
 const FINDINGS_MAX: usize = 1_000;
@@ -25,6 +26,12 @@ pub struct Diagnostic {
     pub message: String,
     /// Advice on fixing it.
     pub hint: Option<String>,
+    /// The name of the service that it concerns, if that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// The key of a warning.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
     /// The scope. Line and column are shown to people only for [`Extent::Place`].
     #[serde(skip)]
     pub extent: Extent,
@@ -49,6 +56,8 @@ impl Diagnostic {
             path: String::new(),
             message: problem.message,
             hint: problem.hint,
+            service: None,
+            reason: None,
             extent: Extent::File,
         }
     }
@@ -64,6 +73,33 @@ impl Diagnostic {
         }
     }
 
+    /// Names the service that the finding concerns.
+    #[must_use]
+    pub(crate) fn about(self, service: &str) -> Diagnostic {
+        Diagnostic { service: Some(service.to_owned()), ..self }
+    }
+
+    /// Gives a warning its key.
+    #[must_use]
+    pub(crate) fn because(self, cause: &Cause) -> Diagnostic {
+        Diagnostic { reason: Some(cause.to_string()), ..self }
+    }
+
+    /// The index of the entry of `services` in which the finding lies, and the path within it.
+    pub(super) fn entry(&self) -> Option<(usize, &str)> {
+        let (index, within) = self.path.strip_prefix("services[")?.split_once(']')?;
+        Some((index.parse().ok()?, within.trim_start_matches('.')))
+    }
+
+    /// The key path for people, with the name of the service in place of its index.
+    pub(crate) fn subject(&self) -> String {
+        let Some(service) = &self.service else { return self.path.clone() };
+        match self.entry().map_or(self.path.as_str(), |(_, within)| within) {
+            "" => service.clone(),
+            path => format!("{service}: {path}"),
+        }
+    }
+
     /// All but the hint, in one line.
     pub fn headline(&self) -> String {
         let mut text = self.file.display().to_string();
@@ -73,7 +109,7 @@ impl Diagnostic {
         // Some messages begin with the path, so that they are complete in JSON output.
         let has_path = self.message.starts_with(&format!("\"{}\"", self.path));
         if !self.path.is_empty() && !has_path {
-            text.push_str(&format!(": {}", self.path));
+            text.push_str(&format!(": {}", self.subject()));
         }
         format!("{text}: {}", self.message)
     }
@@ -96,6 +132,7 @@ struct Finding {
     offset: usize,
     path: String,
     problem: ValueError,
+    reason: Option<String>,
 }
 
 /// Collects the errors and warnings of one parse.
@@ -116,19 +153,38 @@ impl Sink {
         problem: impl Into<ValueError>,
     ) {
         if !self.is_full() {
-            self.errors.push(Finding { offset, path: path.into(), problem: problem.into() });
+            let (path, problem) = (path.into(), problem.into());
+            self.errors.push(Finding { offset, path, problem, reason: None });
         }
     }
 
-    /// Notes a warning at a byte offset.
+    /// Notes a warning about a setting without effect, at a byte offset.
     pub fn warning(
         &mut self,
         offset: usize,
         path: impl Into<String>,
         problem: impl Into<ValueError>,
     ) {
+        self.warning_of(&Cause::NoEffect, offset, path.into(), problem.into());
+    }
+
+    /// Notes a warning of any cause at a byte offset.
+    pub(super) fn warning_of(
+        &mut self,
+        cause: &Cause,
+        offset: usize,
+        path: String,
+        problem: ValueError,
+    ) {
         if self.warnings.len() < FINDINGS_MAX {
-            self.warnings.push(Finding { offset, path: path.into(), problem: problem.into() });
+            self.warnings.push(Finding { offset, path, problem, reason: Some(cause.to_string()) });
+        }
+    }
+
+    /// Drops the warnings so far that have one of `causes`, and whose path begins with `below`.
+    pub(super) fn silence(&mut self, below: &str, causes: &[Cause]) {
+        for key in causes.iter().map(Cause::key) {
+            self.warnings.retain(|it| !it.path.starts_with(below) || it.reason.as_deref() != Some(key));
         }
     }
 
@@ -149,9 +205,10 @@ fn place(mut findings: Vec<Finding>, file: &Path, source: &str) -> Vec<Diagnosti
     findings.dedup();
     let mut lines = Lines::new(source);
     let placed = findings.into_iter().map(|finding| {
-        let (line, column) = lines.at(finding.offset);
-        let diagnostic = Diagnostic::of_file(file, finding.problem);
-        Diagnostic { line, column, path: finding.path, extent: Extent::Place, ..diagnostic }
+        let Finding { offset, path, problem, reason } = finding;
+        let (line, column) = lines.at(offset);
+        let diagnostic = Diagnostic::of_file(file, problem);
+        Diagnostic { line, column, path, reason, extent: Extent::Place, ..diagnostic }
     });
     placed.collect()
 }

@@ -8,6 +8,7 @@ use super::lookup::tree_top;
 use crate::config::risks::{self, MOUNT_LESS, Sensitive};
 use crate::config::value::{ValueError, name};
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service};
+use crate::problem::Cause;
 use crate::sys::fs;
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
@@ -36,14 +37,10 @@ pub struct Checked {
 /// Checks the files of a configuration, in the order of its text. `file` is the configuration as
 /// the caller named it.
 pub fn check(loaded: &Loaded, file: &Path) -> Checked {
-    let mut found = Findings { file, errors: Vec::new(), warnings: Vec::new() };
     let config = &loaded.config;
+    let mut found = Findings { config, file, errors: Vec::new(), warnings: Vec::new() };
     let outlines = read_outlines(config);
-    let mut projects: Vec<Vec<String>> = Vec::new();
-    for service in &config.services {
-        let stacks = service.stacks.iter();
-        projects.push(stacks.map(|files| project_of(config, service, files, &outlines)).collect());
-    }
+    let projects = projects_in(config, &outlines);
     if config.repo.dir.is_dir() {
         check_files(loaded, &mut found);
         check_mounts(loaded, &outlines, &mut found);
@@ -53,13 +50,28 @@ pub fn check(loaded: &Loaded, file: &Path) -> Checked {
         let message = format!("{} is not a directory on this machine", config.repo.dir.display());
         let hint = "the compose files were not looked at";
         let warning = Diagnostic::of_file(file, ValueError::new(message, hint));
+        let warning = warning.because(&Cause::RepoMissing);
         found.warnings.push(Diagnostic { path: "repo.dir".to_owned(), ..warning });
     }
     for (field, risk) in risks::list(config) {
         let warning = Diagnostic::of_file(file, ValueError::new(&risk.message, &risk.resolution));
-        found.warnings.push(Diagnostic { path: field.to_owned(), ..warning });
+        found.warnings.push(Diagnostic { path: field.to_owned(), ..warning.because(&risk.cause) });
     }
     Checked { errors: found.errors, warnings: found.warnings, projects }
+}
+
+/// For each service, the compose project of each stack, as far as the files show it.
+pub(crate) fn projects(config: &Config) -> Vec<Vec<String>> {
+    projects_in(config, &read_outlines(config))
+}
+
+fn projects_in(config: &Config, outlines: &Outlines) -> Vec<Vec<String>> {
+    let mut projects = Vec::new();
+    for service in &config.services {
+        let stacks = service.stacks.iter();
+        projects.push(stacks.map(|files| project_of(config, service, files, outlines)).collect());
+    }
+    projects
 }
 
 /// The parts of a compose file that can be told without compose.
@@ -84,14 +96,21 @@ fn read_outlines(config: &Config) -> Outlines<'_> {
 }
 
 struct Findings<'a> {
+    config: &'a Config,
     file: &'a Path,
     errors: Vec<Diagnostic>,
     warnings: Vec<Diagnostic>,
 }
 
 impl Findings<'_> {
-    fn warn(&mut self, place: &Place, problem: ValueError) {
-        self.warnings.push(Diagnostic::of_place(self.file, place, problem));
+    fn at(&self, place: &Place, problem: ValueError) -> Diagnostic {
+        let service = &self.config.services[place.service].name;
+        let service = (!place.is_default()).then(|| service.to_string());
+        Diagnostic { service, ..Diagnostic::of_place(self.file, place, problem) }
+    }
+
+    fn warn(&mut self, place: &Place, cause: &Cause, problem: ValueError) {
+        self.warnings.push(self.at(place, problem).because(cause));
     }
 }
 
@@ -119,7 +138,7 @@ fn check_files(loaded: &Loaded, found: &mut Findings) {
         };
         let message = format!("{} {problem}", path.display());
         let hint = "paths are relative to repo.dir, and nothing may leave its git working tree";
-        found.errors.push(Diagnostic::of_place(found.file, place, ValueError::new(message, hint)));
+        found.errors.push(found.at(place, ValueError::new(message, hint)));
     }
     found.errors.dedup();
     check_unlisted(loaded, &named, found);
@@ -142,7 +161,7 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
             let message = format!("{} says COMPOSE_FILE={files}, which is not used", env.display());
             let hint = "list these files here to use them: compose reads that variable only when it \
                         is given no files";
-            found.warn(place, ValueError::new(message, hint));
+            found.warn(place, &Cause::OverrideUnlisted, ValueError::new(message, hint));
         }
         for name in OVERRIDES {
             let beside = file.with_file_name(name);
@@ -150,7 +169,7 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
                 let message = format!("{} lies beside it and is not listed", beside.display());
                 let hint = "list it after this file to use it: compose merges it by itself only \
                             when it is given no files";
-                found.warn(place, ValueError::new(message, hint));
+                found.warn(place, &Cause::OverrideUnlisted, ValueError::new(message, hint));
             }
         }
     }
@@ -181,7 +200,7 @@ fn check_mounts(loaded: &Loaded, outlines: &Outlines, found: &mut Findings) {
             let hint = format!(
                 "{MOUNT_LESS}: read-only it shows secrets, writable it is refused until `renew accept`"
             );
-            found.warn(place, ValueError::new(message, hint));
+            found.warn(place, &Cause::ExposesRepository, ValueError::new(message, hint));
         }
     }
 }
@@ -204,7 +223,7 @@ fn check_shared_projects(loaded: &Loaded, projects: &[Vec<String>], found: &mut 
                 let message = format!("shares the compose project {project:?} with \"{name}\"");
                 let hint = "stacks of one project must have no compose service in common; set \
                             compose_project_name to keep them apart";
-                found.warn(place, ValueError::new(message, hint));
+                found.warn(place, &Cause::SharedProject, ValueError::new(message, hint));
             }
         }
     }

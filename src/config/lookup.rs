@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::{Config, Lease, SELF_LEASE, Service};
+use super::{Config, Lease, SELF_LEASE, Service, acknowledge};
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
 use crate::text::suggest::nearest;
@@ -55,6 +55,20 @@ impl Config {
         self.here()
             .find(|service| service.name.as_str() == name)
             .ok_or_else(|| self.unknown(name).unwrap_or_else(|| not_for_this_host(name)))
+    }
+
+    /// Returns true if a warning is not to be shown. `service` is the one that it concerns, if any.
+    /// A warning about the host is silenced by any list.
+    pub(crate) fn acknowledges(&self, service: Option<&Service>, cause: &Cause) -> bool {
+        let has_it = |service: &Service| service.acknowledge.contains(cause);
+        self.acknowledge.contains(cause)
+            || service.is_some_and(has_it)
+            || !acknowledge::is_of_services(cause) && self.services.iter().any(has_it)
+    }
+
+    /// As [`Config::acknowledges`], for a warning that has its service and its cause as text.
+    pub(crate) fn acknowledges_key(&self, service: Option<&str>, key: &str) -> bool {
+        self.acknowledges(service.and_then(|name| self.service(name)), &Cause::from_key(key))
     }
 
     /// Returns the problem to report if no service has this name.

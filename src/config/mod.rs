@@ -5,6 +5,7 @@
 //! `unknown_keys` checks a document against the table; `read` gives typed access; `host`,
 //! `service`, `policy` and `stack` build the result; `cross_checks` compares the services.
 
+use crate::problem::Cause;
 use crate::sys::path::normal;
 use std::path::{Path, PathBuf};
 
@@ -38,6 +39,7 @@ pub use value::url::HttpUrl;
 pub use value::window::Window;
 pub use windows::missed_windows;
 
+pub(crate) mod acknowledge;
 pub mod diagnostic;
 pub mod disk;
 pub mod field_type;
@@ -108,6 +110,8 @@ pub struct Config {
     pub push: PushSettings,
     /// The updates of renew itself.
     pub self_update: SelfUpdate,
+    /// The warnings that are shown for no service: the lists at the top and in `defaults`.
+    pub acknowledge: Vec<Cause>,
     /// The services in the order of the file, those of other hosts included.
     pub services: Vec<Service>,
 }
@@ -161,13 +165,25 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
     unknown_keys::check(&mut root, &mut sink);
     let mut marks = Vec::new();
     let config = read_document(&root, path, &mut sink, &mut marks);
-    let (errors, warnings) = sink.finish(path, source);
+    let (mut errors, mut warnings) = sink.finish(path, source);
+    name_services(&mut errors, &root);
+    name_services(&mut warnings, &root);
     match config {
         Some(config) if errors.is_empty() => {
             let (text, places) = (source.to_owned(), places(marks, source));
             Ok(Loaded { config, text, warnings, places })
         }
         _ => Err(errors),
+    }
+}
+
+/// Names the service of each finding within an entry of `services`, if that has a valid name.
+fn name_services(findings: &mut [Diagnostic], root: &Node) {
+    let entries = root.get("services").map(Node::items).unwrap_or_default();
+    for finding in findings {
+        let entry = finding.entry().and_then(|(index, _)| entries.get(index));
+        let name = entry.and_then(|entry| ServiceName::parse(entry.get("name")?.text()?).ok());
+        finding.service = name.map(|name| name.to_string());
     }
 }
 
@@ -215,7 +231,7 @@ fn read_document(
     let repo = host::read_repo(&mut reader, &dir);
     let state_dir = host::read_state_dir(&mut reader, &dir, &repo.dir);
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
-    Some(Config {
+    let config = Config {
         heal_on_events: reader.flag_or_preset("heal_on_events"),
         run_on_start: reader.flag_or_preset("run_on_start"),
         log_format: reader.text("log_format", LogFormat::parse),
@@ -229,11 +245,14 @@ fn read_document(
         disk_floor_bytes: reader.size("disk_floor"),
         push: push::read(&mut reader),
         self_update: self_update::read(&mut reader),
+        acknowledge: acknowledge::read_for_all(&mut reader),
         services: services?,
         path: absolute,
         repo,
         state_dir,
-    })
+    };
+    sink.silence("", &config.acknowledge);
+    Some(config)
 }
 
 /// Limit for the values in `defaults` times the number of services, which each read them again: ten

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Health, Loaded, PlaceKind};
+use crate::problem::Cause;
 
 /// Warns about every service whose `peers_required` its peer list can never reach.
 pub fn unreachable_peers(loaded: &Loaded, file: &Path, own_names: &[String]) -> Vec<Diagnostic> {
@@ -22,7 +23,8 @@ pub fn unreachable_peers(loaded: &Loaded, file: &Path, own_names: &[String]) -> 
         );
         let hint = "a host does not count itself; until this is fixed no running container of \
                     this service is ever replaced while it works";
-        warnings.push(Diagnostic::of_place(file, place, ValueError::new(message, hint)));
+        let warning = Diagnostic::of_place(file, place, ValueError::new(message, hint));
+        warnings.push(warning.about(service.name.as_str()).because(&Cause::QuorumUnreachable));
     }
     warnings
 }

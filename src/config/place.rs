@@ -19,6 +19,13 @@ pub struct Place {
     pub column: usize,
 }
 
+impl Place {
+    /// Returns true if the value stands in `defaults`, and so belongs to no single service.
+    pub(crate) fn is_default(&self) -> bool {
+        self.path.starts_with("defaults")
+    }
+}
+
 /// The meaning of the value at a [`Place`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PlaceKind {

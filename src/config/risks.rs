@@ -13,7 +13,7 @@ use crate::sys::trust::{self, Owners};
 /// The resolution for a mount that reaches a [`Sensitive`] directory.
 pub const MOUNT_LESS: &str = "mount only the folders that the container needs";
 
-/// Lists the risks of a configuration, each with the field that it is about.
+/// Lists the risks that a configuration does not acknowledge, each with the field that it is about.
 pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
     let mut risks = Vec::new();
     if config.repo.allowed_signers.is_none()
@@ -23,8 +23,8 @@ pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
         let resolution = "use an https or ssh address, or set repo.allowed_signers";
         risks.push(("repo.url", Problem::setup(Cause::RemoteUnprotected, message, resolution)));
     }
-    let env_files: BTreeSet<&PathBuf> =
-        config.here().filter_map(|service| service.env_file.as_ref()).collect();
+    let warned = config.here().filter(|it| !config.acknowledges(Some(it), &Cause::EnvFileOpen));
+    let env_files: BTreeSet<&PathBuf> = warned.filter_map(|it| it.env_file.as_ref()).collect();
     for path in env_files {
         risks.extend(open_env_file(path).map(|risk| ("env_file", risk)));
     }
@@ -40,6 +40,7 @@ pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
             risks.push(("listen.page", Problem::setup(Cause::Listen, message, resolution)));
         }
     }
+    risks.retain(|(_, risk)| !config.acknowledges(None, &risk.cause));
     risks
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::acknowledge;
 use super::lease::{self, Lease};
 use super::place::PlaceKind;
 use super::value::choice::Mode;
@@ -18,6 +19,7 @@ use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
 use crate::config::value::{ValueError, path, plain};
 use crate::decide::schedule::Schedule;
+use crate::problem::Cause;
 
 /// One service of this host.
 #[derive(Debug, Clone)]
@@ -68,6 +70,8 @@ pub struct Service {
     pub keep_releases: usize,
     /// Deadlines.
     pub timeouts: Timeouts,
+    /// The warnings that are not shown for it, beside those of the whole configuration.
+    pub acknowledge: Vec<Cause>,
 }
 
 /// Health endpoints of this host and its peers.
@@ -221,7 +225,10 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
             up: reader.duration("timeouts.up"),
             script: reader.duration("timeouts.script"),
         },
+        acknowledge: acknowledge::read(reader),
     };
+    let entry = reader.path().to_owned();
+    reader.sink.silence(&entry, &service.acknowledge);
     usable.then_some(service)
 }
 
@@ -250,7 +257,8 @@ fn read_schedule(reader: &mut Reader) -> Option<Schedule> {
     };
     let schedule = reader.optional("schedule", parse_schedule)?;
     for warning in schedule.warnings() {
-        reader.sink.warning(found.node.offset, found.path.clone(), warning);
+        let (offset, path) = (found.node.offset, found.path.clone());
+        reader.sink.warning_of(&Cause::AmbiguousSchedule, offset, path, warning.into());
     }
     Some(schedule)
 }

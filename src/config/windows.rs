@@ -7,6 +7,7 @@ use chrono::{DateTime, TimeZone, Utc};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Loaded, PlaceKind};
 use crate::decide::window::is_reached;
+use crate::problem::Cause;
 
 /// Warns about every service whose schedule never fires while one of its windows is open.
 pub fn missed_windows<Z: TimeZone>(
@@ -24,7 +25,8 @@ pub fn missed_windows<Z: TimeZone>(
         let message = format!("its schedule ({}) never fires in a window", service.schedule_text);
         let hint = "changes wait for a run inside a window: without one they wait for ever; widen \
                     the window or let the schedule fire in it";
-        warnings.push(Diagnostic::of_place(file, place, ValueError::new(message, hint)));
+        let warning = Diagnostic::of_place(file, place, ValueError::new(message, hint));
+        warnings.push(warning.about(service.name.as_str()).because(&Cause::WindowMissed));
     }
     warnings
 }

@@ -1,10 +1,12 @@
 //! Checks the state directory, the free space and the env files. Leaves no file behind.
 
+use std::cell::LazyCell;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::finding::{Finding, Host};
+use crate::config::disk::projects;
 use crate::problem::{Cause, Problem, free_space};
 use crate::reconcile::{Env, bytes};
 use crate::state::StateDir;
@@ -27,6 +29,7 @@ pub fn state(host: Host<'_>) -> Vec<Finding> {
     let mut findings = vec![Finding::of("state", usable_state(&host.config.state_dir))];
     let dir = real(&host.config.state_dir);
     let running = host.clients.engine().ok().and_then(|engine| engine.running_containers().ok());
+    let projects = LazyCell::new(|| projects(host.config));
     for container in running.unwrap_or_default() {
         let Some(mount) = container.mount_around(&dir) else { continue };
         let problem = Problem::setup(
@@ -40,7 +43,11 @@ pub fn state(host: Host<'_>) -> Vec<Finding> {
                 shell_word(&dir)
             ),
         );
-        findings.push(Finding::warn("mounts", problem));
+        let owner = host.config.services.iter().zip(projects.iter()).find(|(service, projects)| {
+            projects.contains(&container.project) && host.config.service_here(service.name.as_str()).is_ok()
+        });
+        let service = owner.map(|(service, _)| service.name.to_string());
+        findings.push(Finding { service, ..Finding::warn("mounts", problem) });
     }
     findings
 }

@@ -1,6 +1,7 @@
 //! The checks of `renew doctor`. Each has a time limit, and none leaves a change behind.
 
 mod clock;
+mod external;
 mod files;
 mod finding;
 #[cfg(test)]
@@ -45,11 +46,20 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
 ];
 
 /// Runs all checks, and hands each finding to `report` as soon as it is known. Without a
-/// configuration only git, the engine, compose and this user's fleet are checked.
+/// configuration only git, the engine, compose and this user's fleet are checked. Warnings that the
+/// configuration acknowledges are left out.
 pub fn examine(clients: &Clients<'_>, config: Option<&Config>, report: &mut dyn FnMut(Finding)) {
     let host = config.map(|config| Host { config, clients });
     let tools = TOOLS.iter().flat_map(|check| check(clients));
     let others = CHECKS.iter().flat_map(|check| host.map(check).unwrap_or_default());
     let fleet = std::iter::once_with(push::fleet).flatten();
-    tools.chain(others).chain(fleet).take_while(|_| !clients.cancel.is_set()).for_each(report);
+    let findings = tools.chain(others).chain(fleet).take_while(|_| !clients.cancel.is_set());
+    findings.filter(|it| config.is_none_or(|config| !is_acknowledged(it, config))).for_each(report);
+}
+
+fn is_acknowledged(finding: &Finding, config: &Config) -> bool {
+    let (Severity::Warn, Some((cause, _))) = (finding.severity, &finding.remedy) else {
+        return false;
+    };
+    config.acknowledges_key(finding.service.as_deref(), cause.key())
 }

@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 
 use super::files::try_write;
 use super::finding::{DEADLINE, Finding, Host};
-use super::stacks;
+use super::{external, stacks};
 use crate::config::Config;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
@@ -26,6 +26,7 @@ pub fn check(host: Host<'_>) -> Vec<Finding> {
     match reconcile::inspect(clients, &impatient) {
         Ok(inspection) => {
             let is_fetched = inspection.fetch_error.is_none();
+            let external = external::check(host, &inspection);
             findings.push(remote(config, &git, inspection.fetch_error));
             match inspection.refused {
                 Some(problem) => findings.push(Finding::fail("clone", problem)),
@@ -33,6 +34,7 @@ pub fn check(host: Host<'_>) -> Vec<Finding> {
                 None => {}
             }
             findings.extend(stacks::check(host, inspection.services));
+            findings.extend(external);
         }
         Err(problem) => {
             let fetched = git::fetch::preview(&git, &config.repo.remote, &config.repo.branch);

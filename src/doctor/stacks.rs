@@ -8,7 +8,7 @@ use crate::config::disk::OVERRIDES;
 use crate::config::risks::MOUNT_LESS;
 use crate::docker::engine::Container;
 use crate::docker::swarm;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::{ServiceFacts, StackFacts};
 use crate::state::StateDir;
 use crate::sys::fs::real;
@@ -57,8 +57,7 @@ fn resolved(StackFacts { project, unset, encrypted, .. }: &StackFacts) -> Findin
         return Finding::ok("stack", format!("project {project} resolves"));
     }
     let message = format!("project {project} has unset variables: {}", unset.join(", "));
-    let resolution = "set them in `.env` or env_file: renew does not see the variables of a shell";
-    Finding::warn("stack", Problem::setup(Cause::UnsetVariable, message, resolution))
+    Finding::warn("stack", Problem::setup(Cause::UnsetVariable, message, SET_VARIABLES))
 }
 
 /// Finds compose files that are not in the configuration, although containers were created from

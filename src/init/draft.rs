@@ -188,7 +188,8 @@ fn invalid(errors: &[Diagnostic]) -> Problem {
     Problem::setup(Cause::Config, message, "write it by hand: see renew.example.json")
 }
 
-fn in_words(Diagnostic { path, message, hint, .. }: &Diagnostic) -> String {
+fn in_words(finding @ Diagnostic { message, hint, .. }: &Diagnostic) -> String {
+    let path = finding.subject();
     format!(
         "{path}: {message}{}",
         hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default()

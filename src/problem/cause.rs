@@ -138,6 +138,13 @@ causes! {
         KeyInTree = "key_in_tree", NeedBase = "need_base", BadPack = "bad_pack",
         PushTooLarge = "push_too_large", PushSuperseded = "push_superseded",
     }
+    // Warnings about the configuration.
+    (Owner::Renew, Blame::None, Retry::Later) {
+        NoEffect = "no_effect", AmbiguousSchedule = "ambiguous_schedule",
+        WindowMissed = "window_missed", QuorumUnreachable = "quorum_unreachable",
+        SharedProject = "shared_project", UnusedPrivilege = "unused_privilege",
+        PrivilegesUnknown = "privileges_unknown", ConfigInRepository = "config_in_repository",
+    }
     // Self-update.
     (Owner::Renew, Blame::None, Retry::Later) {
         UpdateSource = "update_source", UpdateDownload = "update_download",

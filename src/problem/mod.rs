@@ -139,6 +139,10 @@ impl fmt::Display for Problem {
 
 impl std::error::Error for Problem {}
 
+/// The resolution for variables that nothing sets.
+pub(crate) const SET_VARIABLES: &str =
+    "set them in `.env` or env_file: renew does not see the variables of a shell";
+
 /// The resolution for a lack of space on the disk that holds `dir`.
 pub(crate) fn free_space(dir: &Path) -> String {
     format!("free space on the disk that `df -h {}` shows", shell_word(dir))

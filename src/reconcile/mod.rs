@@ -53,6 +53,7 @@ pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub use operator::accept::{Accepted, accept};
 pub use operator::by_hand::ByHand;
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
+pub(crate) use preflight::create_by_hand;
 pub use operator::leave::{Handback, leave};
 pub use operator::push::PushIntake;
 pub use operator::{follow, retry, rollback};

@@ -31,6 +31,7 @@ use lookup::Candidate;
 pub use claims::{Claim, claimed, claims_of, keeps, may_get, needed};
 pub use lookup::{Blocked, Preflight};
 pub use networks::is_own;
+pub(crate) use networks::{create_by_hand, named_in_mode};
 
 impl Preflight<'_> {
     /// Checks every compose service that gets new containers, and the mounts of those that are

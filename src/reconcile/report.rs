@@ -59,6 +59,10 @@ pub struct ServiceReport {
     pub actions: Vec<Action>,
     /// Notes for the user that are not failures.
     pub notes: Vec<String>,
+    /// The notes that are warnings, with their causes and resolutions.
+    pub warnings: Vec<Problem>,
+    /// In a plan, the obstacles of the compose services that are blocked.
+    pub obstacles: Vec<Problem>,
     /// The starting point of the run.
     pub baseline: Baseline,
     /// Actions that were carried out or tried.
@@ -110,6 +114,12 @@ impl ServiceReport {
     /// Makes `problem` the error of the run, unless the run has one already.
     pub fn add_error(&mut self, problem: Option<Problem>) {
         self.error = self.error.take().or(problem);
+    }
+
+    /// Adds a warning, and its message as a note.
+    pub(crate) fn warn(&mut self, warning: Problem) {
+        self.notes.push(warning.message.clone());
+        self.warnings.push(warning);
     }
 
     /// A report of a run that could not begin.
@@ -172,6 +182,8 @@ impl ServiceReport {
             error: self.error.map(Problem::without_secrets),
             actions: self.actions.into_iter().map(action_without_secrets).collect(),
             notes: self.notes.iter().map(|note| hide(note)).collect(),
+            warnings: self.warnings.into_iter().map(Problem::without_secrets).collect(),
+            obstacles: self.obstacles.into_iter().map(Problem::without_secrets).collect(),
             baseline: Baseline { from, commit, used, untracked, edited, images, grown },
             tried: self.tried.into_iter().map(action_without_secrets).collect(),
             undecided: self.undecided.into_iter().map(|(key, why)| (key, hide(&why))).collect(),

@@ -145,6 +145,7 @@ impl HostStatus {
         if status.live.is_none() {
             status.add_runner(config);
         }
+        status.warnings.retain(|it| !config.acknowledges_key(it.service.as_deref(), &it.reason));
         status
     }
 

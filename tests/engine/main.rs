@@ -71,6 +71,7 @@ mod push {
     pub mod main_path;
 }
 mod reporting {
+    pub mod many_stacks;
     pub mod status_after_failure;
 }
 mod rollback {

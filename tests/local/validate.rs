@@ -296,3 +296,74 @@ fn insecure_settings_get_a_warning() {
         assert!(warnings.iter().any(|warning| warning.contains(words)), "{words}: {warnings:?}");
     }
 }
+
+/// Sixty stacks that each have an override file, under a schedule and a window that do not meet.
+fn sixty(top: &str, defaults: &str, own: &str) -> Sandbox {
+    let service = |n| {
+        let own = if n == 22 { own } else { "" };
+        format!(r#"{{{own}"name": "app{n}", "compose_files": ["app{n}/c.yml"]}}"#)
+    };
+    let services = (0..60).map(service).collect::<Vec<_>>().join(",\n");
+    let config = format!(
+        r#"{{{top}"defaults": {{{defaults}"schedule": "0 12 * * *", "windows": ["daily 02:00-02:01"]}},
+        "services": [{services}]}}"#
+    );
+    let sandbox = Sandbox::new(&config, &[]);
+    for n in 0..60 {
+        sandbox.write(&format!("app{n}/c.yml"), "");
+        sandbox.write(&format!("app{n}/compose.override.yml"), "");
+    }
+    sandbox
+}
+
+#[test]
+fn sixty_stacks_get_one_schedule_and_each_hint_once_and_are_called_by_name() {
+    let sandbox = sixty("", "", "");
+    for n in 20..30 {
+        fs::remove_file(sandbox.dir.path().join(format!("app{n}/c.yml"))).expect("removed");
+    }
+    let (code, out, _) = sandbox.run(false);
+    assert!(code == 1 && out.lines().count() < 120 && !out.contains("services["), "{out}");
+    for (part, count) in [
+        ("60 services  0 12 * * *", 1),
+        ("app0: defaults.windows: its schedule", 1),
+        ("is not listed (override_unlisted)", 1),
+        ("and 59 more like it", 2),
+        (": app22: compose_files[0]: ", 1),
+        ("does not exist", 10),
+        ("hint: ", 3),
+        ("60 services, 120 warnings, 10 errors", 1),
+    ] {
+        assert_eq!(out.matches(part).count(), count, "{part} in {out}");
+    }
+    let json: serde_json::Value = serde_json::from_str(&sandbox.run(true).1).expect("JSON");
+    let warning = ["path", "service", "reason"].map(|key| json["warnings"][82][key].as_str());
+    assert_eq!(warning, ["services[22].compose_files[0]", "app22", "override_unlisted"].map(Some));
+}
+
+#[test]
+fn warnings_are_acknowledged_for_all_services_or_for_one_and_errors_never() {
+    let list = |key: &str| format!(r#""acknowledge": ["{key}"], "#);
+    let (missed, unlisted, idle) = (list("window_missed"), list("override_unlisted"), list("no_effect"));
+    let lease = r#""lease": {"group": "g"}, "#;
+    for (top, defaults, own, left) in [
+        ("", "", lease, 121),
+        ("", "", &*format!("{idle}{lease}"), 120),
+        (&*idle, "", lease, 120),
+        ("", "", &*missed, 119),
+        (&*missed, "", "", 60),
+        ("", &*missed, &*unlisted, 59),
+        (&*missed, &*unlisted, "", 0),
+    ] {
+        let report = sixty(top, defaults, own).report();
+        assert_eq!((report.warnings.len(), report.errors), (left, vec![]), "{top}|{defaults}|{own}");
+    }
+    for (key, expected) in [
+        ("window_mised", "is not the key of a warning\n  hint: did you mean \"window_missed\"?"),
+        ("not_allowed", "is an error or a refusal, and cannot be silenced"),
+    ] {
+        let (code, out, _) = sixty("", "", &list(key)).run(false);
+        let expected = format!(": app22: acknowledge[0]: \"{key}\" {expected}");
+        assert!(code == 1 && out.contains(&expected), "{out}");
+    }
+}

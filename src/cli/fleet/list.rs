@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::cli::command::{Args, JSON};
 use crate::cli::output::{self, EXIT_SETUP};
 use crate::cli::push::results::fail;
-use crate::cli::table::{Table, WIDTH};
+use crate::cli::screen::Screen;
+use crate::cli::table::Table;
 use crate::cli::untrusted_text::one_line;
 use crate::push::pki::encoding::Validity;
 use crate::push::pki::trust::FleetRole;
@@ -45,7 +46,7 @@ pub fn list(args: &Args) -> u8 {
     if args.has(JSON) {
         return output::print_json(&json!({ "hosts": hosts, "operators": parts, "errors": [] }), 0);
     }
-    output::print_text(&format!("{}\n{}", render_hosts(&table), people.render(WIDTH)), Vec::new())
+    output::print_text(&format!("{}\n{}", render_hosts(&table), people.render(Screen::of_stdout().table_width())), Vec::new())
 }
 
 /// The operators who are not revoked, with the end of their newest certificate.
@@ -97,7 +98,7 @@ pub fn check(args: &Args) -> u8 {
 fn render_hosts(table: &Table) -> String {
     match table.is_empty() {
         true => "No host is enrolled: run `renew invite` on one.\n".to_owned(),
-        false => table.render(WIDTH),
+        false => table.render(Screen::of_stdout().table_width()),
     }
 }
 

@@ -66,7 +66,7 @@ pub fn print(rollout: &Rollout<'_>, results: &[HostResult], args: &Args) -> u8 {
     let notes: Vec<String> = rows.iter().flat_map(notes).collect();
     let gap = if notes.is_empty() { "" } else { "\n" };
     let screen = Screen::of_stdout();
-    output::print_text(&(table.render(screen.width) + gap + &screen.quote(&notes)), Vec::new())
+    output::print_text(&(table.render(screen.table_width()) + gap + &screen.quote(&notes)), Vec::new())
         .max(code)
 }
 

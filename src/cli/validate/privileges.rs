@@ -8,6 +8,7 @@ use crate::cli::clients::clients;
 use crate::config::value::ValueError;
 use crate::config::value::privilege::Ask;
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service, tree_top};
+use crate::problem::Cause;
 use crate::reconcile::{asked_for, covers};
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
@@ -38,14 +39,16 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
             false => Ok(BTreeMap::new()),
         };
         let place = place_of(loaded, index);
-        let mut warn = |problem| {
-            let place = place.map(|place| Diagnostic::of_place(file, place, problem));
-            asked.warnings.extend(place);
+        let mut warn = |cause: Cause, problem| {
+            let found = place.map(|place| Diagnostic::of_place(file, place, problem));
+            asked.warnings.extend(found.map(|it| it.about(service.name.as_str()).because(&cause)));
         };
         match found {
             Ok(found) => {
                 for (name, asks) in &found {
-                    refused(service, name, asks).into_iter().for_each(&mut warn);
+                    if let Some(problem) = refused(service, name, asks) {
+                        warn(Cause::NotAllowed, problem);
+                    }
                 }
                 needed.push(found.into_values().flatten().collect());
             }
@@ -54,7 +57,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
                     "cannot determine which privileges the stacks need: {}",
                     problem.message
                 );
-                warn(ValueError::new(message, problem.resolution.clone()));
+                warn(Cause::PrivilegesUnknown, ValueError::new(message, problem.resolution.clone()));
                 // The needs are unknown, so no entry is reported as needless.
                 needed.push(service.contained.iter().flatten().cloned().collect());
                 continue;
@@ -63,7 +66,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
         asked.by_service[index] =
             contained(service).then(|| needed[index].iter().map(Ask::to_string).collect());
         if contained(service) && lies_in_the_tree(config) {
-            warn(ValueError::new(
+            warn(Cause::ConfigInRepository, ValueError::new(
                 "renew.json lies in the repository: anyone who can push may change this as well",
                 "keep it outside, such as in /etc/renew/renew.json",
             ));
@@ -114,7 +117,10 @@ fn needless(loaded: &Loaded, file: &Path, needed: &[BTreeSet<Ask>]) -> Vec<Diagn
         if !entries.iter().any(|(other, is_needed)| *is_needed && other.path == place.path) {
             let hint = "remove it: an unused privilege can only be abused";
             let problem = ValueError::new("no stack asks for this", hint);
-            warnings.push(Diagnostic::of_place(file, place, problem));
+            let warning = Diagnostic::of_place(file, place, problem).because(&Cause::UnusedPrivilege);
+            let service = &loaded.config.services[place.service].name;
+            let service = (!place.is_default()).then(|| service.to_string());
+            warnings.push(Diagnostic { service, ..warning });
         }
     }
     warnings.dedup();

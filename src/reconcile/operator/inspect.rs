@@ -9,9 +9,11 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
+use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
-use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::providers::{made_by, taken_by};
 use crate::reconcile::stack::secrets::of_service;
+use crate::reconcile::stack::{Stack, Stacks};
 use crate::secrets;
 
 /// The repository and its stacks as the next sync would find them.
@@ -42,6 +44,10 @@ pub struct StackFacts {
     pub files: Vec<PathBuf>,
     /// Its compose services.
     pub services: BTreeSet<String>,
+    /// The resources that it creates, as `network NAME` and `volume NAME`.
+    pub makes: BTreeSet<String>,
+    /// The external resources that it needs, in the same form.
+    pub takes: BTreeSet<String>,
     /// The variables that nothing sets.
     pub unset: Vec<String>,
     /// The problem of values that are still encrypted.
@@ -61,6 +67,14 @@ pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Pro
     })
 }
 
+/// The external resources of a stack, with the networks that a `network_mode` names.
+fn needed_by(stack: &Stack) -> BTreeSet<String> {
+    let modes = stack.model().services().filter_map(|(_, service)| named_in_mode(service));
+    let mut needed = taken_by(stack);
+    needed.extend(modes.map(|name| format!("network {name}")));
+    needed
+}
+
 fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     secrets::know(of_service(service));
     let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, None, cx.clients)?;
@@ -71,6 +85,8 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         project: stack.project().to_owned(),
         files: stack.files(cx.git.top()),
         services: stack.resolved.services.clone(),
+        makes: made_by(stack),
+        takes: needed_by(stack),
         unset: stack.resolved.warnings.clone(),
         encrypted: stack.encrypted(),
     });

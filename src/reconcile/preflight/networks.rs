@@ -72,17 +72,20 @@ fn absent(
     name: &str,
 ) -> Option<Problem> {
     let needs = format!("{} needs the external {kind} {name}", candidate.name());
-    let (cause, restore) = match kind {
-        "network" => (Cause::NetworkMissing, ""),
-        _ => (Cause::VolumeMissing, ", or bring back the one with the data"),
-    };
+    let cause = if kind == "network" { Cause::NetworkMissing } else { Cause::VolumeMissing };
     // Advise creating it by hand only if that gets in no provider's way.
     let Some(provider) = providers::find(preflight, kind, name) else {
-        let resolution = format!("`docker {kind} create {name}`{restore}");
+        let resolution = create_by_hand(kind, name);
         return Some(Problem::engine(cause, format!("{needs}, which does not exist"), resolution));
     };
     let message = format!("{needs}, which {} has yet to create", provider.name);
     (!provider.is_in_time).then(|| Problem::engine(cause, message, provider.resolution()))
+}
+
+/// The resolution for a missing external `network` or `volume` that no stack creates.
+pub(crate) fn create_by_hand(kind: &str, name: &str) -> String {
+    let restore = if kind == "network" { "" } else { ", or bring back the one with the data" };
+    format!("`docker {kind} create {name}`{restore}")
 }
 
 /// Reports another network that occupies the subnet of a new network.
@@ -173,7 +176,7 @@ fn will_free(preflight: &Preflight<'_>, network: &NetworkInspected, subnet: &Cid
 }
 
 /// Returns the network that `network_mode` names, unless its value is a keyword or a reference.
-fn named_in_mode(declared: &Value) -> Option<String> {
+pub(crate) fn named_in_mode(declared: &Value) -> Option<String> {
     let mode = declared["network_mode"].as_str().map(plain)?;
     let has_meaning = ["", "default", "bridge", "host", "none"].contains(&&*mode);
     (!has_meaning && !mode.contains(':')).then_some(mode)

@@ -7,8 +7,9 @@ use super::scripts::Scripts;
 use super::target::Target;
 use super::{backoff, handover, pause, probation, summary, todo};
 use crate::config::Service;
+use crate::config::risks::MOUNT_LESS;
 use crate::decide::plan::{ServiceKey, Step};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::PredictedRun;
 use crate::reconcile::images::disk_space::failing_pulls;
@@ -78,6 +79,8 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     let unmoved = checks.expected_unmoved(scope, &plan.target)?;
     let blocked = todo::find_blocked(&plan, &checks.obstacles(&plan, &unmoved), &[]);
     todo::mark_blocked(&mut plan.actions, &blocked);
+    // What only waits for another change has no remedy of its own.
+    report.obstacles = blocked.into_values().filter(|it| it.cause != Cause::NotReached).collect();
 
     report.add_error(checks.delayed.values().next().cloned());
     if report.error.is_none() && plan.actions.iter().any(|a| stops(a, &plan.observation)) {
@@ -88,20 +91,23 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
-    report.notes.extend(notes(scope, &plan, &checks));
+    add_notes(scope, &plan, &checks, &mut report);
     report.gate = plan.gate(scope).decision();
     report.actions = plan.actions;
     Ok((report, plan.target.effective_stacks().list.clone()))
 }
 
-/// Notes on exposing mounts, inactive profiles, shared paths and local work.
-fn notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks) -> Vec<String> {
+/// Adds notes on exposing mounts, inactive profiles, shared paths and local work.
+fn add_notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks, report: &mut ServiceReport) {
     let (worktree, stacks) = (&scope.cx.worktree, &plan.target.stacks);
     let remarks = summary::remarks(scope, plan);
-    let mut notes = Vec::new();
-    for warning in remarks.exposures {
-        notes.push(format!("exposes_repository: {warning}"));
+    if !scope.cx.config.acknowledges(Some(scope.service), &Cause::ExposesRepository) {
+        for warning in remarks.exposures {
+            let message = format!("exposes_repository: {warning}");
+            report.warn(Problem::setup(Cause::ExposesRepository, message, MOUNT_LESS));
+        }
     }
+    let notes = &mut report.notes;
     for ServiceKey { service: name, .. } in remarks.inactive {
         notes.push(format!(
             "{name} runs and is not active: none of its profiles is on; it is left alone"
@@ -110,5 +116,4 @@ fn notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks) -> Vec<String> {
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));
     let moving = if checks.may_move { &checks.moving } else { &Moving::Nothing };
     notes.extend(worktree.local_work_notes(scope.service, &stacks.used_paths(scope.top()), moving));
-    notes
 }

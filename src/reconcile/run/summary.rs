@@ -10,7 +10,7 @@ use super::scripts::Scripts;
 use super::target::Target;
 use super::{lease, own_url, todo};
 use crate::decide::plan::{Registry, ServiceKey};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
 use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
 use crate::reconcile::verify::Verdict;
@@ -24,10 +24,14 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
     }
     report.error = target.stacks.fallen_back.clone().or_else(|| target.clock_problem.clone());
     for (project, names) in target.stacks.unset_variables() {
-        report.notes.push(format!("{project}: nothing sets {}", names.join(", ")));
+        if !scope.cx.config.acknowledges(Some(scope.service), &Cause::UnsetVariable) {
+            let message = format!("{project}: nothing sets {}", names.join(", "));
+            report.warn(Problem::setup(Cause::UnsetVariable, message, SET_VARIABLES));
+        }
     }
     for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
         report.notes.push(problem.to_string());
+        report.warnings.push(problem);
     }
     for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
         report.notes.push(format!("per_service has {name}, which is in no compose file"));
