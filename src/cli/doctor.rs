@@ -9,7 +9,8 @@ use super::group::{Detail, Item, by_cause};
 use super::screen::{Screen, Tone};
 use super::signals::Signals;
 use super::{load, output};
-use crate::config::{ConfigFile, acknowledge, risks};
+use crate::config::value::warning;
+use crate::config::{ConfigFile, risks};
 use crate::doctor::{self, Finding, Severity};
 use crate::sys::clock::SystemClock;
 
@@ -96,7 +97,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 }
 
 fn can_be_silenced(finding: &Finding) -> bool {
-    finding.severity == Severity::Warn && json(finding).reason.is_some_and(acknowledge::is_possible)
+    finding.severity == Severity::Warn && json(finding).reason.is_some_and(warning::can_be_silenced)
 }
 
 fn examine(file: Option<&ConfigFile>, signals: &Signals, report: &mut dyn FnMut(Finding)) {
@@ -154,14 +155,18 @@ fn text(findings: &[Finding], detail: Detail) -> String {
         let mut lines = String::new();
         for (at, names) in &group.lines {
             let colon = if names.is_empty() { "" } else { ": " };
-            lines += &screen.item(&lead, &format!("{}{colon}{}", names.join(", "), items[*at].message));
+            lines +=
+                &screen.item(&lead, &format!("{}{colon}{}", names.join(", "), items[*at].message));
         }
         let Some((_, resolution)) = remedy else {
             text += &lines;
-            text.extend(group.rest.map(|rest| behind("", &format!("and {} more like it", rest.count))));
+            text.extend(
+                group.rest.map(|rest| behind("", &format!("and {} more like it", rest.count))),
+            );
             continue;
         };
-        text += &screen.paint(&lines, if *severity == Severity::Fail { Tone::Bad } else { Tone::Waiting });
+        text += &screen
+            .paint(&lines, if *severity == Severity::Fail { Tone::Bad } else { Tone::Waiting });
         text.extend(group.rest.map(|rest| behind("", &rest.line())));
         text += &behind("-> ", resolution);
     }

@@ -9,7 +9,13 @@ pub(super) const COMMAND: Command = Command {
     name: "plan",
     summary: "show what sync would do, and change nothing",
     help: HELP,
-    options: &[SERVICE, sync::NOW.described("the plan of `renew sync --now`"), JSON, EXIT_CODE, VERBOSE],
+    options: &[
+        SERVICE,
+        sync::NOW.described("the plan of `renew sync --now`"),
+        JSON,
+        EXIT_CODE,
+        VERBOSE,
+    ],
     operands: Operands::Services,
     run: |file, args| Ok(sync::run(file, &sync_args(args), &Signals::listen())),
 };

@@ -120,7 +120,7 @@ pub fn plan(out: &mut impl Write, report: &Report, detail: Detail) -> io::Result
     for line in omitted.line().into_iter().chain(brief::notes(report, detail)) {
         write_line(out, &line)?;
     }
-    writeln!(out, "{}", totals(report))
+    writeln!(out, "{}{}", left_undone(report), totals(report))
 }
 
 /// Returns true if no plan could be made for the service.
@@ -164,6 +164,21 @@ fn commit_line(out: &mut impl Write, report: &Report) -> io::Result<()> {
     }
 }
 
+/// Counts the changes that wait and the services without a plan, as the start of the last line.
+fn left_undone(report: &Report) -> String {
+    let mut parts = Vec::new();
+    for reason in Reason::ALL.iter().filter(|reason| reason.is_pending()) {
+        let actions = report.services.iter().flat_map(|service| &service.actions);
+        if let count @ 1.. = actions.filter(|action| action.reason == *reason).count() {
+            parts.push(format!("{count} {reason}"));
+        }
+    }
+    if let count @ 1.. = report.services.iter().filter(|service| is_unplanned(service)).count() {
+        parts.push(format!("no plan for {count} of {} services", report.services.len()));
+    }
+    if parts.is_empty() { String::new() } else { parts.join(", ") + "; " }
+}
+
 fn totals(report: &Report) -> String {
     let actions: Vec<&Action> =
         report.services.iter().flat_map(|service| &service.actions).collect();
@@ -172,14 +187,6 @@ fn totals(report: &Report) -> String {
     let mut line = format!("{recreate} recreate, {start} start, {remove} remove");
     if count(Step::Signal) > 0 {
         line.push_str(&format!(", {} signal", count(Step::Signal)));
-    }
-    for reason in Reason::ALL.iter().filter(|reason| reason.is_pending()) {
-        if let count @ 1.. = actions.iter().filter(|action| action.reason == *reason).count() {
-            line.push_str(&format!(", {count} {reason}"));
-        }
-    }
-    if let count @ 1.. = report.services.iter().filter(|service| is_unplanned(service)).count() {
-        line.push_str(&format!("; no plan for {count} of {} services", report.services.len()));
     }
     if actions.iter().any(|action| action.pull) {
         let size = report.pull_bytes.map_or_else(|| "?".to_owned(), bytes);
@@ -420,7 +427,7 @@ mod tests {
             "note: app00: nothing sets V0 (unset_variable) and 59 more like it",
             "-> set them note: app59.conf was edited",
             "52 more notes",
-            "1 recreate, 0 start, 0 remove, 21 blocked; no plan for 1 of 61 services.",
+            "21 blocked, no plan for 1 of 61 services; 1 recreate, 0 start, 0 remove.",
         ] {
             assert!(flat(&brief).contains(part), "{part} is not in\n{brief}");
         }

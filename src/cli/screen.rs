@@ -149,6 +149,9 @@ mod tests {
             assert_eq!(Screen::ENDLESS.fold(line), format!("{line}\n"));
         }
         let pipe = Screen { keeps_words: true, ..narrow };
-        assert_eq!(pipe.fold("in apps/a-long-name/.env now"), "in\n  apps/a-long-name/.env\n  now\n");
+        assert_eq!(
+            pipe.fold("in apps/a-long-name/.env now"),
+            "in\n  apps/a-long-name/.env\n  now\n"
+        );
     }
 }

@@ -16,8 +16,8 @@ use super::load::NO_CONFIG;
 use super::output::{EXIT_SETUP, exit_after};
 use super::screen::Screen;
 use super::table::Table;
-use crate::config::value::ValueError;
-use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, acknowledge, disk};
+use crate::config::value::{ValueError, warning};
+use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::{env, zone};
 
@@ -226,7 +226,11 @@ fn as_text(report: &ValidationReport, path: &Path, layout: Layout) -> String {
         for table in [stacks(report), schedules(report, layout.detail)] {
             text += &(table.render(layout.screen.table_width()) + "\n");
         }
-        text.extend(classes(&report.services, |a, b| a.asks == b.asks).iter().map(|it| asks(it, layout.screen)));
+        text.extend(
+            classes(&report.services, |a, b| a.asks == b.asks)
+                .iter()
+                .map(|it| asks(it, layout.screen)),
+        );
     }
     text += &section("warnings", &report.warnings, layout);
     text += &section("errors", &report.errors, Layout { detail: Detail::Full, ..layout });
@@ -285,7 +289,9 @@ fn names<'r>(services: &[&'r ValidatedService]) -> Vec<&'r str> {
 fn asks(services: &[&ValidatedService], screen: Screen) -> String {
     let Some(asks) = &services[0].asks else { return String::new() };
     let verb = if services.len() == 1 { "asks" } else { "ask" };
-    let say = |what| screen.item("", &format!("{} {verb} this host for {what}", names(services).join(", ")));
+    let say = |what| {
+        screen.item("", &format!("{} {verb} this host for {what}", names(services).join(", ")))
+    };
     if asks.is_empty() {
         return say("nothing that must be allowed") + "\n";
     }
@@ -306,7 +312,7 @@ fn section(title: &str, findings: &[Diagnostic], Layout { screen, detail }: Layo
             text += &screen.item("  hint: ", hint);
         }
     }
-    if findings.iter().filter_map(|it| it.reason.as_deref()).any(acknowledge::is_possible) {
+    if findings.iter().filter_map(|it| it.reason.as_deref()).any(warning::can_be_silenced) {
         text += &format!("{HOW_TO_SILENCE}\n");
     }
     text + "\n"

@@ -2,42 +2,8 @@
 //! output, and decide nothing.
 
 use super::read::Reader;
-use super::value::ValueError;
+use super::value::warning::cause_of;
 use crate::problem::Cause;
-use crate::text::suggest::nearest;
-
-/// The key of every warning that can be silenced.
-#[rustfmt::skip] // A table.
-pub(super) const KEYS: &[&str] = &[
-    "ambiguous_schedule", "config_in_repository", "env_file_open", "exposes_repository",
-    "lease_taken", "no_effect", "override_unlisted", "peer_down", "privileges_unknown",
-    "quorum_unreachable", "shared_project", "state_mounted", "unset_variable", "unused_privilege",
-    "window_missed",
-    "certificate_due", "clock_behind", "clock_unsynchronized", "clock_wrong", "clone_behind",
-    "disk_unknown", "engine_podman", "engine_rootless", "listen", "not_enrolled", "old_timer",
-    "remote_unprotected", "repo_missing", "rival_updater", "swarm_stack", "unit_inactive",
-    "unit_missing", "unit_restart", "update_bad", "update_halted", "update_source",
-    "update_toolchain", "webhook_secret",
-];
-
-/// The warnings that are told apart by service. The others concern the host as a whole.
-#[rustfmt::skip] // A table.
-const OF_SERVICES: &[Cause] = &[
-    Cause::AmbiguousSchedule, Cause::ConfigInRepository, Cause::EnvFileOpen,
-    Cause::ExposesRepository, Cause::LeaseTaken, Cause::NoEffect, Cause::OverrideUnlisted,
-    Cause::PeerDown, Cause::PrivilegesUnknown, Cause::QuorumUnreachable, Cause::SharedProject,
-    Cause::StateMounted, Cause::UnsetVariable, Cause::UnusedPrivilege, Cause::WindowMissed,
-];
-
-/// Returns true if the list of one service silences this warning for that service only.
-pub(super) fn is_of_services(cause: &Cause) -> bool {
-    OF_SERVICES.contains(cause)
-}
-
-/// Returns true if a warning with this key can be silenced.
-pub(crate) fn is_possible(key: &str) -> bool {
-    KEYS.contains(&key)
-}
 
 /// Reads the list of one object.
 pub(super) fn read(reader: &mut Reader) -> Vec<Cause> {
@@ -52,42 +18,4 @@ pub(super) fn read_for_all(document: &mut Reader) -> Vec<Cause> {
         causes.extend(read(&mut Reader::of_entry(defaults, None, "services[].", document.sink)));
     }
     causes
-}
-
-fn cause_of(word: &str) -> Result<Cause, ValueError> {
-    let key = word.to_ascii_lowercase();
-    let cause = Cause::from_key(&key);
-    if is_possible(&key) {
-        return Ok(cause);
-    }
-    if !matches!(cause, Cause::Unknown(_)) {
-        return Err(ValueError::new(
-            format!("{word:?} is an error or a refusal, and cannot be silenced"),
-            "remove it here, and follow the advice that comes with it",
-        ));
-    }
-    let hint = match nearest(&key, KEYS.iter().copied()) {
-        Some(near) => format!("did you mean {near:?}?"),
-        None => "`renew validate` and `renew doctor` show the key of each warning".to_owned(),
-    };
-    Err(ValueError::new(format!("{word:?} is not the key of a warning"), hint))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Cause, KEYS, OF_SERVICES};
-
-    #[test]
-    fn every_key_is_a_cause_and_is_in_the_manual() {
-        let page = include_str!("../../docs/configuration.md");
-        let section = page.split("\n## ").find(|it| it.starts_with("Silencing a warning")).unwrap();
-        let row = |start| section.lines().find(|line| line.starts_with(start)).unwrap();
-        for key in KEYS {
-            let cause = Cause::from_key(key);
-            assert!(Cause::ALL.contains(&cause), "{key}");
-            let start = if OF_SERVICES.contains(&cause) { "| a service" } else { "| the host" };
-            assert!(row(start).contains(&format!("`{key}`")), "{key}");
-        }
-        assert!(OF_SERVICES.iter().all(|cause| KEYS.contains(&cause.key())));
-    }
 }

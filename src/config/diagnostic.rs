@@ -184,7 +184,8 @@ impl Sink {
     /// Drops the warnings so far that have one of `causes`, and whose path begins with `below`.
     pub(super) fn silence(&mut self, below: &str, causes: &[Cause]) {
         for key in causes.iter().map(Cause::key) {
-            self.warnings.retain(|it| !it.path.starts_with(below) || it.reason.as_deref() != Some(key));
+            self.warnings
+                .retain(|it| !it.path.starts_with(below) || it.reason.as_deref() != Some(key));
         }
     }
 

@@ -4,9 +4,8 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use super::acknowledge;
 use super::field_type::{FieldType, Preset};
-use crate::config::value::choice;
+use crate::config::value::{choice, warning};
 
 /// The support for a field in this version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +70,7 @@ pub static FIELDS: LazyLock<Vec<ConfigField>> = LazyLock::new(|| {
 static TABLE: &[ConfigField] = &[
     field("requires", FieldType::Versions, Nothing, Acted,
         "range of renew versions this file is for, like `>=0.1, <2`"),
-    field("acknowledge", FieldType::List(&FieldType::Choice(acknowledge::KEYS)), NONE_YET, Acted,
+    field("acknowledge", FieldType::List(&FieldType::Choice(warning::KEYS)), NONE_YET, Acted,
         "keys of warnings that are not shown"),
     field("repo.dir", FieldType::HostPath, Described("directory of this file"), Acted,
         "git working tree, or a directory inside one"),
@@ -265,7 +264,7 @@ static TABLE: &[ConfigField] = &[
         "deadline of compose up, plus the longest stop grace period"),
     field("services[].timeouts.script", FieldType::duration(1), Is("1m"), Acted,
         "deadline of a script"),
-    field("services[].acknowledge", FieldType::List(&FieldType::Choice(acknowledge::KEYS)), NONE_YET, Acted,
+    field("services[].acknowledge", FieldType::List(&FieldType::Choice(warning::KEYS)), NONE_YET, Acted,
         "the same for one service; adds to the lists at the top and in `defaults`"),
 ];
 

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::{Config, Lease, SELF_LEASE, Service, acknowledge};
+use super::value::warning;
+use super::{Config, Lease, SELF_LEASE, Service};
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
 use crate::text::suggest::nearest;
@@ -63,7 +64,7 @@ impl Config {
         let has_it = |service: &Service| service.acknowledge.contains(cause);
         self.acknowledge.contains(cause)
             || service.is_some_and(has_it)
-            || !acknowledge::is_of_services(cause) && self.services.iter().any(has_it)
+            || !warning::is_of_services(cause) && self.services.iter().any(has_it)
     }
 
     /// As [`Config::acknowledges`], for a warning that has its service and its cause as text.

@@ -39,7 +39,6 @@ pub use value::url::HttpUrl;
 pub use value::window::Window;
 pub use windows::missed_windows;
 
-pub(crate) mod acknowledge;
 pub mod diagnostic;
 pub mod disk;
 pub mod field_type;
@@ -54,6 +53,7 @@ pub mod risks;
 pub mod schema;
 pub mod value;
 
+mod acknowledge;
 pub mod callers;
 mod cross_checks;
 #[cfg(test)]

@@ -44,7 +44,8 @@ pub fn state(host: Host<'_>) -> Vec<Finding> {
             ),
         );
         let owner = host.config.services.iter().zip(projects.iter()).find(|(service, projects)| {
-            projects.contains(&container.project) && host.config.service_here(service.name.as_str()).is_ok()
+            projects.contains(&container.project)
+                && host.config.service_here(service.name.as_str()).is_ok()
         });
         let service = owner.map(|(service, _)| service.name.to_string());
         findings.push(Finding { service, ..Finding::warn("mounts", problem) });

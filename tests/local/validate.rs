@@ -344,7 +344,8 @@ fn sixty_stacks_get_one_schedule_and_each_hint_once_and_are_called_by_name() {
 #[test]
 fn warnings_are_acknowledged_for_all_services_or_for_one_and_errors_never() {
     let list = |key: &str| format!(r#""acknowledge": ["{key}"], "#);
-    let (missed, unlisted, idle) = (list("window_missed"), list("override_unlisted"), list("no_effect"));
+    let (missed, unlisted, idle) =
+        (list("window_missed"), list("override_unlisted"), list("no_effect"));
     let lease = r#""lease": {"group": "g"}, "#;
     for (top, defaults, own, left) in [
         ("", "", lease, 121),
@@ -356,7 +357,11 @@ fn warnings_are_acknowledged_for_all_services_or_for_one_and_errors_never() {
         (&*missed, &*unlisted, "", 0),
     ] {
         let report = sixty(top, defaults, own).report();
-        assert_eq!((report.warnings.len(), report.errors), (left, vec![]), "{top}|{defaults}|{own}");
+        assert_eq!(
+            (report.warnings.len(), report.errors),
+            (left, vec![]),
+            "{top}|{defaults}|{own}"
+        );
     }
     for (key, expected) in [
         ("window_mised", "is not the key of a warning\n  hint: did you mean \"window_missed\"?"),

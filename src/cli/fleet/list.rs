@@ -46,7 +46,10 @@ pub fn list(args: &Args) -> u8 {
     if args.has(JSON) {
         return output::print_json(&json!({ "hosts": hosts, "operators": parts, "errors": [] }), 0);
     }
-    output::print_text(&format!("{}\n{}", render_hosts(&table), people.render(Screen::of_stdout().table_width())), Vec::new())
+    output::print_text(
+        &format!("{}\n{}", render_hosts(&table), people.render(Screen::of_stdout().table_width())),
+        Vec::new(),
+    )
 }
 
 /// The operators who are not revoked, with the end of their newest certificate.

@@ -66,8 +66,11 @@ pub fn print(rollout: &Rollout<'_>, results: &[HostResult], args: &Args) -> u8 {
     let notes: Vec<String> = rows.iter().flat_map(notes).collect();
     let gap = if notes.is_empty() { "" } else { "\n" };
     let screen = Screen::of_stdout();
-    output::print_text(&(table.render(screen.table_width()) + gap + &screen.quote(&notes)), Vec::new())
-        .max(code)
+    output::print_text(
+        &(table.render(screen.table_width()) + gap + &screen.quote(&notes)),
+        Vec::new(),
+    )
+    .max(code)
 }
 
 /// Reports a problem that came before any result, and returns the exit code.

@@ -73,7 +73,8 @@ fn kind(action: &Action) -> Option<(Reason, &str)> {
 /// The lines below the table: the warnings by cause, then the other notes.
 pub fn notes(report: &Report, detail: Detail) -> Vec<String> {
     let mut lines = warnings(report, detail);
-    let changes = |service: &&ServiceReport| service.actions.iter().any(|it| it.step != Step::Nothing);
+    let changes =
+        |service: &&ServiceReport| service.actions.iter().any(|it| it.step != Step::Nothing);
     // The notes on what changes are the last to be left out.
     let (changing, others): (Vec<_>, Vec<_>) = report.services.iter().partition(changes);
     let mut notes: Vec<&str> = changing.into_iter().flat_map(plain_notes).collect();

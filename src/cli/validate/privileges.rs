@@ -57,7 +57,10 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
                     "cannot determine which privileges the stacks need: {}",
                     problem.message
                 );
-                warn(Cause::PrivilegesUnknown, ValueError::new(message, problem.resolution.clone()));
+                warn(
+                    Cause::PrivilegesUnknown,
+                    ValueError::new(message, problem.resolution.clone()),
+                );
                 // The needs are unknown, so no entry is reported as needless.
                 needed.push(service.contained.iter().flatten().cloned().collect());
                 continue;
@@ -66,10 +69,13 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
         asked.by_service[index] =
             contained(service).then(|| needed[index].iter().map(Ask::to_string).collect());
         if contained(service) && lies_in_the_tree(config) {
-            warn(Cause::ConfigInRepository, ValueError::new(
-                "renew.json lies in the repository: anyone who can push may change this as well",
-                "keep it outside, such as in /etc/renew/renew.json",
-            ));
+            warn(
+                Cause::ConfigInRepository,
+                ValueError::new(
+                    "renew.json lies in the repository: anyone who can push may change this as well",
+                    "keep it outside, such as in /etc/renew/renew.json",
+                ),
+            );
         }
     }
     asked.warnings.extend(needless(loaded, file, &needed));
@@ -117,7 +123,8 @@ fn needless(loaded: &Loaded, file: &Path, needed: &[BTreeSet<Ask>]) -> Vec<Diagn
         if !entries.iter().any(|(other, is_needed)| *is_needed && other.path == place.path) {
             let hint = "remove it: an unused privilege can only be abused";
             let problem = ValueError::new("no stack asks for this", hint);
-            let warning = Diagnostic::of_place(file, place, problem).because(&Cause::UnusedPrivilege);
+            let warning =
+                Diagnostic::of_place(file, place, problem).because(&Cause::UnusedPrivilege);
             let service = &loaded.config.services[place.service].name;
             let service = (!place.is_default()).then(|| service.to_string());
             warnings.push(Diagnostic { service, ..warning });

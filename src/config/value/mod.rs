@@ -11,6 +11,7 @@ pub mod path;
 pub mod privilege;
 pub mod size;
 pub mod url;
+pub(crate) mod warning;
 pub mod window;
 
 /// The error in a configuration value.

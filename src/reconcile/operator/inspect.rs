@@ -69,7 +69,8 @@ pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Pro
 
 /// The external resources of a stack, with the networks that a `network_mode` names.
 fn needed_by(stack: &Stack) -> BTreeSet<String> {
-    let modes = stack.model().services().filter_map(|(_, service)| named_in_mode(service));
+    let model = stack.model();
+    let modes = model.services().filter_map(|(_, service)| named_in_mode(service));
     let mut needed = taken_by(stack);
     needed.extend(modes.map(|name| format!("network {name}")));
     needed

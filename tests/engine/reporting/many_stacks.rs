@@ -43,7 +43,7 @@ fn each_cause_is_told_once_and_a_plan_lists_what_changes() {
 
     let validated = sandbox.renew(["validate"]).expect(0);
     assert!(validated.stdout.lines().count() <= 21, "a row each, and one schedule: {validated}");
-    let plan = sandbox.renew(["plan"]).expect(1).shows(&["6 blocked; no plan for 5 of 11"]);
+    let plan = sandbox.renew(["plan"]).expect(1).shows(&["6 blocked, no plan for 5 of 11"]);
     let doctor = sandbox.renew(["doctor"]).expect(1).shows(&["fail external", "network_missing"]);
     for output in [&validated, &plan, &doctor] {
         assert!(names.iter().all(|name| flat(output).contains(name)), "whole names: {output}");
@@ -64,7 +64,7 @@ fn each_cause_is_told_once_and_a_plan_lists_what_changes() {
     commit(&[(file(7, "app.env"), "LEVEL=2".to_owned())]);
     let plan = sandbox.renew(["plan"]).expect(0);
     let row = plan.stdout.lines().find(|line| line.starts_with(&names[7]));
-    assert!(row.is_some_and(|row| row.ends_with("environment.LEVEL")), "one line: {plan}");
+    assert!(row.is_some_and(|row| row.ends_with("changed: environment")), "one line: {plan}");
     assert_eq!(plan.stdout.lines().count(), 5, "{plan}");
     plan.shows(&["--verbose: 10 settled", "1 recreate, 0 start, 0 remove. Nothing changed."]);
     let verbose = sandbox.renew(["plan", "--verbose"]).expect(0);
@@ -75,7 +75,8 @@ fn each_cause_is_told_once_and_a_plan_lists_what_changes() {
 fn an_acknowledged_warning_is_silent_for_its_service_and_a_refusal_stays() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
-    let stack = |access: &str| web(&format!("network_mode: none, volumes: ['../..:/host{access}']"));
+    let stack =
+        |access: &str| web(&format!("network_mode: none, volumes: ['../..:/host{access}']"));
     let read_only = stack(":ro");
     let files = ["SANDBOX-1/compose.yaml", "SANDBOX-2/compose.yaml"];
     sandbox.commit(&files.map(|file| (file, read_only.as_str())), "Two exporters");
