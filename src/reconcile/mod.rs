@@ -60,6 +60,7 @@ pub use pass::round::{CurrentRound, Round};
 pub use pass::syncing::{Pass, sync};
 pub(crate) use pass::with_incoming_folders;
 pub use pass::{PassRequest, Restart, Synced, plan};
+pub(crate) use preflight::create_by_hand;
 pub use report::{Commits, Gate, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
 pub use resolve::env_file::Env;
 pub use run::pause::describe as pause_in_words;

@@ -49,7 +49,8 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path) -> Loaded {
     }
     for clash in &config.discovery.clashes {
         let (path, offset) = &config.discovery.entries[0].position;
-        sink.warning(*offset, path, ValueError::new(&clash.message, &clash.resolution));
+        let problem = ValueError::new(&clash.message, &clash.resolution);
+        sink.warning_of(&clash.cause, *offset, path.clone(), problem);
     }
     loaded.warnings.extend(sink.finish(file, &loaded.text).1);
     loaded.places.extend(places(marks, &loaded.text));

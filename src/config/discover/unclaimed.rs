@@ -19,6 +19,9 @@ pub(crate) fn unclaimed(
     now: DateTime<Utc>,
     is_used: &dyn Fn(&Path) -> bool,
 ) -> Option<Problem> {
+    if config.discovers() || config.acknowledges(None, &Cause::NewStack) {
+        return None;
+    }
     let claimed = config.written_folders();
     let mut new = Vec::new();
     for (folder, stack) in &catalogue.folders {
@@ -31,7 +34,7 @@ pub(crate) fn unclaimed(
             new.push(folder.as_str());
         }
     }
-    let parent = Path::new(new.first().filter(|_| !config.discovers())?).parent()?;
+    let parent = Path::new(new.first()?).parent()?;
     Some(Problem::setup(
         Cause::NewStack,
         format!("no service has the new stack in {}", new.join(", ")),
