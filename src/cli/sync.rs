@@ -299,7 +299,7 @@ fn plan(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> PassResu
 /// The configuration that the next sync would work from.
 pub fn incoming(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> UsableConfig {
     let incoming = reconcile::incoming_config(clients, &first.config).ok().flatten();
-    match incoming.map(|text| config::parse(&text, &first.config.path)) {
+    match incoming.map(|text| config::parse_in_tree(&text, &first.config.path)) {
         None => first,
         Some(Ok(loaded)) => {
             warn(&loaded, args);

@@ -94,7 +94,7 @@ fn wrong_lines_are_told_apart() {
         ("pause a --for 0s", "--for needs more than 0s"),
         (
             "pause a --for 2",
-            "--for: \"2\" is not a duration; write a number and a unit (d, h, m, s, ms), like \"90s\" or \"1h30m\"",
+            "--for: \"2\" is not a duration; the unit is missing: write `2s` for seconds or `2m` for minutes",
         ),
         ("pause a --fro 2h", "`pause` takes no --fro; did you mean `--for`?"),
         ("resume", "resume needs the name of a service, or --all"),

@@ -89,5 +89,9 @@ fn overlap(a: &HostGlob, b: &HostGlob) -> bool {
 }
 
 fn shown(files: &[PathBuf]) -> String {
-    files.iter().map(|file| file.display().to_string()).collect::<Vec<_>>().join(" + ")
+    let name = |file: &PathBuf| match file.as_os_str().is_empty() {
+        true => ".".to_owned(),
+        false => file.display().to_string(),
+    };
+    files.iter().map(name).collect::<Vec<_>>().join(" + ")
 }

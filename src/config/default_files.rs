@@ -17,3 +17,8 @@ pub(crate) fn compose_files_among(has: impl Fn(&str) -> bool) -> Vec<&'static st
     let Some(main) = MAIN.into_iter().find(|name| has(name)) else { return Vec::new() };
     [main].into_iter().chain(OVERRIDE.into_iter().find(|name| has(name))).collect()
 }
+
+/// Every name that compose looks for.
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    MAIN.into_iter().chain(OVERRIDE)
+}

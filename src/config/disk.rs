@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::lookup::tree_top;
+use super::stack::may_be_folder;
 use crate::config::risks::{self, MOUNT_LESS, Sensitive};
 use crate::config::value::{ValueError, name};
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service};
@@ -90,6 +91,10 @@ struct Findings<'a> {
 }
 
 impl Findings<'_> {
+    fn fail(&mut self, place: &Place, problem: ValueError) {
+        self.errors.push(Diagnostic::of_place(self.file, place, problem));
+    }
+
     fn warn(&mut self, place: &Place, problem: ValueError) {
         self.warnings.push(Diagnostic::of_place(self.file, place, problem));
     }
@@ -106,11 +111,19 @@ fn check_files(loaded: &Loaded, found: &mut Findings) {
         };
         named.insert(file);
         let path = dir.join(file);
+        let is_stack = matches!(place.subject, PlaceKind::ComposeFile(_));
         let problem = match path.canonicalize() {
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => {
                 "does not exist".to_owned()
             }
             Err(cause) => format!("cannot be looked at: {cause}"),
+            Ok(target) if target.is_dir() && is_stack && may_be_folder(file) => {
+                let message = format!("{} is a folder without a compose file", path.display());
+                let hint = "compose looks for compose.yaml, compose.yml, docker-compose.yml and \
+                            docker-compose.yaml; list any other file by its name";
+                found.fail(place, ValueError::new(message, hint));
+                continue;
+            }
             Ok(target) if !target.is_file() => "is not a file".to_owned(),
             Ok(target) if !target.starts_with(&top) => {
                 format!("leads out of the repository, to {}", target.display())
@@ -119,7 +132,7 @@ fn check_files(loaded: &Loaded, found: &mut Findings) {
         };
         let message = format!("{} {problem}", path.display());
         let hint = "paths are relative to repo.dir, and nothing may leave its git working tree";
-        found.errors.push(Diagnostic::of_place(found.file, place, ValueError::new(message, hint)));
+        found.fail(place, ValueError::new(message, hint));
     }
     found.errors.dedup();
     check_unlisted(loaded, &named, found);
@@ -131,7 +144,9 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
     let mut seen: HashSet<PathBuf> = HashSet::new();
     for place in &loaded.places {
         let PlaceKind::ComposeFile(file) = &place.subject else { continue };
-        if !seen.insert(file.parent().unwrap_or(Path::new("")).to_path_buf()) {
+        if dir.join(file).is_dir()
+            || !seen.insert(file.parent().unwrap_or(Path::new("")).to_path_buf())
+        {
             continue;
         }
         let env = file.with_file_name(".env");

@@ -128,39 +128,56 @@ impl FieldType {
     pub fn schema(&self) -> Json {
         let text = |pattern: &str| json!({"type": "string", "pattern": pattern});
         match self {
-            Self::Bool => json!({"type": "boolean"}),
-            Self::Count(min, max) => {
-                json!({"type": "integer", "minimum": min, "maximum": max})
+            Self::Bool => {
+                json!({"type": ["boolean", "string"], "pattern": any_case(&["true", "false"])})
             }
-            Self::Duration(_) => text(r"^(0|((\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d))+)$"),
+            Self::Count(min, max) => {
+                json!({"type": ["integer", "string"], "pattern": r"\d", "minimum": min, "maximum": max})
+            }
+            Self::Duration(_) => {
+                let pattern = r"^\s*(0[0.]*\s*|([\d.]+\s*[A-Za-zµμ]+\s*)+)$";
+                json!({"type": ["string", "integer"], "pattern": pattern, "minimum": 0, "maximum": 0})
+            }
             Self::Size => {
-                let pattern = r"^(\d+\.?\d*|\.\d+) *(|B|kB|KB|MB|GB|TB|KiB|MiB|GiB|TiB)$";
+                let pattern = r"^\s*[\d.]+\s*[A-Za-z]*\s*$";
                 json!({"type": ["string", "integer"], "pattern": pattern, "minimum": 0})
             }
+            Self::Address => json!({"type": ["string", "integer"], "minLength": 1}),
             Self::Name => text(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"),
             Self::Project => text(r"^[a-z0-9][a-z0-9_-]*$"),
             Self::RepoPath => text(r"^[^/]"),
             Self::EngineHost => text(r"^unix:///"),
-            Self::Url => text(r"^https?://[^\s]+$"),
+            Self::Url => text(r"^[^\s]+$"),
             Self::LeaseUrl => text(r"^(https?|etcds?)://[^\s]+$"),
             Self::LeaseGroup => text(r"^[a-zA-Z0-9.-]+$"),
             Self::HostGlob => text(r"^[A-Za-z0-9._*?-]+$"),
-            Self::FilesAction => text(&format!("^(recreate|none|signal:({}))$", SIGNALS.join("|"))),
+            Self::FilesAction => {
+                let signals = format!(
+                    r"({}\s*)?{}?{}",
+                    any_case(&["signal:"]),
+                    any_case(&["sig"]),
+                    any_case(SIGNALS)
+                );
+                text(&format!(r"^\s*({}|{signals})\s*$", any_case(&["recreate", "none"])))
+            }
             Self::Ask => {
-                let (whole, things) = (Whole::WORDS.join("|"), Thing::WORDS.join("|"));
-                text(&format!("^({whole}|({things}):.+)$"))
+                let (whole, things) = (any_case(Whole::WORDS), any_case(Thing::WORDS));
+                text(&format!(r"^\s*({whole}\s*|{things}\s*:.+)$"))
             }
             Self::Header => json!({
                 "type": ["string", "object"],
                 "properties": {"file": Self::HostPath.schema()},
                 "required": ["file"],
             }),
-            Self::Choice(words) => json!({"enum": words}),
-            Self::List(item) => json!({"type": "array", "items": item.schema()}),
+            Self::Choice(words) => {
+                let pattern = format!(r"^\s*{}\s*$", any_case(words));
+                json!({"type": "string", "anyOf": [{"enum": words}, {"pattern": pattern}]})
+            }
+            Self::List(item) => json!({"type": ["array", "string"], "items": item.schema()}),
             Self::ComposeFiles => {
                 let file = Self::RepoPath.schema();
                 let inner = json!({"type": "array", "items": file, "minItems": 1});
-                json!({"type": "array", "minItems": 1, "items": {"anyOf": [file, inner]}})
+                json!({"type": ["array", "string"], "minItems": 1, "items": {"anyOf": [file, inner]}})
             }
             Self::Objects => json!({"type": "array"}),
             _ => json!({"type": "string", "minLength": 1}),
@@ -185,6 +202,9 @@ impl FieldType {
             (Self::Duration(_), Value::Text(written)) => {
                 duration::parse(written) == duration::parse(text)
             }
+            (Self::Duration(_), Value::Number(written)) => {
+                duration::parse(written) == duration::parse(text)
+            }
             (Self::Size, Value::Text(written)) => size::parse(written) == size::parse(text),
             (Self::Size, Value::Number(written)) => size::parse(written) == size::parse(text),
             (Self::List(_) | Self::Objects, Value::List(items)) => items.is_empty() && text == "[]",
@@ -192,4 +212,22 @@ impl FieldType {
             _ => false,
         }
     }
+}
+
+/// A group for a regular expression that matches these words in any letter case. JSON Schema has no
+/// flag for that.
+fn any_case(words: &[&str]) -> String {
+    let mut group = String::from("(");
+    for character in words.join("|").chars() {
+        match character.is_ascii_alphabetic() {
+            true => group.extend([
+                '[',
+                character.to_ascii_uppercase(),
+                character.to_ascii_lowercase(),
+                ']',
+            ]),
+            false => group.push(character),
+        }
+    }
+    group + ")"
 }

@@ -181,7 +181,7 @@ static TABLE: &[ConfigField] = &[
     field("services[].name", FieldType::Name, Required, Acted,
         "unique; letters, digits, `.`, `_`, `-`; also the key in the state"),
     field("services[].compose_files", FieldType::ComposeFiles, Required, Acted,
-        "compose files relative to `repo.dir`, see below"),
+        "compose files or their folders, relative to `repo.dir`, see below"),
     field("services[].hosts", FieldType::List(&FieldType::HostGlob), Described("every host"), Acted,
         "host name patterns: the service exists only on these"),
     field("services[].profiles", FieldType::List(&FieldType::Profile), NONE_YET, Acted,

@@ -20,6 +20,8 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "renew-json",
         sources: &[
+            "config/comments.rs",
+            "config/folders.rs",
             "config/last_good.rs",
             "config/mod.rs",
             "config/read.rs",
@@ -33,6 +35,10 @@ pub(crate) const PARSERS: &[Parser] = &[
             "\"x-a\"",
             "\"requires\"",
             "// a",
+            "/*",
+            "*/",
+            ",]",
+            "null",
         ],
         pace_us: 30,
         read: renew_json,
@@ -46,6 +52,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "config/value/duration.rs",
             "config/value/glob.rs",
             "config/value/name.rs",
+            "config/value/number.rs",
             "config/value/size.rs",
             "config/value/url.rs",
             "config/value/window.rs",
@@ -110,7 +117,8 @@ fn renew_json(input: &[u8]) -> Option<u64> {
     assert!(all_placed(warnings) && places.iter().all(|one| is_placed(one.line, one.column)));
     for service in &config.services {
         let scripts = service.pre_script.iter().chain(&service.clean_script);
-        for file in service.stacks.iter().flatten().chain(scripts) {
+        let in_tree = service.stacks_in(&|path| path.ends_with("compose.yml"));
+        for file in service.stacks.iter().chain(&in_tree).flatten().chain(scripts) {
             assert!(is_below(file), "{file:?} leaves the repository");
         }
         assert!(is_below(Path::new(service.name.as_str())), "{} is a file name", service.name);
@@ -194,6 +202,8 @@ fn setting(input: &[u8]) -> Option<u64> {
     for name in names.iter().skip(4).flatten() {
         assert!(!name.starts_with('-'), "git takes {name} for an option");
     }
+    let endpoint = HttpUrl::parse_endpoint(&text).ok();
+    assert!(url.is_none() || endpoint == url, "{text} is another address as an endpoint");
     let others = (window::parse(&text).ok(), FilesAction::parse(&text).ok());
     let whole = expanded(&text, &text);
     assert!(whole.len() <= 2 * text.len() + 2_000, "a name stays bearable");

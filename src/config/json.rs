@@ -1,5 +1,5 @@
 //! JSON with positions: the text as a tree whose every value and key knows its byte offset. It
-//! judges syntax only, never meaning.
+//! judges syntax only, never meaning, and allows comments and trailing commas.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -8,6 +8,7 @@ use serde::Deserialize as _;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
+use super::comments::blanked;
 use super::value::ValueError;
 
 /// Deeper than any configuration; every level is scanned once more, so depth costs time.
@@ -115,18 +116,26 @@ impl<'a> Node<'a> {
 /// # Errors
 /// The first place at which the text is not JSON.
 pub fn parse(source: &str) -> Result<Node<'_>, SyntaxError> {
-    if source.trim().is_empty() {
+    let strict = blanked(source);
+    if strict.trim().is_empty() {
         let hint = "the smallest file names one service with \"name\" and \"compose_files\"";
         return Err(SyntaxError { offset: 0, message: "is empty".to_owned(), hint: Some(hint) });
     }
     let raw: &RawValue =
-        serde_json::from_str(source).map_err(|cause| syntax_error(source, 0, &cause))?;
-    build(source, raw, 0)
+        serde_json::from_str(&strict).map_err(|cause| syntax_error(source, 0, &cause))?;
+    build(source, &strict, raw, 0)
 }
 
-fn build<'a>(source: &'a str, raw: &'a RawValue, depth: usize) -> Result<Node<'a>, SyntaxError> {
-    let text = raw.get();
-    let offset = text.as_ptr().addr() - source.as_ptr().addr();
+/// Builds the node of `raw`, which is a part of `strict`: the `source` as plain JSON.
+fn build<'a>(
+    source: &'a str,
+    strict: &str,
+    raw: &RawValue,
+    depth: usize,
+) -> Result<Node<'a>, SyntaxError> {
+    let offset_of = |raw: &RawValue| raw.get().as_ptr().addr() - strict.as_ptr().addr();
+    let written = |raw: &RawValue| -> &'a str { &source[offset_of(raw)..][..raw.get().len()] };
+    let (text, offset) = (raw.get(), offset_of(raw));
     if depth > DEPTH_MAX {
         let message = format!("values are nested more than {DEPTH_MAX} deep");
         return Err(SyntaxError { offset, message, hint: None });
@@ -136,10 +145,10 @@ fn build<'a>(source: &'a str, raw: &'a RawValue, depth: usize) -> Result<Node<'a
         Some(b'n') => Value::Null,
         Some(b't') => Value::Bool(true),
         Some(b'f') => Value::Bool(false),
-        Some(b'"') => Value::Text(unescape(text).map_err(fail)?),
+        Some(b'"') => Value::Text(unescape(written(raw)).map_err(fail)?),
         Some(b'[') => {
             let items: Vec<&RawValue> = serde_json::from_str(text).map_err(fail)?;
-            let nodes = items.into_iter().map(|item| build(source, item, depth + 1));
+            let nodes = items.into_iter().map(|item| build(source, strict, item, depth + 1));
             Value::List(nodes.collect::<Result<_, _>>()?)
         }
         Some(b'{') => {
@@ -147,14 +156,14 @@ fn build<'a>(source: &'a str, raw: &'a RawValue, depth: usize) -> Result<Node<'a
             let pairs = reader.deserialize_map(Pairs).map_err(fail)?;
             let members = pairs.into_iter().map(|(key, value)| {
                 Ok(Member {
-                    offset: key.get().as_ptr().addr() - source.as_ptr().addr(),
-                    key: unescape(key.get()).map_err(fail)?,
-                    node: build(source, value, depth + 1)?,
+                    offset: offset_of(key),
+                    key: unescape(written(key)).map_err(fail)?,
+                    node: build(source, strict, value, depth + 1)?,
                 })
             });
             Value::Object(members.collect::<Result<_, _>>()?)
         }
-        _ => Value::Number(text),
+        _ => Value::Number(written(raw)),
     };
     Ok(Node { offset, value })
 }
@@ -201,9 +210,12 @@ fn syntax_error(source: &str, start: usize, cause: &serde_json::Error) -> Syntax
     let reason = full.rsplit_once(" at line ").map_or(full.as_str(), |(reason, _)| reason);
     let here = &source[offset..];
     let (message, hint) = match reason {
-        "key must be a string" if here.starts_with('}') => ("trailing comma", None),
-        "expected value" | "key must be a string" if here.starts_with(['/', '#']) => {
-            ("a comment is in it", Some("JSON has none; a key that starts with \"x-\" is yours"))
+        _ if here.starts_with("/*") && !here.contains("*/") => {
+            ("a comment is not closed", Some("end it with */"))
+        }
+        _ if here.starts_with("```") => ("a code fence is in it", Some("remove that line")),
+        "expected value" | "key must be a string" if here.starts_with(['\'', '“', '„']) => {
+            ("these are the wrong quotes", Some("write text in straight double quotes"))
         }
         "EOF while parsing a value" => ("the file ends where a value should be", None),
         "EOF while parsing an object" => ("the file ends inside an object", None),
@@ -244,11 +256,14 @@ mod tests {
             ("{", 0, "ends inside an object"),
             ("{\"a\": [1", 7, "ends inside a list"),
             ("{\"a\": \"b", 7, "ends inside a string"),
-            ("// hi\n{}", 0, "a comment"),
-            ("{# hi\n}", 1, "a comment"),
+            ("// hi\n", 0, "is empty"),
+            ("{/* hi\n}", 1, "comment is not closed"),
+            ("```json\n{}\n```", 0, "code fence"),
+            ("{“a”: 1}", 1, "wrong quotes"),
+            ("{ // é", 5, "ends inside an object"),
             ("{\"a\": 1} x", 9, "trailing"),
             ("{\"a\" 1}", 5, "expected `:`"),
-            ("{\"a\":\n 1,}", 9, "trailing comma"),
+            ("{\"a\":\n 1,,}", 9, "key must be a string"),
             ("{a: 1}", 1, "key must be a string"),
             ("{\"a\": \"\u{1}\"}", 6, "control character"),
             ("{\"a\":\n [\"\\ud800\"]}", 15, "end of hex escape"),

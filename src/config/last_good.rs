@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::config::FILE_BYTES_MAX;
+use crate::config::comments::blanked;
 use crate::config::value::path;
 use crate::sys::files::Files;
 use crate::sys::fs;
@@ -55,7 +56,7 @@ pub fn load(state_dir: &Path) -> Option<LastGood> {
 /// Guesses the state directory of a configuration that does not load, likeliest first: from
 /// `state_dir` and `repo.dir` in the broken text, then the default beside the file.
 pub fn likely_state_dirs(text: &[u8], config_path: &Path) -> Vec<PathBuf> {
-    let text = String::from_utf8_lossy(text);
+    let text = blanked(&String::from_utf8_lossy(text));
     let dir = config_path.parent().unwrap_or(Path::new("/"));
     let path_at = |key: &str| salvage(&text, key).and_then(|text| path::on_host(dir, &text).ok());
     let of_repo = path_at("dir").map(|repo| repo.join(".renew"));
@@ -132,6 +133,12 @@ mod tests {
             ),
             ("{\"state_dir\": \"s\"", vec!["/srv/app/s", "/srv/app/.renew"]),
             ("{\"repo\": {\"dir\": \"/srv/x\"},,", vec!["/srv/x/.renew", "/srv/app/.renew"]),
+            ("{// \"state_dir\": \"old\",\n/* \"dir\": \"/x\" */", vec!["/srv/app/.renew"]),
+            (
+                "{# \"state_dir\": \"old\"\n\"state_dir\" /* a */ : // b\n \"/new\",,",
+                vec!["/new", "/srv/app/.renew"],
+            ),
+            ("{\"url: \"https://a\", \"state_dir\": \"/s\"}", vec!["/s", "/srv/app/.renew"]),
             ("{\"state_dir\": 5, \"x\": \"dir\"", vec!["/srv/app/.renew"]),
         ] {
             let found = likely_state_dirs(text.as_bytes(), Path::new("/srv/app/renew.json"));

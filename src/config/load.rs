@@ -5,8 +5,9 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::config::folders::parse_in_tree;
 use crate::config::value::ValueError;
-use crate::config::{Diagnostic, FILE_BYTES_MAX, Loaded, last_good, parse};
+use crate::config::{Diagnostic, FILE_BYTES_MAX, Loaded, last_good};
 use crate::sys::env;
 use crate::sys::path::normal;
 use crate::sys::trust::{self, Owners, ReadError};
@@ -106,17 +107,20 @@ pub fn unit_of(path: &Path) -> Option<String> {
 /// # Errors
 /// A file that cannot be read, that others can write (as root), or that is not valid.
 pub fn load(file: &ConfigFile) -> Result<Loaded, LoadError> {
-    read(file).and_then(|text| parse(&text, &file.path)).map_err(|errors| LoadError { errors })
+    read(file)
+        .and_then(|text| parse_in_tree(&text, &file.path))
+        .map_err(|errors| LoadError { errors })
 }
 
 /// Loads a configuration file, or the copy that last loaded from the same path. Never writes: the
 /// caller stores a good configuration with [`last_good::store`].
 pub fn load_or_last_good(file: &ConfigFile) -> LoadResult {
     let (path, text) = (&file.path, read(file));
-    let errors = match text.as_deref().map_err(Clone::clone).and_then(|text| parse(text, path)) {
-        Ok(loaded) => return LoadResult::Good(loaded),
-        Err(errors) => errors,
-    };
+    let errors =
+        match text.as_deref().map_err(Clone::clone).and_then(|text| parse_in_tree(text, path)) {
+            Ok(loaded) => return LoadResult::Good(loaded),
+            Err(errors) => errors,
+        };
     match stored(path, &text.unwrap_or_default()) {
         Some(loaded) => LoadResult::LastGood { loaded, errors },
         None => LoadResult::Bad(errors),
@@ -159,7 +163,7 @@ fn stored(config_path: &Path, text: &[u8]) -> Option<Loaded> {
     let dirs = last_good::likely_state_dirs(text, &absolute);
     dirs.iter().find_map(|dir| {
         let copy = last_good::load(dir).filter(|copy| copy.path == absolute)?;
-        let loaded = parse(copy.text.as_bytes(), &copy.path).ok()?;
+        let loaded = parse_in_tree(copy.text.as_bytes(), &copy.path).ok()?;
         // A copy that was carried to another state directory is not this one's.
         (loaded.config.state_dir == *dir).then_some(loaded)
     })

@@ -1,5 +1,6 @@
 //! renew.json, from text with positions to validated types. [`parse`] is a pure function of the
-//! text and its path; only `load`, `last_good`, `lookup`, `disk` and `risks` read the disk.
+//! text and its path; only `load`, `folders`, `last_good`, `lookup`, `disk` and `risks` read the
+//! disk.
 //!
 //! In reading order: [`fields`] is the table of all fields; [`json`] parses with positions;
 //! `unknown_keys` checks a document against the table; `read` gives typed access; `host`,
@@ -15,6 +16,7 @@ use stack::Mark;
 use value::{ValueError, path};
 
 pub use diagnostic::{Diagnostic, Extent};
+pub(crate) use folders::parse_in_tree;
 pub use host::{Docker, Heartbeat, Repo, Retention};
 pub use lease::Lease;
 pub use listen::Listen;
@@ -53,8 +55,10 @@ pub mod schema;
 pub mod value;
 
 pub mod callers;
+mod comments;
 mod cross_checks;
 pub(crate) mod default_files;
+mod folders;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod host;

@@ -10,7 +10,7 @@ use super::json::{Node, Value};
 use super::unknown_keys::join;
 use crate::config::diagnostic::Sink;
 use crate::config::fields;
-use crate::config::value::{ValueError, duration, size};
+use crate::config::value::{ValueError, duration, number, size};
 
 /// Reads the fields of one object of the document.
 #[derive(Debug)]
@@ -31,6 +31,22 @@ pub struct Found<'a> {
     pub node: &'a Node<'a>,
     /// Its key path.
     pub path: String,
+}
+
+impl<'a> Found<'a> {
+    /// The items of a list. One text that stands for a list keeps the path of the list.
+    pub fn items(&self) -> impl Iterator<Item = Found<'a>> {
+        let is_one_text = self.is_one_text();
+        self.node.items().iter().enumerate().map(move |(index, node)| {
+            let index = if is_one_text { String::new() } else { format!("[{index}]") };
+            Found { node, path: format!("{}{index}", self.path) }
+        })
+    }
+
+    /// Returns true for a list that was written as one text, without brackets.
+    fn is_one_text(&self) -> bool {
+        self.node.items().first().is_some_and(|item| item.offset == self.node.offset)
+    }
 }
 
 impl<'a, 's> Reader<'a, 's> {
@@ -111,9 +127,7 @@ impl<'a, 's> Reader<'a, 's> {
     pub fn size(&mut self, key: &str) -> u64 {
         let preset = self.preset(key);
         let bytes = self.find(key).and_then(|found| match &found.node.value {
-            Value::Number(number) if number.bytes().all(|b| b.is_ascii_digit()) => {
-                self.check(&found, size::parse(number))
-            }
+            Value::Number(number) => number::whole(number).or_else(|| self.mismatch(key, &found)),
             _ => self.parse(key, &found, size::parse),
         });
         bytes.or_else(|| size::parse(preset).ok()).unwrap_or_default()
@@ -122,10 +136,12 @@ impl<'a, 's> Reader<'a, 's> {
     /// `true` or `false`, if the key is present.
     pub fn flag(&mut self, key: &str) -> Option<bool> {
         let found = self.find(key)?;
-        match found.node.value {
-            Value::Bool(flag) => Some(flag),
-            _ => self.mismatch(key, &found),
-        }
+        let flag = match &found.node.value {
+            Value::Bool(flag) => Some(*flag),
+            Value::Text(text) => text.trim().to_ascii_lowercase().parse().ok(),
+            _ => None,
+        };
+        flag.or_else(|| self.mismatch(key, &found))
     }
 
     /// `true` or `false` with its default in the table.
@@ -137,12 +153,16 @@ impl<'a, 's> Reader<'a, 's> {
     /// A whole number within the bounds of the table, if the key is present.
     pub fn count(&mut self, key: &str) -> Option<u64> {
         let found = self.find(key)?;
-        let Value::Number(number) = found.node.value else { return self.mismatch(key, &found) };
+        let number = match &found.node.value {
+            Value::Number(number) => *number,
+            Value::Text(text) if number::whole(text).is_some() => text.trim(),
+            _ => return self.mismatch(key, &found),
+        };
         let (min, max) = match self.kind(key) {
             FieldType::Count(min, max) => (min, max),
             _ => (0, u64::MAX),
         };
-        let within = number.parse().ok().filter(|count| (min..=max).contains(count));
+        let within = number::whole(number).filter(|count| (min..=max).contains(count));
         self.check(
             &found,
             within.ok_or_else(|| {
@@ -165,12 +185,18 @@ impl<'a, 's> Reader<'a, 's> {
     ) -> Option<Vec<T>> {
         let found = self.find(key)?;
         let Value::List(items) = &found.node.value else { return self.mismatch(key, &found) };
+        let is_command_line = key.ends_with("command") && found.is_one_text();
         let mut values = Vec::with_capacity(items.len());
-        for (index, node) in items.iter().enumerate() {
-            let item = Found { node, path: format!("{}[{index}]", found.path) };
-            let result = match node.text() {
+        for item in found.items() {
+            let result = match item.node.text() {
+                Some(text) if is_command_line && text.contains(char::is_whitespace) => {
+                    Err(ValueError::new(
+                        "is one text with spaces: a program with arguments, or one path?",
+                        "no shell splits it: write a list, like [\"program\", \"argument\"]",
+                    ))
+                }
                 Some(text) => parse(text),
-                None => Err(format!("expected text, found {}", node.noun()).into()),
+                None => Err(format!("expected text, found {}", item.node.noun()).into()),
             };
             values.extend(self.check(&item, result));
         }
@@ -185,9 +211,8 @@ impl<'a, 's> Reader<'a, 's> {
     ) -> Option<Vec<T>> {
         let found = self.find(key)?;
         let mut seen = HashSet::new();
-        for (index, node) in found.node.items().iter().enumerate() {
-            if node.text().is_some_and(|text| !seen.insert(text)) {
-                let item = Found { node, path: format!("{}[{index}]", found.path) };
+        for item in found.items() {
+            if item.node.text().is_some_and(|text| !seen.insert(text)) {
                 self.check::<()>(&item, Err("is listed twice".into()));
             }
         }
@@ -197,14 +222,10 @@ impl<'a, 's> Reader<'a, 's> {
     /// The entries of a list of objects. Other entries were reported by `unknown_keys`.
     pub fn objects(&mut self, key: &str) -> Vec<Found<'a>> {
         let Some(found) = self.find(key) else { return Vec::new() };
-        let Value::List(items) = &found.node.value else {
+        if !matches!(found.node.value, Value::List(_)) {
             return self.mismatch(key, &found).unwrap_or_default();
-        };
-        let entries = items.iter().enumerate();
-        let objects = entries.filter(|(_, node)| matches!(node.value, Value::Object(_)));
-        objects
-            .map(|(index, node)| Found { node, path: format!("{}[{index}]", found.path) })
-            .collect()
+        }
+        found.items().filter(|item| matches!(item.node.value, Value::Object(_))).collect()
     }
 
     /// Reports a key that must be there and is not.
@@ -235,16 +256,26 @@ impl<'a, 's> Reader<'a, 's> {
         found: &Found,
         parse: impl Fn(&str) -> Result<T, ValueError>,
     ) -> Option<T> {
-        match found.node.text() {
-            Some(text) => self.check(found, parse(text)),
-            None => self.mismatch(key, found),
-        }
+        let result = match &found.node.value {
+            Value::Text(text) => parse(text),
+            // A port, or a duration of zero. Any other duration is told that it lacks a unit.
+            Value::Number(number)
+                if matches!(self.kind(key), FieldType::Address | FieldType::Duration(_)) =>
+            {
+                parse(number)
+                    .map_err(|error| ValueError { message: self.expected(key, found), ..error })
+            }
+            _ => return self.mismatch(key, found),
+        };
+        self.check(found, result)
     }
 
     fn mismatch<T>(&mut self, key: &str, found: &Found) -> Option<T> {
-        let noun = self.kind(key).noun();
-        let message = format!("expected {noun}, found {}", found.node.noun());
-        self.check(found, Err(message.into()))
+        self.check(found, Err(self.expected(key, found).into()))
+    }
+
+    fn expected(&self, key: &str, found: &Found) -> String {
+        format!("expected {}, found {}", self.kind(key).noun(), found.node.noun())
     }
 
     fn kind(&self, key: &str) -> FieldType {

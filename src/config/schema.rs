@@ -14,6 +14,9 @@ pub fn text() -> String {
         map.insert("$schema".to_owned(), json!("https://json-schema.org/draft/2020-12/schema"));
         map.insert("title".to_owned(), json!("renew.json"));
         map.insert("required".to_owned(), json!(["services"]));
+        // For editors that build on the JSON service of Visual Studio Code.
+        map.insert("allowComments".to_owned(), json!(true));
+        map.insert("allowTrailingCommas".to_owned(), json!(true));
     }
     // A tree of strings and numbers always serialises.
     let text = serde_json::to_string_pretty(&schema).unwrap_or_default();
@@ -50,7 +53,18 @@ fn value_schema(shape: &Shape) -> Json {
             map.insert("minItems".to_owned(), json!(1));
         }
     }
+    if shape.field.is_none_or(|field| field.preset != Preset::Required) {
+        allow_null(&mut schema["type"]);
+    }
     schema
+}
+
+/// Adds `null` to a type, or to a list of types.
+fn allow_null(types: &mut Json) {
+    match types {
+        Json::Array(list) => list.push(json!("null")),
+        one => *one = Json::Array(vec![one.take(), json!("null")]),
+    }
 }
 
 fn object(shape: &Shape) -> Json {

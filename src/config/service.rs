@@ -9,7 +9,7 @@ use super::place::PlaceKind;
 use super::value::choice::Mode;
 use super::value::privilege::Ask;
 use crate::config::policy::{self, EffectivePolicy};
-use crate::config::read::Reader;
+use crate::config::read::{Found, Reader};
 use crate::config::stack::{self, Mark};
 use crate::config::value::choice::Whole;
 use crate::config::value::glob::HostGlob;
@@ -24,8 +24,11 @@ use crate::decide::schedule::Schedule;
 pub struct Service {
     /// Its unique name.
     pub name: ServiceName,
-    /// Its stacks in order; each is its compose files in order, relative to `repo.dir`.
+    /// Its stacks in order; each is its compose files in order, relative to `repo.dir`. Loading
+    /// replaces a folder with its files in the working tree; a run takes those of its target.
     pub stacks: Vec<Vec<PathBuf>>,
+    /// The entries of `compose_files`, with their folders.
+    pub(super) written_files: Vec<stack::Entry>,
     /// The hosts on which it exists; all if empty. See [`Service::runs_on`].
     pub hosts: Vec<HostGlob>,
     /// Compose profiles to enable.
@@ -150,7 +153,7 @@ pub fn read(
             None
         }
     };
-    let stacks = stack::read(reader, index, marks);
+    let (written_files, stacks) = stack::read(reader, index, marks);
     let policy = read_policy_only(reader, config_dir);
     let pre_script = script(reader, "pre_script", index, marks);
     let clean_script = script(reader, "clean_script", index, marks);
@@ -165,13 +168,14 @@ pub fn read(
         }
     }
     if let Some(found) = reader.find("contained.allow") {
-        for (at, node) in found.node.items().iter().enumerate() {
+        for Found { node, path } in found.items() {
             let Some(Ok(ask)) = node.text().map(Ask::parse) else { continue };
-            let (subject, path) = (PlaceKind::Allowed(ask), format!("{}[{at}]", found.path));
+            let subject = PlaceKind::Allowed(ask);
             marks.push(Mark { service: index, subject, path, offset: node.offset });
         }
     }
-    let mut service = Service { name: name?, stacks, pre_script, clean_script, ..policy? };
+    let mut service =
+        Service { name: name?, stacks, written_files, pre_script, clean_script, ..policy? };
     if let Some(lease) = &mut service.lease
         && lease.group.is_empty()
     {
@@ -191,6 +195,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
     let service = Service {
         name: ServiceName::default(),
         stacks: Vec::new(),
+        written_files: Vec::new(),
         hosts: hosts(reader),
         profiles: reader.set("profiles", name::profile).unwrap_or_default(),
         schedule_text: reader.text("schedule", |text| Ok(text.to_owned())),
@@ -281,11 +286,11 @@ fn hosts(reader: &mut Reader) -> Vec<HostGlob> {
 }
 
 fn read_health(reader: &mut Reader) -> Health {
-    let peer_urls = reader.set("health.peer_urls", HttpUrl::parse).unwrap_or_default();
+    let peer_urls = reader.set("health.peer_urls", HttpUrl::parse_peer).unwrap_or_default();
     let preset = u64::from(!peer_urls.is_empty());
     let required = reader.count("health.peers_required").unwrap_or(preset);
     Health {
-        local_url: reader.optional("health.local_url", HttpUrl::parse),
+        local_url: reader.optional("health.local_url", HttpUrl::parse_endpoint),
         peers_required: usize::try_from(required).unwrap_or(usize::MAX),
         timeout: reader.duration("health.timeout"),
         peer_urls,

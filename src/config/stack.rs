@@ -1,10 +1,10 @@
-//! Compose files and their grouping into stacks. Paths are checked as text only; `disk` checks that
-//! the files exist.
+//! Compose files and their grouping into stacks. Paths are checked as text only; `folders` finds the
+//! files of a folder, and `disk` checks that the files exist.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
-use super::json::{Node, Value};
+use super::json::Value;
 use super::place::PlaceKind;
 use crate::config::read::{Found, Reader};
 use crate::config::value::{ValueError, path};
@@ -47,57 +47,72 @@ pub fn group(entries: Vec<Entry>) -> Vec<Vec<PathBuf>> {
 /// One entry of `compose_files`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
-    /// A file, to be merged with its neighbours.
+    /// A file or a folder, to be merged with its neighbours.
     File(PathBuf),
     /// An inner list.
     Forced(Vec<PathBuf>),
 }
 
-/// Reads `compose_files` of one service.
-pub fn read(reader: &mut Reader, service: usize, marks: &mut Vec<Mark>) -> Vec<Vec<PathBuf>> {
+impl Entry {
+    /// Its paths, in order.
+    pub fn paths(&self) -> &[PathBuf] {
+        match self {
+            Entry::File(path) => std::slice::from_ref(path),
+            Entry::Forced(paths) => paths,
+        }
+    }
+}
+
+/// Returns false for a path that is a file by its name.
+pub fn may_be_folder(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    !["yml", "yaml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known))
+}
+
+/// The file that stands for a folder whose files are not known.
+pub fn presumed_file(folder: &Path) -> PathBuf {
+    folder.join("compose.yaml")
+}
+
+/// Reads `compose_files` of one service: its entries, and its stacks as far as the text shows them.
+pub fn read(
+    reader: &mut Reader,
+    service: usize,
+    marks: &mut Vec<Mark>,
+) -> (Vec<Entry>, Vec<Vec<PathBuf>>) {
     let Some(found) = reader.find("compose_files") else {
         reader.missing("compose_files");
-        return Vec::new();
+        return Default::default();
     };
     let hint = "write a list, like [\"compose.yml\"]";
     let Value::List(items) = &found.node.value else {
         let message = format!("expected a list, found {}", found.node.noun());
         reader.sink.error(found.node.offset, found.path, ValueError::new(message, hint));
-        return Vec::new();
+        return Default::default();
     };
     if items.is_empty() {
         reader.sink.error(found.node.offset, found.path, ValueError::new("is empty", hint));
-        return Vec::new();
+        return Default::default();
     }
     let mut entries = Vec::with_capacity(items.len());
-    for (index, node) in items.iter().enumerate() {
-        let item = Found { node, path: format!("{}[{index}]", found.path) };
-        match &node.value {
-            Value::List(inner) => entries.push(read_inner(reader, &item, inner, service, marks)),
+    for item in found.items() {
+        match &item.node.value {
+            Value::List(_) => entries.push(read_inner(reader, &item, service, marks)),
             _ => entries.extend(read_file(reader, &item, service, marks).map(Entry::File)),
         }
     }
-    let stacks = group(entries);
+    let stacks = group(entries.clone());
     refuse_repeats(reader, &found, &stacks);
-    stacks
+    (entries, stacks)
 }
 
-fn read_inner(
-    reader: &mut Reader,
-    list: &Found,
-    inner: &[Node],
-    service: usize,
-    marks: &mut Vec<Mark>,
-) -> Entry {
-    if inner.is_empty() {
+fn read_inner(reader: &mut Reader, list: &Found, service: usize, marks: &mut Vec<Mark>) -> Entry {
+    if list.node.items().is_empty() {
         reader.sink.error(list.node.offset, list.path.clone(), "is empty");
     }
-    let mut files = Vec::with_capacity(inner.len());
-    for (index, node) in inner.iter().enumerate() {
-        let item = Found { node, path: format!("{}[{index}]", list.path) };
-        files.extend(read_file(reader, &item, service, marks));
-    }
-    Entry::Forced(files)
+    Entry::Forced(
+        list.items().filter_map(|item| read_file(reader, &item, service, marks)).collect(),
+    )
 }
 
 fn read_file(
@@ -107,7 +122,7 @@ fn read_file(
     marks: &mut Vec<Mark>,
 ) -> Option<PathBuf> {
     let result = match item.node.text() {
-        Some(text) => path::in_repository(text),
+        Some(text) => path::file_or_folder(text),
         None => Err(format!("expected the path of a file, found {}", item.node.noun()).into()),
     };
     let file = reader.check(item, result)?;

@@ -77,14 +77,20 @@ impl Shape {
     }
 }
 
-/// Checks a document against the table, and removes the keys that renew ignores: each key lookup is
-/// a linear search, repeated for every service.
+/// Checks a document against the table, and gives it the form that readers expect: a key with `null`
+/// is absent, and one text is a list of one. Also removes the keys that renew ignores: each key
+/// lookup is a linear search, repeated for every service.
 pub fn check(root: &mut Node, sink: &mut Sink) {
     walk(document(), root, "", sink);
 }
 
 fn walk(shape: &Shape, node: &mut Node, path: &str, sink: &mut Sink) {
     if let Some(field) = shape.field {
+        let is_list = matches!(field.kind, FieldType::List(_) | FieldType::ComposeFiles);
+        if is_list && node.text().is_some() {
+            let value = std::mem::replace(&mut node.value, Value::Null);
+            node.value = Value::List(vec![Node { offset: node.offset, value }]);
+        }
         warn_if_idle(field, node, path, sink);
     }
     let (offset, noun) = (node.offset, node.noun());
@@ -124,6 +130,7 @@ fn walk_members<'a>(shape: &Shape, members: &mut Vec<Member<'a>>, path: &str, si
         }
         let known = shape.below(&member.key);
         match known {
+            Some(_) if matches!(member.node.value, Value::Null) => return false,
             Some(shape) => walk(shape, &mut member.node, &below, sink),
             None => sink.error(member.offset, below, unknown_key(shape, path, &member.key)),
         }

@@ -1,17 +1,16 @@
-//! Parses durations as Go writes them (`1h30m`, `1.5s`, `300ms`), plus `d` for 24 hours. An error
-//! has a position and a kind; the caller words the message.
+//! Parses durations as Go writes them (`1h30m`, `1.5s`, `300ms`) and as people do (`5min`, `30 s`,
+//! `2 days`). An error has a position and a kind; the caller words the message.
 
-/// The units in nanoseconds. Two spellings of micro are in use.
+/// The spellings of each unit, with its nanoseconds. Two signs for micro are in use.
 const UNITS_NS: &[(&str, u128)] = &[
     ("ns", 1),
-    ("us", 1_000),
-    ("\u{b5}s", 1_000),
-    ("\u{3bc}s", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-    ("d", 86_400_000_000_000),
+    ("us \u{b5}s \u{3bc}s", 1_000),
+    ("ms msec msecs millisecond milliseconds", 1_000_000),
+    ("s sec secs second seconds", 1_000_000_000),
+    ("m min mins minute minutes", 60_000_000_000),
+    ("h hr hrs hour hours", 3_600_000_000_000),
+    ("d day days", 86_400_000_000_000),
+    ("w wk week weeks", 604_800_000_000_000),
 ];
 
 /// A syntax error in a duration.
@@ -36,17 +35,36 @@ pub enum DurationFault {
     UnknownUnit(String),
 }
 
+impl DurationFault {
+    /// Says what to write instead.
+    pub(crate) fn hint(&self) -> String {
+        match self {
+            DurationFault::NoUnit(number) => {
+                format!(
+                    "the unit is missing: write `{number}s` for seconds or `{number}m` for minutes"
+                )
+            }
+            DurationFault::UnknownUnit(unit) if unit == "M" => {
+                "`M` could be minutes or months: write `m` for minutes, or count days with `d`"
+                    .to_owned()
+            }
+            _ => "write a number and a unit, like `90s` or `1h30m`; units are ms, s, m, h, d and w"
+                .to_owned(),
+        }
+    }
+}
+
 /// Parses a sequence of numbers with units into their saturating sum in nanoseconds.
 ///
 /// # Errors
 /// The first place where the text is not a duration.
 pub fn parse_ns(text: &str) -> Result<u128, BadDuration> {
     let bad = |offset: usize, fault: DurationFault| BadDuration { offset, fault };
-    if text.is_empty() {
+    let mut rest = text.trim_start();
+    if rest.is_empty() {
         return Err(bad(0, DurationFault::Empty));
     }
     let mut sum_ns: u128 = 0;
-    let mut rest = text;
     while !rest.is_empty() {
         let here = text.len() - rest.len();
         let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
@@ -54,8 +72,9 @@ pub fn parse_ns(text: &str) -> Result<u128, BadDuration> {
         let letters = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(letters);
         let at_unit = here + number.len();
-        let unit_ns = match UNITS_NS.iter().find(|(name, _)| *name == unit) {
-            Some((_, unit_ns)) => *unit_ns,
+        let unit = unit.trim();
+        let unit_ns = match nanoseconds_of(unit) {
+            Some(unit_ns) => unit_ns,
             None if unit.is_empty() => {
                 return Err(bad(at_unit, DurationFault::NoUnit(number.to_owned())));
             }
@@ -67,6 +86,12 @@ pub fn parse_ns(text: &str) -> Result<u128, BadDuration> {
         rest = tail;
     }
     Ok(sum_ns)
+}
+
+/// The length of a unit, in any letter case. `M` is none, since it also stands for months.
+fn nanoseconds_of(unit: &str) -> Option<u128> {
+    let is_meant = |name: &str| name.eq_ignore_ascii_case(unit) && unit != "M";
+    UNITS_NS.iter().find(|(names, _)| names.split(' ').any(is_meant)).map(|(_, unit_ns)| *unit_ns)
 }
 
 /// `number` (digits with at most one point) times `unit`, rounded down; overflow saturates.
@@ -115,7 +140,8 @@ mod tests {
             ("", 0, DurationFault::Empty),
             ("1h30", 4, DurationFault::NoUnit("30".into())),
             ("5x", 1, DurationFault::UnknownUnit("x".into())),
-            ("5 m", 1, DurationFault::UnknownUnit(" m".into())),
+            ("1M", 1, DurationFault::UnknownUnit("M".into())),
+            (" 1 30m", 2, DurationFault::NoUnit("1".into())),
             ("1s1..2s", 2, DurationFault::NotANumber("1..2s".into())),
             ("m", 0, DurationFault::NotANumber("m".into())),
             ("\u{663}s", 0, DurationFault::UnknownUnit("\u{663}s".into())),

@@ -12,7 +12,11 @@ use chrono::{Days, NaiveDate, Weekday};
 use super::schedule::Schedule;
 use super::schedule::wall::{WallClock, instant_at};
 
-const DAYS: &[&str] = &["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+const DAYS: &[&str] =
+    &["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+/// The hyphen, and what word processors make of it.
+const DASHES: [char; 7] =
+    ['-', '\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2212}'];
 const DAY_MIN: u32 = 24 * 60;
 /// Every window opens at least once in this many days.
 const WEEK_DAYS: u64 = 8;
@@ -115,19 +119,18 @@ fn next_opening<Z: TimeZone>(
 
 impl Window {
     /// Parses `DAYS HH:MM-HH:MM`; DAYS is `daily` (or nothing), a day, a range that may run over
-    /// the weekend (`Fri-Mon`), or a list of these (`Mon,Wed-Fri`).
+    /// the weekend (`Fri-Mon`), or a list of these (`Mon,Wed-Fri`). Blanks around the parts do not
+    /// matter.
     ///
     /// # Errors
     /// A message for any other text, and for a window of no length.
     pub fn parse(text: &str) -> Result<Window, String> {
-        let words: Vec<&str> = text.split_whitespace().collect();
-        let (days, times) = match words.as_slice() {
-            [times] => ("daily", *times),
-            [days, times] => (*days, *times),
-            _ => return Err("it needs days and times".to_owned()),
+        let Some(first_digit) = text.find(|c: char| c.is_ascii_digit()) else {
+            return Err("it needs times; a whole day is 00:00-24:00".to_owned());
         };
-        let days = parse_days(days)?;
-        let Some((start, end)) = times.split_once('-') else {
+        let (days, times) = text.split_at(first_digit);
+        let days = parse_days(days.trim())?;
+        let Some((start, end)) = times.split_once(DASHES) else {
             return Err(format!("{times:?} is not a span of times"));
         };
         let start_min = minutes(start).filter(|m| *m < DAY_MIN);
@@ -171,13 +174,13 @@ impl Window {
 }
 
 fn parse_days(text: &str) -> Result<u8, String> {
-    if text.eq_ignore_ascii_case("daily") {
+    if text.is_empty() || text.eq_ignore_ascii_case("daily") {
         return Ok(0b111_1111);
     }
     let mut days = 0;
-    for part in text.split(',') {
-        let (first, last) = part.split_once('-').unwrap_or((part, part));
-        let (mut day, last) = (day(first)?, day(last)?);
+    for part in text.split_terminator(',') {
+        let (first, last) = part.split_once(DASHES).unwrap_or((part, part));
+        let (mut day, last) = (day(first.trim())?, day(last.trim())?);
         loop {
             days |= 1 << day;
             if day == last {
@@ -189,17 +192,18 @@ fn parse_days(text: &str) -> Result<u8, String> {
     Ok(days)
 }
 
+/// Finds a day by its name, or by two or more of its first letters.
 fn day(text: &str) -> Result<usize, String> {
     let lower = text.to_ascii_lowercase();
-    let found = DAYS.iter().position(|name| *name == lower);
+    let found = DAYS.iter().position(|name| lower.len() >= 2 && name.starts_with(&lower));
     found.ok_or_else(|| format!("{text:?} is not a day (Mon, Tue, Wed, Thu, Fri, Sat, Sun)"))
 }
 
-/// `HH:MM` up to 24:00.
+/// `H:MM` or `HH:MM` up to 24:00.
 fn minutes(text: &str) -> Option<u32> {
-    let (hours, minutes) = text.split_once(':')?;
-    let digits = |s: &str| s.len() == 2 && s.bytes().all(|b| b.is_ascii_digit());
-    if !digits(hours) || !digits(minutes) {
+    let (hours, minutes) = text.trim().split_once(':')?;
+    let digits = |s: &str| s.len() <= 2 && s.bytes().all(|b| b.is_ascii_digit());
+    if !digits(hours) || !digits(minutes) || minutes.len() < 2 {
         return None;
     }
     let (hours, minutes): (u32, u32) = (hours.parse().ok()?, minutes.parse().ok()?);

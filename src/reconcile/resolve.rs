@@ -23,7 +23,7 @@ use serde_json::Value;
 
 use crate::config::Service;
 use crate::docker::compose::{Compose, Scope, TempFile};
-use crate::git::{self, Commit, Git, Listing};
+use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::private_paths::refuse_private;
@@ -79,6 +79,8 @@ pub struct Resolver<'a> {
 #[derive(Default)]
 pub struct ResolverMemory {
     export: OnceCell<Export>,
+    /// The files of the commit, if they were needed before the export.
+    listing: OnceCell<Arc<Listing>>,
     version: OnceCell<String>,
     /// The results of `env_command`, by service.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
@@ -88,6 +90,7 @@ impl ResolverMemory {
     /// Removes the export. It is made again if it is needed.
     pub fn remove_export(&mut self) {
         self.export.take();
+        self.listing.take();
     }
 }
 
@@ -109,6 +112,28 @@ impl<'a> Resolver<'a> {
     /// The repository.
     pub fn git(&self) -> &'a Git<'a> {
         self.git
+    }
+
+    /// The tree object of the commit.
+    pub(crate) fn tree(&self) -> &str {
+        &self.revision.commit.tree
+    }
+
+    /// Returns true if the commit has a file at `path`, also through a link to a folder.
+    pub(crate) fn has_file(&self, path: &str) -> Result<bool, Problem> {
+        let listing = match self.revision.listing.as_ref().or(self.memory.listing.get()) {
+            Some(listing) => listing,
+            None => {
+                let listed = git::tree::list(self.git, self.tree())?;
+                self.memory.listing.get_or_init(|| Arc::new(listed))
+            }
+        };
+        let kind = |path: &Path| listing.entry(path.to_str()?).map(|entry| entry.kind);
+        let path = Path::new(path);
+        if path.ancestors().any(|part| kind(part) == Some(EntryKind::Link)) {
+            return Ok(self.export()?.root().join(path).is_file());
+        }
+        Ok(kind(path).is_some_and(|kind| !matches!(kind, EntryKind::Folder | EntryKind::Submodule)))
     }
 
     /// The folder for temporary files.
@@ -300,9 +325,10 @@ impl<'a> Resolver<'a> {
             return Ok(export);
         }
         let Revision { commit, listing, services } = &self.revision;
+        let listing = listing.as_ref().or(self.memory.listing.get());
         let make = |git: &Git<'_>| {
             let selection = Selection::for_services(services, &git.top().join(git.base()));
-            Export::make(git, commit, listing.clone(), selection, &self.temp, &self.state_dir)
+            Export::make(git, commit, listing.cloned(), selection, &self.temp, &self.state_dir)
         };
         let export = match &self.repository {
             Some(repository) => repository.read_with_repair(make)?,

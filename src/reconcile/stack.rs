@@ -9,6 +9,7 @@ pub mod renamed_projects;
 pub mod secrets;
 pub mod upgrade;
 
+mod folders;
 mod stacks;
 
 use std::collections::BTreeSet;

@@ -13,6 +13,7 @@ mod dir;
 pub mod event_log;
 pub mod event_summary;
 mod file;
+pub(crate) mod folder_files;
 #[cfg(test)]
 pub(crate) mod fuzz;
 pub mod history;

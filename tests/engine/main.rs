@@ -17,6 +17,7 @@ mod support;
 mod api;
 mod change {
     pub mod files;
+    pub mod folders;
     pub mod oneshot;
     pub mod order;
 }

@@ -181,7 +181,7 @@ fn an_unreadable_configuration_is_reported_once_and_in_json() {
     write("empty.json", b"");
     write("binary.json", b"\x7fELF\x02\x01\xff\xfe");
     write("huge.json", &vec![b' '; (4 << 20) + 1]);
-    write("comment.json", b"// mine\n{}");
+    write("comment.json", b"/* mine\n{}");
     write("list.json", b"[]");
     write("twice.json", br#"{"x-a": 1, "x-a": 2, "services": []}"#);
     write("later.json", br#"{"requires": ">=99", "new": 1}"#);

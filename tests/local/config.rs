@@ -10,27 +10,27 @@ use crate::stopwatch;
 
 const FILE: &str = "/srv/app/renew.json";
 
-fn parse(text: &str) -> Result<Loaded, Vec<Diagnostic>> {
+pub fn parse(text: &str) -> Result<Loaded, Vec<Diagnostic>> {
     config::parse(text.as_bytes(), Path::new(FILE))
 }
 
-fn good(text: &str) -> Loaded {
+pub fn good(text: &str) -> Loaded {
     parse(text).unwrap_or_else(|errors| panic!("{text}\n{}", shown(&errors).join("\n")))
 }
 
 /// `line:col path: message`, the hint left out.
-fn shown(findings: &[Diagnostic]) -> Vec<String> {
+pub fn shown(findings: &[Diagnostic]) -> Vec<String> {
     let show = |d: &Diagnostic| format!("{}:{} {}: {}", d.line, d.column, d.path, d.message);
     findings.iter().map(show).collect()
 }
 
 /// A document with one service that holds `more`; `more` begins at 2:1.
-fn service(more: &str) -> String {
+pub fn service(more: &str) -> String {
     format!("{{\"services\": [{{\"name\": \"web\", \"compose_files\": [\"c.yml\"],\n{more}}}]}}")
 }
 
 /// A document with one good service and `more` at the top; `more` begins at 2:1.
-fn top(more: &str) -> String {
+pub fn top(more: &str) -> String {
     format!("{{\"services\": [{{\"name\": \"web\", \"compose_files\": [\"c.yml\"]}}],\n{more}}}")
 }
 
@@ -148,7 +148,7 @@ fn invalid_values_are_reported() {
     let s = service;
     check(&[
         (s("\"schedule\": 5"), &["2:13 services[0].schedule: expected text, found a number"]),
-        (s("\"mode\": \"Observe\""), &["2:9 services[0].mode: \"Observe\" is not a choice here"]),
+        (s("\"mode\": \"Observ\""), &["2:9 services[0].mode: \"Observ\" is not a choice here"]),
         (
             s("\"recreate_on\": [\"image\", \"env\"]"),
             &["2:26 services[0].recreate_on[1]: \"env\" is not a choice here"],
@@ -158,8 +158,8 @@ fn invalid_values_are_reported() {
             &["2:26 services[0].recreate_on[1]: is listed twice"],
         ),
         (
-            s("\"recreate_on\": \"image\""),
-            &["2:16 services[0].recreate_on: expected a list, found text"],
+            s("\"recreate_on\": \"env\""),
+            &["2:16 services[0].recreate_on: \"env\" is not a choice here"],
         ),
         (
             s("\"files_action\": \"signal:FOO\""),
@@ -190,8 +190,8 @@ fn invalid_values_are_reported() {
             &["2:18 services[0].keep_releases: 1.5 is not a whole number from 1 to 100"],
         ),
         (
-            s("\"keep_releases\": null"),
-            &["2:18 services[0].keep_releases: expected a whole number, found null"],
+            s("\"keep_releases\": \"two\""),
+            &["2:18 services[0].keep_releases: expected a whole number, found text"],
         ),
         (
             s("\"remove_orphans\": \"yes\""),
@@ -249,7 +249,7 @@ fn invalid_values_are_reported() {
             top("\"run_on_start\": 1"),
             &["2:17 run_on_start: expected true or false, found a number"],
         ),
-        (top("\"disk_floor\": \"1G\""), &["2:15 disk_floor: \"1G\" is not a size"]),
+        (top("\"disk_floor\": \"1X\""), &["2:15 disk_floor: \"1X\" is not a size"]),
         (
             top("\"disk_floor\": -1"),
             &["2:15 disk_floor: expected a size like \"1GiB\", found a number"],
@@ -373,7 +373,7 @@ fn compose_files_are_validated() {
         format!("{{\"services\": [{{\"name\": \"web\",\n\"compose_files\": {files}}}]}}")
     };
     check(&[
-        (s("\"c.yml\""), &["2:18 services[0].compose_files: expected a list, found text"]),
+        (s("1"), &["2:18 services[0].compose_files: expected a list, found a number"]),
         (s("[]"), &["2:18 services[0].compose_files: is empty"]),
         (s("[[]]"), &["2:19 services[0].compose_files[0]: is empty"]),
         (
@@ -499,7 +499,7 @@ fn syntax_errors_have_a_position() {
         (b"".as_slice(), "1:1 : is empty"),
         (b"{\"a\": 1,\n \"b\"}", "2:5 : not JSON: expected `:`"),
         (b"{}\n x", "2:2 : not JSON: trailing characters"),
-        (b"{\n\"a\": 1,\n}", "3:1 : not JSON: trailing comma"),
+        (b"{\n\"a\": 1,\n,}", "3:1 : not JSON: key must be a string"),
         (b"{\n\"\xff\": 1}", "2:2 : is not UTF-8 text from here on"),
         (b"{\"a\": \"\\ud800\"}", "1:14 : not JSON: unexpected end of hex escape"),
     ] {

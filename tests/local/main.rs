@@ -19,6 +19,7 @@ mod stopwatch;
 
 mod cli;
 mod config;
+mod config_as_typed;
 mod git;
 mod health;
 mod packaging;

@@ -127,7 +127,9 @@ fn missing_files_and_unlisted_overrides_are_reported() {
         said(&report.errors),
         [
             format!("2:30 services[0].compose_files[1]: {dir}/b/c.yml does not exist"),
-            format!("2:41 services[0].compose_files[2]: {dir}/d is not a file"),
+            format!(
+                "2:41 services[0].compose_files[2]: {dir}/d is a folder without a compose file"
+            ),
             format!("3:15 services[0].pre_script: {dir}/s.sh does not exist"),
         ]
     );
@@ -138,6 +140,51 @@ fn missing_files_and_unlisted_overrides_are_reported() {
     sandbox.write("renew.json", &listed);
     assert!(
         !said(&sandbox.report().warnings).iter().any(|warning| warning.contains("lies beside"))
+    );
+}
+
+#[test]
+fn a_folder_stands_for_the_files_that_compose_finds_in_it() {
+    let files = [
+        "compose.yml",
+        "apps/a/compose.yaml",
+        "apps/a/docker-compose.yml",
+        "apps/a/docker-compose.override.yml",
+        "apps/a/prod.yml",
+        "apps/b.example/docker-compose.yaml",
+        "apps/Composefile",
+    ];
+    let sandbox = Sandbox::new("", &files.map(|file| (file, "")));
+    let write = |entries: &str| {
+        let service = format!("{{\"name\": \"web\",\n\"compose_files\": {entries}}}");
+        sandbox.write("renew.json", &format!("{{\"services\": [{service}]}}"));
+    };
+    let a = "apps/a/compose.yaml+apps/a/docker-compose.override.yml";
+    let b = "apps/b.example/docker-compose.yaml";
+    for (entries, expected) in [
+        (r#"".""#, "compose.yml".to_owned()),
+        (r#""apps/a/""#, a.to_owned()),
+        (r#"["apps/a", "./apps/b.example"]"#, format!("{a} {b}")),
+        (r#"[["apps/a", "apps/b.example"]]"#, format!("{a}+{b}")),
+        (r#"["apps/a", "apps/a/prod.yml", "apps/a/compose.yaml"]"#, format!("{a}+apps/a/prod.yml")),
+        (r#"["apps/Composefile"]"#, "apps/Composefile".to_owned()),
+    ] {
+        write(entries);
+        let report = sandbox.report();
+        assert!(report.errors.is_empty() && report.warnings.is_empty(), "{entries}: {report:?}");
+        let stacks: Vec<String> = report.services[0].stacks.iter().map(|it| it.join("+")).collect();
+        assert_eq!(stacks.join(" "), expected, "{entries}");
+    }
+    write(r#"["apps", "gone"]"#);
+    let dir = sandbox.dir.path().display();
+    assert_eq!(
+        said(&sandbox.report().errors),
+        [
+            format!(
+                "2:19 services[0].compose_files[0]: {dir}/apps is a folder without a compose file"
+            ),
+            format!("2:27 services[0].compose_files[1]: {dir}/gone does not exist"),
+        ]
     );
 }
 

@@ -21,15 +21,12 @@ macro_rules! choices {
                 match self { $($name::$variant => $word,)+ }
             }
 
-            /// Finds the choice of a word.
+            /// Finds the choice of a word, in any letter case.
             ///
             /// # Errors
             /// Any other word, with the known ones.
             pub fn parse(word: &str) -> Result<$name, ValueError> {
-                match word {
-                    $($word => Ok($name::$variant),)+
-                    _ => Err(unknown(word, $name::WORDS)),
-                }
+                position(word, $name::WORDS).map(|index| [$($name::$variant),+][index])
             }
         }
     };
@@ -295,33 +292,41 @@ impl Heal {
     /// Fails for any other word.
     pub fn parse(word: &str) -> Result<Heal, ValueError> {
         let mut all = [Heal::All, Heal::Crashed, Heal::Nothing].into_iter();
-        all.find(|heal| heal.word() == word).ok_or_else(|| unknown(word, Heal::WORDS))
+        all.find(|heal| is_word(word, heal.word())).ok_or_else(|| unknown(word, Heal::WORDS))
     }
 }
 
 impl FilesAction {
-    /// Parses `recreate`, `none` or `signal:NAME`.
+    /// Parses `recreate`, `none` or a signal: `signal:HUP`, `signal:SIGHUP`, `SIGHUP`.
     ///
     /// # Errors
     /// Any other word, or a signal that is not in [`SIGNALS`].
     pub fn parse(word: &str) -> Result<FilesAction, ValueError> {
-        match (word, word.strip_prefix("signal:")) {
-            ("recreate", _) => Ok(FilesAction::Recreate),
-            ("none", _) => Ok(FilesAction::Nothing),
-            (_, Some(signal)) if SIGNALS.contains(&signal) => {
-                Ok(FilesAction::Signal(signal.to_owned()))
-            }
-            (_, Some(signal)) => Err(unknown(signal, SIGNALS)),
+        let lower = word.trim().to_ascii_lowercase();
+        let name = lower.strip_prefix("signal:").unwrap_or(&lower).trim_start();
+        let name = name.strip_prefix("sig").unwrap_or(name).to_ascii_uppercase();
+        match lower.as_str() {
+            "recreate" => Ok(FilesAction::Recreate),
+            "none" => Ok(FilesAction::Nothing),
+            _ if SIGNALS.contains(&name.as_str()) => Ok(FilesAction::Signal(name)),
+            _ if lower.starts_with("sig") && lower != "signal" => Err(unknown(&name, SIGNALS)),
             _ => Err(unknown(word, &["recreate", "none", "signal:HUP"])),
         }
     }
 }
 
+fn is_word(written: &str, word: &str) -> bool {
+    written.trim().eq_ignore_ascii_case(word)
+}
+
+/// Finds a word among the `known` ones.
+fn position(word: &str, known: &[&str]) -> Result<usize, ValueError> {
+    known.iter().position(|known| is_word(word, known)).ok_or_else(|| unknown(word, known))
+}
+
 fn unknown(word: &str, known: &[&str]) -> ValueError {
-    let bare = word.to_ascii_lowercase();
-    let upper = word.trim_start_matches("SIG").to_ascii_uppercase();
-    let meant = known.iter().copied().find(|k| *k == bare || *k == upper);
-    let hint = match meant.or_else(|| nearest(word, known.iter().copied())) {
+    let near = |word: String| nearest(&word, known.iter().copied());
+    let hint = match near(word.to_ascii_lowercase()).or_else(|| near(word.to_ascii_uppercase())) {
         Some(near) => format!("did you mean {near:?}? Known: {}", known.join(", ")),
         None => format!("known: {}", known.join(", ")),
     };
@@ -337,7 +342,8 @@ mod tests {
         for word in Mode::WORDS {
             assert_eq!(Mode::parse(word).unwrap().word(), *word);
         }
-        let problem = Mode::parse("Observe").unwrap_err();
+        assert_eq!(Mode::parse("OBSERVE"), Ok(Mode::Observe));
+        let problem = Mode::parse("OBSERV").unwrap_err();
         assert!(problem.hint.unwrap().starts_with("did you mean \"observe\"?"));
     }
 
@@ -345,10 +351,10 @@ mod tests {
     fn file_actions() {
         assert_eq!(FilesAction::parse("recreate"), Ok(FilesAction::Recreate));
         assert_eq!(FilesAction::parse("none"), Ok(FilesAction::Nothing));
-        assert_eq!(FilesAction::parse("signal:HUP"), Ok(FilesAction::Signal("HUP".to_owned())));
-        for (word, hint) in
-            [("signal:SIGHUP", "\"HUP\""), ("signal:hup", "\"HUP\""), ("nothing", "")]
-        {
+        for word in ["signal:HUP", "signal:SIGHUP", "Signal: hup", "SIGHUP", "sighup", "HUP"] {
+            assert_eq!(FilesAction::parse(word), Ok(FilesAction::Signal("HUP".to_owned())));
+        }
+        for (word, hint) in [("signal:hupp", "\"HUP\""), ("SIGKILL", "USR1"), ("signal", "none")] {
             let problem = FilesAction::parse(word).unwrap_err();
             assert!(problem.hint.unwrap().contains(hint), "{word}");
         }

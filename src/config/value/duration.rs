@@ -1,8 +1,8 @@
-//! Durations as Go writes them (`1h30m`, `1.5s`, `300ms`), plus `d` for 24 hours.
+//! Durations in the configuration. [`crate::decide::duration`] parses them; this adds the bounds.
 
 use std::time::Duration;
 
-use crate::config::value::ValueError;
+use crate::config::value::{ValueError, number};
 use crate::decide::duration::parse_ns;
 
 /// Longer than any sensible setting, and far from every overflow downstream.
@@ -14,16 +14,14 @@ const NS_MAX: u128 = DAYS_MAX * 24 * 3_600 * 1_000_000_000;
 /// # Errors
 /// Text that is not a duration, is negative, or is longer than a hundred years.
 pub fn parse(text: &str) -> Result<Duration, ValueError> {
-    if text == "0" {
+    if number::whole(text) == Some(0) {
         return Ok(Duration::ZERO);
     }
     if text.starts_with('-') {
         return Err("a duration cannot be negative".into());
     }
-    let Ok(total_ns) = parse_ns(text) else {
-        let hint = "write a number and a unit (d, h, m, s, ms), like \"90s\" or \"1h30m\"";
-        return Err(ValueError::new(format!("{text:?} is not a duration"), hint));
-    };
+    let total_ns = parse_ns(text)
+        .map_err(|bad| ValueError::new(format!("{text:?} is not a duration"), bad.fault.hint()))?;
     match u64::try_from(total_ns) {
         Ok(ns) if total_ns <= NS_MAX => Ok(Duration::from_nanos(ns)),
         Ok(_) | Err(_) => Err(format!("{text:?} is longer than {DAYS_MAX} days").into()),
@@ -55,7 +53,7 @@ mod tests {
     use super::{parse, show};
 
     #[test]
-    fn go_syntax_and_days() {
+    fn go_syntax_and_words() {
         for (text, ms) in [
             ("0", 0),
             ("0s", 0),
@@ -65,6 +63,11 @@ mod tests {
             (".5s", 500),
             ("1.s", 1_000),
             ("300ms", 300),
+            ("5min", 300_000),
+            (" 30 s ", 30_000),
+            ("1 Hour 30 MINS", 5_400_000),
+            ("2D", 2 * 86_400_000),
+            ("1w", 7 * 86_400_000),
             ("1d12h0m1s1ms", 129_601_001),
             ("1500us", 1),
             ("1500µs", 1),
@@ -78,10 +81,9 @@ mod tests {
 
     #[test]
     fn malformed_durations_are_refused() {
-        for text in [
-            "", " ", "5", "m", "5 m", "5min", "1h30", ".s", "1..5s", "-1s", "1M", "1w", "1e3s",
-            "٣s",
-        ] {
+        for text in
+            ["", " ", "5", "m", "1 month", "1,5h", "1h30", ".s", "1..5s", "-1s", "1M", "1e3s", "٣s"]
+        {
             assert!(parse(text).is_err(), "{text:?}");
         }
         assert!(parse("36501d").unwrap_err().message.contains("longer"));

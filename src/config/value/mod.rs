@@ -7,6 +7,7 @@ pub mod git;
 pub mod glob;
 pub mod lease;
 pub mod name;
+pub(crate) mod number;
 pub mod path;
 pub mod privilege;
 pub mod size;

@@ -26,6 +26,15 @@ pub fn on_host(base: &Path, text: &str) -> Result<PathBuf, ValueError> {
 /// # Errors
 /// An absolute path, one that climbs out, or the directory itself.
 pub fn in_repository(text: &str) -> Result<PathBuf, ValueError> {
+    let clean = file_or_folder(text)?;
+    if clean.as_os_str().is_empty() || text.ends_with('/') {
+        return Err(format!("{text:?} is a directory, not a file").into());
+    }
+    Ok(clean)
+}
+
+/// The same for a path that may be a folder. It is empty for `repo.dir` itself.
+pub(crate) fn file_or_folder(text: &str) -> Result<PathBuf, ValueError> {
     plain(text)?;
     let path = Path::new(text);
     if path.is_absolute() {
@@ -39,9 +48,6 @@ pub fn in_repository(text: &str) -> Result<PathBuf, ValueError> {
     }
     if clean.starts_with(".git") || clean.starts_with(".renew") {
         return Err(format!("{text:?} is not a file of the repository").into());
-    }
-    if clean.as_os_str().is_empty() || text.ends_with('/') {
-        return Err(format!("{text:?} is a directory, not a file").into());
     }
     Ok(clean)
 }

@@ -64,6 +64,26 @@ impl HttpUrl {
         Ok(url)
     }
 
+    /// Checks the address of a health endpoint, in which `http://` may be left out.
+    pub(crate) fn parse_endpoint(text: &str) -> Result<HttpUrl, ValueError> {
+        if plain(text)?.split('?').next().is_some_and(|base| base.contains("//")) {
+            return HttpUrl::parse(text);
+        }
+        let url = HttpUrl::parse(&format!("http://{text}"))?;
+        if url.host.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(ValueError::new("names no host", "write it like localhost:8080/health"));
+        }
+        if url.parts().0.ends_with(":443") {
+            return Err(ValueError::new("has the port of https", "begin with https:// or http://"));
+        }
+        Ok(url)
+    }
+
+    /// The same for a peer. A bare host is refused: it may stand for `local_url` on that host.
+    pub(crate) fn parse_peer(text: &str) -> Result<HttpUrl, ValueError> {
+        if text.contains([':', '/']) { HttpUrl::parse_endpoint(text) } else { HttpUrl::parse(text) }
+    }
+
     /// The whole address, for the request itself.
     pub fn as_str(&self) -> &str {
         &self.text

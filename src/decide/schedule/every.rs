@@ -55,19 +55,11 @@ fn nanos_of(delta: TimeDelta) -> i128 {
 
 /// Words the error of a period whose text begins at `at`.
 fn explain(bad: BadDuration, at: usize) -> ScheduleError {
-    let at = at + bad.offset;
-    match bad.fault {
-        DurationFault::Empty => ScheduleError::new(at, "`@every` needs a duration")
-            .hint("for example `@every 90s` or `@every 1h30m`"),
-        DurationFault::NotANumber(part) => {
-            ScheduleError::new(at, format!("`{part}` is not a duration"))
-                .hint("write `90s`, `1h30m`, `1.5h` or `2d`")
-        }
-        DurationFault::NoUnit(number) => ScheduleError::new(at, format!("`{number}` has no unit"))
-            .hint(format!("write `{number}s` for seconds or `{number}m` for minutes")),
-        DurationFault::UnknownUnit(unit) => {
-            ScheduleError::new(at, format!("`{}` is not a unit of time", unit.trim()))
-                .hint("units are ns, us, ms, s, m, h and d, without blanks: `1h30m`")
-        }
-    }
+    let message = match &bad.fault {
+        DurationFault::Empty => "`@every` needs a duration".to_owned(),
+        DurationFault::NotANumber(part) => format!("`{part}` is not a duration"),
+        DurationFault::NoUnit(number) => format!("`{number}` has no unit"),
+        DurationFault::UnknownUnit(unit) => format!("`{unit}` is not a unit of time"),
+    };
+    ScheduleError::new(at + bad.offset, message).hint(bad.fault.hint())
 }

@@ -135,10 +135,10 @@ impl fmt::Display for Schedule {
 
 fn parse_named(text: &str, at: usize) -> Result<Kind, ScheduleError> {
     let word = text.split_whitespace().next().unwrap_or(text);
-    if let Some((_, fields)) = NAMED.iter().find(|(name, _)| *name == text) {
+    if let Some((_, fields)) = NAMED.iter().find(|(name, _)| name.eq_ignore_ascii_case(text)) {
         return Ok(Kind::Cron(Cron::parse(fields, at)?));
     }
-    match word {
+    match word.to_ascii_lowercase().as_str() {
         "@every" => {
             let rest = &text[word.len()..];
             let duration = rest.trim_start();
@@ -154,7 +154,7 @@ fn parse_named(text: &str, at: usize) -> Result<Kind, ScheduleError> {
 fn unknown_name(text: &str, word: &str, at: usize) -> ScheduleError {
     let lower = word.to_ascii_lowercase();
     let known = NAMED.iter().map(|(name, _)| *name).chain(["@every"]);
-    let error = match NAMED.iter().any(|(name, _)| *name == word) {
+    let error = match NAMED.iter().any(|(name, _)| *name == lower) {
         true => ScheduleError::new(
             at + word.len(),
             format!("`{word}` takes no arguments, but `{text}` has some"),
@@ -162,7 +162,7 @@ fn unknown_name(text: &str, word: &str, at: usize) -> ScheduleError {
         false => ScheduleError::new(at, format!("`{word}` is not a schedule")),
     };
     match nearest(&lower, known) {
-        Some(name) if name != word => error.hint(format!("did you mean `{name}`?")),
+        Some(name) if name != lower => error.hint(format!("did you mean `{name}`?")),
         Some(name) => error.hint(format!("write `{name}`")),
         None => error.hint(
             "known are @hourly, @daily, @midnight, @weekly, @monthly, @yearly, @annually and \

@@ -165,12 +165,27 @@ fn a_schedule_that_never_meets_a_window_is_seen() {
 }
 
 #[test]
+fn a_window_has_many_spellings() {
+    for (typed, plain) in [
+        ("Monday-Friday 7:00-9:30", "Mon-Fri 07:00-09:30"),
+        ("Sat, Sun 0:00 - 24:00", "Sat,Sun 00:00-24:00"),
+        (" tues \u{2013} THURS, Su, 22:00\u{2013}6:00 ", "Tue-Thu,Sun 22:00-06:00"),
+        ("2:00 \u{2014} 4:00", "daily 02:00-04:00"),
+    ] {
+        assert_eq!(windows(&[typed]), windows(&[plain]), "{typed}");
+    }
+}
+
+#[test]
 fn malformed_windows_are_refused() {
     for text in [
         "",
         "Mon",
         "Mon-Fri",
-        "Mon 7:00-8:00",
+        "Mon 7:0-8:00",
+        "Mon 7:00-8:00pm",
+        "T 07:00-08:00",
+        "Month 07:00-08:00",
         "Mon 07:00",
         "Mon 24:00-07:00",
         "Mon 07:60-08:00",

@@ -252,7 +252,7 @@ impl<'a> PushIntake<'a> {
         let config = self.request.config;
         let Some(path) = target::config_path(config, &self.git) else { return Ok(None) };
         let text = pack.reader.content_at(&pack.commit.id, &path.to_string_lossy())?;
-        match text.map(|text| config::parse(&text, &config.path)).transpose() {
+        match text.map(|text| config::parse_in_tree(&text, &config.path)).transpose() {
             // A reload never moves the state directory either.
             Ok(loaded) => Ok(loaded
                 .map(|loaded| Config { state_dir: config.state_dir.clone(), ..loaded.config })),

@@ -2,10 +2,11 @@
 //! last resolved model replaces it. That model may never have run, so it is not deployed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::Stack;
 use super::containment::Contained;
+use super::folders::TargetFiles;
 use super::secrets::of_stack;
 use crate::config::Service;
 use crate::decide::plan::{Memory, Renamed, ServiceKey};
@@ -55,20 +56,17 @@ impl Stacks {
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             Err(problem) => (Env::Lost, Some(problem)),
         };
-        let env_problem = fallen_back.clone();
+        let target = TargetFiles::find(service, resolver, state);
+        let obstacle = fallen_back.clone().or(target.problem.clone());
         let now = clients.clock.now();
-        for (index, files) in service.stacks.iter().enumerate() {
-            let spec = StackSpec {
-                files: files.iter().map(|file| resolver.git().base().join(file)).collect(),
-                profiles: service.profiles.clone(),
-                project: service.compose_project_name.clone(),
-            };
+        for (index, files) in target.stacks.iter().enumerate() {
+            let spec = spec_of(service, files, resolver);
             let cached = state.cached(service.name.as_str(), index);
             if let Some(cached) = &cached {
                 resolver.reuse_version(cached);
             }
             let valid = cached.filter(|cached| {
-                env_problem.is_none()
+                obstacle.is_none()
                     && cached.spec == spec.key_text()
                     && (service.contained.is_none() || cached.reached.is_some())
                     && cached.is_valid(&resolver.key(&spec, &env), now)
@@ -80,23 +78,31 @@ impl Stacks {
                     None => Ok(resolved),
                 }
             };
-            let result = match (&env_problem, valid) {
+            let result = match (&obstacle, valid) {
                 (Some(problem), _) => Err(problem.clone()),
                 (None, Some(cached)) => Ok(cached),
                 (None, None) => clients
                     .while_prefetching_info(run_compose)
                     .inspect(|fresh| cache(state, lock, index, fresh)),
             };
-            let resolved = match result {
-                Ok(resolved) => resolved,
+            let (spec, resolved) = match result {
+                Ok(resolved) => (spec, resolved),
                 Err(problem) => {
-                    let last = state.last_resolved(service.name.as_str(), &spec.key_text());
+                    let earlier =
+                        target.earlier.get(index).map(|it| spec_of(service, it, resolver));
+                    let last = [spec].into_iter().chain(earlier).find_map(|spec| {
+                        let last = state.last_resolved(service.name.as_str(), &spec.key_text())?;
+                        Some((spec, last))
+                    });
                     let Some(last) = last else { return Err(problem) };
                     fallen_back = Some(problem);
                     last
                 }
             };
             list.push(Stack::with_hashed_inputs(spec, resolved));
+        }
+        if fallen_back.is_none() {
+            target.store(state, lock);
         }
         let git = resolver.git();
         let mut contained =
@@ -231,6 +237,15 @@ impl Stacks {
             .filter(|stack| !stack.resolved.warnings.is_empty())
             .map(|stack| (stack.project(), stack.resolved.warnings.as_slice()))
             .collect()
+    }
+}
+
+/// Describes the stack of a service that has these `files`.
+fn spec_of(service: &Service, files: &[PathBuf], resolver: &Resolver<'_>) -> StackSpec {
+    StackSpec {
+        files: files.iter().map(|file| resolver.git().base().join(file)).collect(),
+        profiles: service.profiles.clone(),
+        project: service.compose_project_name.clone(),
     }
 }
 

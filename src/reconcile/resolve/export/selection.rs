@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::config::Service;
+use crate::config::{Service, default_files};
 use crate::git::{EntryKind, TreeEntry};
 use crate::sys::fs::text_or_empty;
 
@@ -43,6 +43,9 @@ impl Selection {
             for file in service.stacks.iter().flatten().chain(scripts) {
                 selection.add_names(&file.to_string_lossy());
                 env_files.insert(here.join(file).with_file_name(".env"));
+            }
+            if service.may_have_folders() {
+                default_files::names().for_each(|name| selection.add_names(name));
             }
             env_files.extend(service.env_file.clone());
         }

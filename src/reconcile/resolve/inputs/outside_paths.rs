@@ -99,9 +99,9 @@ impl Resolver<'_> {
         spec: &StackSpec,
         scope: &Scope,
     ) -> Result<BTreeSet<PathBuf>, Problem> {
-        let contained = self.revision.services.iter().filter(|service| service.contained.is_some());
-        let mut their_files = contained.flat_map(|service| service.stacks.iter().flatten());
-        let is_theirs = their_files.any(|file| spec.files.contains(&self.git.base().join(file)));
+        let mut contained = self.revision.services.iter().filter(|it| it.contained.is_some());
+        let files = spec.files.iter().filter_map(|file| file.strip_prefix(self.git.base()).ok());
+        let is_theirs = contained.any(|service| files.clone().any(|file| service.may_read(file)));
         let authors = if is_theirs { Authors::Contained } else { Authors::Trusted };
         self.with_survey(export, scope.clone(), |survey| survey.checked_files(authors)).inspect_err(
             |_| {

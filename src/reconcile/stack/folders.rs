@@ -1,0 +1,65 @@
+//! The compose files of a service at the target commit, which differ from the configuration where
+//! `compose_files` names a folder.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::config::Service;
+use crate::problem::Problem;
+use crate::reconcile::resolve::Resolver;
+use crate::state::folder_files::FolderFiles;
+use crate::state::{ServiceLock, StateDir};
+
+/// The files of each stack, relative to `repo.dir`.
+#[derive(Default)]
+pub(super) struct TargetFiles {
+    /// At the target.
+    pub stacks: Vec<Vec<PathBuf>>,
+    /// When the stacks last resolved. Empty for a service without folders.
+    pub earlier: Vec<Vec<PathBuf>>,
+    /// The reason why the target cannot be read. If set, `stacks` are the earlier ones.
+    pub problem: Option<Problem>,
+    /// The answers of the target, if they are not stored yet.
+    unstored: Option<FolderFiles>,
+}
+
+impl TargetFiles {
+    /// Finds the files. Starts no git if the stored answers are those of the target.
+    pub fn find(service: &Service, resolver: &Resolver<'_>, state: &StateDir) -> TargetFiles {
+        if !service.may_have_folders() {
+            return TargetFiles { stacks: service.stacks.clone(), ..TargetFiles::default() };
+        }
+        let stored = FolderFiles::of(state, service.name.as_str());
+        let key = |path: &Path| resolver.git().base().join(path).to_string_lossy().into_owned();
+        let earlier = service.stacks_in(&|path| stored.has_file.get(&key(path)) == Some(&true));
+        let (answers, failure) = (RefCell::new(BTreeMap::new()), OnceCell::new());
+        let stacks = service.stacks_in(&|path| {
+            let path = key(path);
+            let has_file = match stored.has_file.get(&path) {
+                Some(known) if stored.tree == resolver.tree() => *known,
+                _ if failure.get().is_some() => false,
+                _ => resolver.has_file(&path).unwrap_or_else(|problem| {
+                    failure.get_or_init(|| problem);
+                    false
+                }),
+            };
+            answers.borrow_mut().insert(path, has_file);
+            has_file
+        });
+        if let problem @ Some(_) = failure.into_inner() {
+            return TargetFiles { stacks: earlier, problem, ..TargetFiles::default() };
+        }
+        let found = FolderFiles::new(resolver.tree().to_owned(), answers.into_inner());
+        TargetFiles { stacks, earlier, problem: None, unstored: (found != stored).then_some(found) }
+    }
+
+    /// Stores the answers, once the stacks have resolved. A failure must not prevent healing.
+    pub fn store(&self, state: &StateDir, lock: Option<&ServiceLock>) {
+        if let (Some(found), Some(lock)) = (&self.unstored, lock)
+            && let Err(problem) = found.store(state, lock)
+        {
+            log::warn!("{problem}");
+        }
+    }
+}
