@@ -183,7 +183,7 @@ static TABLE: &[ConfigField] = &[
     field("services[].name", FieldType::Name, Described("required without `discover`"), Acted,
         "unique; letters, digits, `.`, `_`, `-`; also the key in the state"),
     field("services[].compose_files", FieldType::ComposeFiles, Described("required without `discover`"), Acted,
-        "compose files relative to `repo.dir`, see below"),
+        "compose files or their folders, relative to `repo.dir`, see below"),
     field("services[].discover", FieldType::RepoPath, Nothing, Acted,
         "in place of `name` and `compose_files`: a pattern of folders such as `apps/*`, each of which is a service"),
     field("services[].exclude", FieldType::List(&FieldType::RepoPath), NONE_YET, Acted,

@@ -1,5 +1,6 @@
 //! renew.json, from text with positions to validated types. [`parse`] is a pure function of the
-//! text and its path; only `load`, `last_good`, `lookup`, `disk` and `risks` read the disk.
+//! text and its path; only `load`, `folders`, `last_good`, `lookup`, `disk` and `risks` read the
+//! disk.
 //!
 //! In reading order: [`fields`] is the table of all fields; [`json`] parses with positions;
 //! `unknown_keys` checks a document against the table; `read` gives typed access; `host`,
@@ -19,6 +20,7 @@ use value::folder_pattern::FolderPattern;
 use value::{ValueError, path};
 
 pub use diagnostic::{Diagnostic, Extent};
+pub(crate) use folders::parse_in_tree;
 pub use host::{Docker, Heartbeat, Repo, Retention};
 pub use lease::Lease;
 pub use listen::Listen;
@@ -59,8 +61,10 @@ pub mod value;
 
 mod acknowledge;
 pub mod callers;
+mod comments;
 mod cross_checks;
 pub(crate) mod default_files;
+mod folders;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod host;

@@ -9,6 +9,7 @@ pub mod renamed_projects;
 pub mod secrets;
 pub mod upgrade;
 
+mod folders;
 mod leaving;
 mod stacks;
 
