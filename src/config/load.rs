@@ -119,10 +119,11 @@ fn with_known_folders(loaded: Loaded) -> Loaded {
 /// caller stores a good configuration with [`last_good::store`].
 pub fn load_or_last_good(file: &ConfigFile) -> LoadResult {
     let (path, text) = (&file.path, read(file));
-    let errors = match text.as_deref().map_err(Clone::clone).and_then(|text| parse_in_tree(text, path)) {
-        Ok(loaded) => return LoadResult::Good(with_known_folders(loaded)),
-        Err(errors) => errors,
-    };
+    let errors =
+        match text.as_deref().map_err(Clone::clone).and_then(|text| parse_in_tree(text, path)) {
+            Ok(loaded) => return LoadResult::Good(with_known_folders(loaded)),
+            Err(errors) => errors,
+        };
     match stored(path, &text.unwrap_or_default()) {
         Some(loaded) => LoadResult::LastGood { loaded: with_known_folders(loaded), errors },
         None => LoadResult::Bad(errors),

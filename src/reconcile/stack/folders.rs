@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::config::Service;
+use crate::config::default_files::compose_files_among;
 use crate::problem::Problem;
 use crate::reconcile::resolve::Resolver;
 use crate::state::folder_files::FolderFiles;
@@ -17,7 +18,7 @@ pub(super) struct TargetFiles {
     /// At the target.
     pub stacks: Vec<Vec<PathBuf>>,
     /// When the stacks last resolved. Empty for a service without folders.
-    pub earlier: Vec<Vec<PathBuf>>,
+    earlier: Vec<Vec<PathBuf>>,
     /// The reason why the target cannot be read. If set, `stacks` are the earlier ones.
     pub problem: Option<Problem>,
     /// The answers of the target, if they are not stored yet.
@@ -52,6 +53,22 @@ impl TargetFiles {
         }
         let found = FolderFiles::new(resolver.tree().to_owned(), answers.into_inner());
         TargetFiles { stacks, earlier, problem: None, unstored: (found != stored).then_some(found) }
+    }
+
+    /// The files that a stack had before the target, which may have brought an override file.
+    pub fn earlier(
+        &self,
+        index: usize,
+        service: &Service,
+        base: &Path,
+        state: &StateDir,
+    ) -> Option<Vec<PathBuf>> {
+        let Some(member) = &service.discovered else { return self.earlier.get(index).cloned() };
+        let (folder, record) =
+            (Path::new(&member.folder), state.record(service.name.as_str()).ok()?);
+        let was_used =
+            |name: &str| record.paths.contains(&*base.join(folder).join(name).to_string_lossy());
+        Some(compose_files_among(was_used).into_iter().map(|name| folder.join(name)).collect())
     }
 
     /// Stores the answers, once the stacks have resolved. A failure must not prevent healing.

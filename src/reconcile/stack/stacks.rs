@@ -98,8 +98,8 @@ impl Stacks {
             let (spec, resolved) = match result {
                 Ok(resolved) => (spec, resolved),
                 Err(problem) => {
-                    let earlier =
-                        target.earlier.get(index).map(|it| spec_of(service, it, resolver));
+                    let earlier = target.earlier(index, service, resolver.git().base(), state);
+                    let earlier = earlier.map(|files| spec_of(service, &files, resolver));
                     let last = [spec].into_iter().chain(earlier).find_map(|spec| {
                         let last = state.last_resolved(service.name.as_str(), &spec.key_text())?;
                         Some((spec, last))

@@ -87,9 +87,13 @@ fn a_removal_obeys_window_pause_mode_and_gate() {
 fn nothing_is_removed_for_a_broken_file_or_another_selection() {
     let Some(sandbox) = running(&[("a", ""), ("b", ""), ("c", "")]) else { return };
     let before = sandbox.ids();
-    sandbox.commit(&[("apps/a/compose.yaml", "services: [")], "Break it");
-    sandbox.plan_then_sync(1).result("a", "failed").result("b", "ok");
-    sandbox.push_after("revert --no-commit HEAD");
+    for file in ["apps/a/compose.yaml", "apps/a/compose.override.yaml"] {
+        sandbox.commit(&[(file, "services: [")], "Break it");
+        sandbox.docker(["stop", &before["a"][0]]);
+        sandbox.plan_then_sync(1).result("a", "failed").result("b", "ok");
+        sandbox.runs(&["a"]);
+        sandbox.push_after("revert --no-commit HEAD");
+    }
     for (key, value, left) in
         [("exclude", json!(["a"]), "-a down"), ("discover", json!("x/*"), "-b down")]
     {
