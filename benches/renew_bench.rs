@@ -13,6 +13,8 @@
 
 #[path = "renew_bench/change.rs"]
 mod change;
+#[path = "renew_bench/commit.rs"]
+mod commit;
 #[path = "renew_bench/control.rs"]
 mod control;
 #[path = "renew_bench/cpu.rs"]
@@ -49,7 +51,7 @@ use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 11] = [
+const SECTIONS: [Section; 12] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("control", control::measure),
@@ -57,6 +59,7 @@ const SECTIONS: [Section; 11] = [
     ("settled", settled::measure),
     ("round", round::measure),
     ("change", change::measure),
+    ("commit", commit::measure),
     ("start", start::measure),
     ("heal", heal::measure),
     ("growth", round::growth),

@@ -44,7 +44,8 @@ impl Host {
     }
 }
 
-fn path(n: usize) -> String {
+/// The compose file of a stack.
+pub fn path(n: usize) -> String {
     format!("SANDBOX-{n}/compose.yaml")
 }
 

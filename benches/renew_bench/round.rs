@@ -44,7 +44,8 @@ pub fn growth(table: &mut Table) {
     table.ratio("  renew sync", many[1], few[1], Some(11.0));
 }
 
-fn start(host: &Host, stacks: usize, period_s: u32) {
+/// Starts the first so many stacks, and waits until they count as settled.
+pub fn start(host: &Host, stacks: usize, period_s: u32) {
     let defaults = json!({
         "schedule": format!("@every {period_s}s"), "verify": { "soak": "0s", "probation": "0s" },
     });

@@ -11,6 +11,7 @@ use super::listing::TreeEntry;
 use super::moves::Move;
 use super::objects::{Blob, Commit, SUBMODULE};
 use crate::problem::{Cause, Problem, Trouble};
+use crate::sys::fs::Stamp;
 
 /// The attributes that convert a file on checkout (gitattributes(5)). Line endings do not matter to
 /// the programs that read an export.
@@ -35,6 +36,16 @@ pub fn may_filter(git: &Git<'_>, attributes: &[u8]) -> bool {
     let own = own.unwrap_or_default();
     let texts = [attributes, &own].map(String::from_utf8_lossy);
     texts.iter().any(|text| SIGNS.iter().any(|sign| text.contains(sign)))
+}
+
+/// The stamp of the attributes that no commit has.
+pub(crate) fn attributes_stamp(git: &Git<'_>) -> Stamp {
+    Stamp::of(&git.git_dir.join("info/attributes"))
+}
+
+/// The stamps of git's settings, which name the programs of filters.
+pub(crate) fn settings_stamps(git: &Git<'_>) -> Vec<Stamp> {
+    git.config_files().iter().map(|file| Stamp::of(file)).collect()
 }
 
 /// Returns the converted content of each of `files` that git converts on checkout, or `None` if its

@@ -2,7 +2,7 @@
 //! is used: anybody who can push controls it. Runs no git.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::names::{PathFlaw, flaw_of};
 use crate::problem::{Cause, Problem};
@@ -53,32 +53,65 @@ const NAMES_OF_ONE_MAX: u64 = 50_000;
 pub struct Listing {
     /// Records of `<mode> <type> <oid> <size>\t<path>\0`.
     text: String,
-    /// The offsets of the records, sorted by path.
-    starts: Vec<u32>,
+    /// The records, sorted by path.
+    spans: Vec<Span>,
     /// The folders that are submodules whose files are listed.
     pub(super) submodules: Vec<String>,
     /// The submodules that are not available, with the reason.
     pub(super) unavailable: BTreeMap<String, Problem>,
 }
 
+/// The offsets of a record in the text, so that sorting and searching parse nothing.
+#[derive(Debug, Clone, Copy)]
+struct Span {
+    start: u32,
+    path: u32,
+    end: u32,
+}
+
+impl Span {
+    /// The span of a `record` at offset `at`, unless it is malformed. The limit on a child's output
+    /// (`sys::pipes`) keeps offsets small enough.
+    fn of(record: &str, at: usize) -> Option<Span> {
+        let end = at + record.len();
+        let path = end - read_record(record)?.path.len();
+        let [start, path, end] = [at, path, end].map(|offset| u32::try_from(offset).ok());
+        Some(Span { start: start?, path: path?, end: end? })
+    }
+}
+
 impl Listing {
     /// Iterates over the entries, sorted by path.
     pub fn entries(&self) -> impl Iterator<Item = TreeEntry<'_>> {
-        self.starts.iter().filter_map(|start| self.record(*start))
+        self.records(&self.spans)
     }
 
     /// Returns the entry at `path`.
     pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
-        let position = self.starts.binary_search_by(|start| self.path_at(*start).cmp(path)).ok()?;
-        self.record(self.starts[position])
+        let position = self.spans.binary_search_by(|span| self.path_at(span).cmp(path)).ok()?;
+        self.record(&self.spans[position])
     }
 
-    fn path_at(&self, start: u32) -> &str {
-        self.record(start).map_or("", |entry| entry.path)
+    /// Iterates over the entries at and below `path`, at a cost that depends only on their number.
+    pub(crate) fn within(&self, path: &Path) -> impl Iterator<Item = TreeEntry<'_>> + use<'_> {
+        let path: PathBuf = path.components().collect();
+        let path = path.to_string_lossy();
+        let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
+        let rest = &self.spans[self.spans.partition_point(|span| self.path_at(span) < &*prefix)..];
+        let below = &rest[..rest.partition_point(|span| self.path_at(span).starts_with(&prefix))];
+        self.entry(&path).into_iter().chain(self.records(below))
     }
 
-    fn record(&self, start: u32) -> Option<TreeEntry<'_>> {
-        read_record(self.text.get(start as usize..)?.split('\0').next()?)
+    fn path_at(&self, span: &Span) -> &str {
+        &self.text[span.path as usize..span.end as usize]
+    }
+
+    fn record(&self, span: &Span) -> Option<TreeEntry<'_>> {
+        read_record(&self.text[span.start as usize..span.end as usize])
+    }
+
+    fn records<'l>(&'l self, spans: &'l [Span]) -> impl Iterator<Item = TreeEntry<'l>> {
+        spans.iter().filter_map(|span| self.record(span))
     }
 
     /// Parses the output of `git ls-tree -r -t -z -l`.
@@ -89,34 +122,33 @@ impl Listing {
             let after = rest.split(|byte| *byte == 0).next().unwrap_or_default();
             PathFlaw::new(&[before, after].concat(), "is not UTF-8")
         })?;
-        let mut starts = Vec::new();
+        let mut spans = Vec::new();
         let mut at = 0;
         for record in text.split_terminator('\0') {
-            // The limit on a child's output (`sys::pipes`) keeps offsets small enough.
-            let (Some(_), Ok(start)) = (read_record(record), u32::try_from(at)) else {
+            let Some(span) = Span::of(record, at) else {
                 return Err(PathFlaw::new(
                     record.as_bytes(),
                     "is of a kind that git does not know",
                 ));
             };
-            starts.push(start);
+            spans.push(span);
             at += record.len() + 1;
         }
         let mut listing = Listing { text, ..Listing::default() };
-        starts.sort_by_key(|start| listing.path_at(*start));
+        spans.sort_by_key(|span| listing.path_at(span));
         let twice =
-            starts.windows(2).find(|pair| listing.path_at(pair[0]) == listing.path_at(pair[1]));
+            spans.windows(2).find(|pair| listing.path_at(&pair[0]) == listing.path_at(&pair[1]));
         if let Some(pair) = twice {
-            return Err(PathFlaw::new(listing.path_at(pair[0]).as_bytes(), "is there twice"));
+            return Err(PathFlaw::new(listing.path_at(&pair[0]).as_bytes(), "is there twice"));
         }
-        listing.starts = starts;
-        listing.starts.shrink_to_fit();
+        listing.spans = spans;
+        listing.spans.shrink_to_fit();
         Ok(listing)
     }
 
     /// Returns the listing unless it is inconsistent or too large.
     pub(super) fn within_limits(self, tree: &str) -> Result<Listing, Problem> {
-        if self.starts.len() > PATHS_MAX {
+        if self.spans.len() > PATHS_MAX {
             return Err(too_large(tree, &format!("has more than {PATHS_MAX} paths")));
         }
         match (self.flaw(), self.bomb()) {
@@ -128,21 +160,23 @@ impl Listing {
 
     /// Finds a path whose parent is not a folder of the tree.
     pub(super) fn flaw(&self) -> Option<PathFlaw> {
-        let orphan = self.entries().find(|entry| {
-            let above = entry.path.rsplit_once('/').map(|(above, _)| above);
-            above.is_some_and(|above| self.entry(above).is_none_or(|e| e.kind != EntryKind::Folder))
+        let mut checked = None;
+        let orphan = self.spans.iter().map(|span| self.path_at(span)).find(|path| {
+            let Some((above, _)) = path.rsplit_once('/') else { return false };
+            checked.replace(above) != Some(above)
+                && self.entry(above).is_none_or(|entry| entry.kind != EntryKind::Folder)
         });
-        orphan.map(|entry| PathFlaw::new(entry.path.as_bytes(), "lies in no folder of its tree"))
+        orphan.map(|path| PathFlaw::new(path.as_bytes(), "lies in no folder of its tree"))
     }
 
     /// Describes content that is repeated beyond the limits, if there is any.
     pub(super) fn bomb(&self) -> Option<String> {
-        let oid = |start: &u32| self.record(*start).map_or("", |entry| entry.oid);
-        let mut starts = self.starts.clone();
-        starts.sort_by(|a, b| oid(a).cmp(oid(b)));
+        let oid = |span| self.record(span).map_or("", |entry| entry.oid);
+        let mut by_oid: Vec<(&str, &Span)> = self.spans.iter().map(|it| (oid(it), it)).collect();
+        by_oid.sort_by_key(|(oid, _)| *oid);
         let mut repeated_bytes = 0_u64;
-        for same in starts.chunk_by(|a, b| oid(a) == oid(b)) {
-            let Some(first) = self.record(same[0]) else { continue };
+        for same in by_oid.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1) {
+            let Some(first) = self.record(same[0].1) else { continue };
             if first.kind == EntryKind::Folder {
                 continue;
             }
@@ -279,6 +313,9 @@ mod tests {
         assert!(expected.iter().all(|(path, ..)| listing.entry(path).unwrap().path == *path));
         assert_eq!((listing.entry("dir/"), listing.entry("")), (None, None));
         assert!(listing.flaw().is_none());
+        let within = |path: &str| Vec::from_iter(listing.within(path.as_ref()).map(|e| e.path));
+        assert_eq!(within("dir/"), ["dir", "dir/run\twith tab"]);
+        assert_eq!((within("link"), within("di"), within("").len()), (vec!["link"], vec![], 6));
     }
 
     #[test]

@@ -7,6 +7,7 @@ pub mod env_file;
 pub mod export;
 pub(crate) mod inputs;
 pub mod profiles;
+mod reuse;
 pub mod secrets;
 pub mod spec;
 mod unset_uses;
@@ -14,7 +15,6 @@ pub mod unset_variables;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -48,7 +48,7 @@ use unset_uses::UnsetSearch;
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 6;
+const FORMAT: u32 = 7;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;
@@ -80,6 +80,8 @@ pub struct Resolver<'a> {
 pub struct ResolverMemory {
     export: OnceCell<Export>,
     version: OnceCell<String>,
+    /// Cache of [`Resolver::unchanged`].
+    pub unchanged: OnceCell<Arc<BTreeSet<String>>>,
     /// The results of `env_command`, by service.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
 }
@@ -123,30 +125,18 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    /// The cache key of a stack. It is stored, so its text must not change.
-    pub fn key(&self, spec: &StackSpec, env: &Env) -> String {
+    /// The cache key of a stack, without the commit. It is stored, so its text must not change.
+    fn key(&self, spec: &StackSpec, env: &Env) -> String {
         let parts = [
             FORMAT.to_string(),
-            self.revision.commit.tree.key_text(),
             spec.key_text(),
             self.compose.identity().key_text(),
             self.git.top().key_text(),
         ];
-        let (env_hash, env_names) = (env.sha256().key_text(), self.env_names(spec).key_text());
+        let env_hash = env.sha256().key_text();
         let more = if self.git.follows_submodules() { " submodules" } else { "" };
         let sparse = git::sparse::stamp(self.git).map(|it| it.key_text()).unwrap_or_default();
-        sha256(&format!("({}) {env_hash} {env_names}{more}{sparse}", parts.join(", ")))
-    }
-
-    /// The names of possible env files beside the compose file. They are part of the cache key
-    /// because compose reads an optional env file as soon as it appears.
-    fn env_names(&self, spec: &StackSpec) -> BTreeSet<String> {
-        let folder = self.git.top().join(spec.folder());
-        let names = fs::read_dir(folder).into_iter().flatten().flatten();
-        names
-            .map(|entry| entry.file_name().to_string_lossy().to_lowercase())
-            .filter(|name| name.contains("env"))
-            .collect()
+        sha256(&format!("({}) {env_hash}{more}{sparse}", parts.join(", ")))
     }
 
     /// Resolves one stack with compose.
@@ -159,30 +149,33 @@ impl<'a> Resolver<'a> {
         env: &Env,
         now: DateTime<Utc>,
     ) -> Result<Resolved, Problem> {
-        let key = self.key(spec, env);
         let export = self.export()?;
+        self.with_repair(&mut || self.resolve_in(export, spec, env, now))
+    }
+
+    fn resolve_in(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+        env: &Env,
+        now: DateTime<Utc>,
+    ) -> Result<Resolved, Problem> {
+        let key = self.key(spec, env);
+        export.begin_stack();
+        export.provide_stack(self.git, spec)?;
         let copy = env.copy_below(&self.temp)?;
         let scope = self.scope(export, spec, copy.as_ref())?;
         let (detour, surveyed) = self.prepare_inputs(export, spec, &scope)?;
-        let watch = export.watch();
-        let (compose_version, output) = self.version_and_config(&detour.scope);
-        // This error comes first: if the program is not compose, its other output explains nothing.
-        let compose_version = compose_version?;
-        let opened = match watch.and_then(|watch| watch.opened()) {
-            Ok(opened) => export.classify(&opened),
-            Err(cause) => {
-                log::debug!("cannot watch which files compose reads ({cause}): assuming all");
-                export.possible_inputs()
-            }
-        };
+        let (compose_version, output, opened) = self.watched_config(export, &detour.scope)?;
         let message = output.as_ref().err().map_or("", |problem| problem.message.as_str());
         if let Some(problem) = export.links().escape_problem(&opened.escaping, message) {
             return Err(problem);
         }
         if export.write_missing_files(self.git, message)? {
-            return self.resolve(spec, env, now);
+            return self.resolve_in(export, spec, env, now);
         }
         let named = self.named_files(export, spec, env, &opened, &surveyed);
+        export.provide(self.git, &Vec::from_iter(named.iter().cloned()))?;
         let texts = self.env_texts(export, spec, env, &opened, &named);
         let (text, warnings) = output.map_err(|problem| {
             explain_failure(problem, export, env, copy.as_ref(), &opened, &texts)
@@ -206,7 +199,7 @@ impl<'a> Resolver<'a> {
             compose_version,
             compose: self.compose.executable(),
             tracked: export.object_ids(&opened.tracked),
-            untracked: self.stamps(export, spec, &opened, &named, surveyed.on_host, &model),
+            untracked: self.stamps(export, spec, &opened, &named, surveyed, &model),
             submodules: export.submodules_of(opened.tracked.iter().chain(&mounted.all)),
             large,
             sources: export.mount_ids(&mounted.all),
@@ -222,8 +215,31 @@ impl<'a> Resolver<'a> {
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
             encrypted: encrypted::by_service(view, &all_texts),
             env_sha256: env.sha256().map(str::to_owned),
+            // Last, because the other fields look up paths.
+            footprint: self.footprint(export, spec, &mounted.all),
             model,
         })
+    }
+
+    /// Runs `docker compose config`. Also returns compose's version, and the files that it opened.
+    fn watched_config(
+        &self,
+        export: &Export,
+        scope: &Scope,
+    ) -> Result<(String, ConfigOutput, Opened), Problem> {
+        let watch = export.watch();
+        let (version, output) = self.version_and_config(scope);
+        // This error comes first: if the program is not compose, its other output explains nothing.
+        let version = version?;
+        let opened = match watch.and_then(|watch| watch.opened()) {
+            Ok(opened) => export.classify(&opened),
+            Err(cause) => {
+                log::debug!("cannot watch which files compose reads ({cause}): assuming all");
+                self.widen(export)?;
+                export.possible_inputs()
+            }
+        };
+        Ok((version, output, opened))
     }
 
     /// Traces the `unset` variables to the compose services of `model`.
@@ -274,9 +290,18 @@ impl<'a> Resolver<'a> {
     ) -> Result<(MountedPaths, BTreeSet<String>), Problem> {
         let top = self.git.top();
         for path in model.services().flat_map(|(name, _)| asked_paths(model, name)) {
-            self.git.inside(Path::new(&path)).map_or(Ok(()), |path| export.check_way_to(path))?;
+            if let Some(inside) = self.git.inside(Path::new(&path)) {
+                export.follow(Path::new(&path));
+                export.check_way_to(inside)?;
+            }
         }
         let mounted = MountedPaths::of(model, export, &spec.folder_in(top), top);
+        for path in &mounted.all {
+            export.follow(&top.join(path));
+        }
+        if mounted.has_root {
+            self.widen(export)?;
+        }
         let of_root = if mounted.has_root { export.top_level() } else { Vec::new() };
         let remote = self.repository.map(|repository| repository.remote);
         let large = export.prepare_mounts(self.git, remote, mounted.all.iter().chain(&of_root))?;
@@ -299,16 +324,34 @@ impl<'a> Resolver<'a> {
         if let Some(export) = self.memory.export.get() {
             return Ok(export);
         }
-        let Revision { commit, listing, services } = &self.revision;
-        let make = |git: &Git<'_>| {
-            let selection = Selection::for_services(services, &git.top().join(git.base()));
-            Export::make(git, commit, listing.clone(), selection, &self.temp, &self.state_dir)
-        };
-        let export = match &self.repository {
-            Some(repository) => repository.read_with_repair(make)?,
-            None => make(self.git)?,
-        };
+        let Revision { commit, listing, .. } = &self.revision;
+        let (git, temp, state_dir) = (self.git, &self.temp, &self.state_dir);
+        let export =
+            self.with_repair(&mut || Export::make(git, commit, listing.clone(), temp, state_dir))?;
         Ok(self.memory.export.get_or_init(|| export))
+    }
+
+    /// The export with all files, for a program that may read any of them.
+    ///
+    /// # Errors
+    /// As [`Export::make`].
+    pub fn whole_export(&self) -> Result<&Export, Problem> {
+        let export = self.export()?;
+        self.with_repair(&mut || export.complete(self.git).map(|()| export))
+    }
+
+    /// As [`Export::widen`].
+    fn widen(&self, export: &Export) -> Result<(), Problem> {
+        let here = self.git.top().join(self.git.base());
+        export.widen(self.git, &|| Selection::for_services(self.revision.services, &here))
+    }
+
+    /// Runs `work`, and once more after a repair if it meets a damaged object.
+    fn with_repair<T>(&self, work: &mut dyn FnMut() -> Result<T, Problem>) -> Result<T, Problem> {
+        match &self.repository {
+            Some(repository) => repository.read_with_repair(|_| work()),
+            None => work(),
+        }
     }
 
     /// Runs `docker compose config`, and `docker compose version` unless the version is known. They

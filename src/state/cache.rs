@@ -8,6 +8,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::footprint::Footprint;
 use crate::sys::fs::Stamp;
 
 /// Age at which a cached model expires.
@@ -16,8 +17,11 @@ const AGE_HOURS_MAX: i64 = 24;
 /// One resolved stack. Holds secrets: its file is private.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Resolved {
-    /// SHA-256 of everything known beforehand: tree, files, flags, environment, compose itself.
+    /// SHA-256 of everything known beforehand: files, flags, environment, compose itself.
     pub key: String,
+    /// The part of the commit that it depends on.
+    #[serde(default)]
+    pub footprint: Footprint,
     /// The identity of the stack in the configuration.
     #[serde(default)]
     pub spec: String,
@@ -99,8 +103,8 @@ pub struct UnsetVariable {
 }
 
 impl Resolved {
-    /// Returns true if the key and all files read are unchanged, and the model has not expired. A
-    /// model from the future, after the clock stepped back, counts as expired.
+    /// Returns true if the key and the untracked files are unchanged, and the model has not expired.
+    /// A model from the future, after the clock stepped back, counts as expired.
     pub fn is_valid(&self, key: &str, now: DateTime<Utc>) -> bool {
         let age = now - self.made_at;
         self.key == key

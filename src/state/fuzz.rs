@@ -9,8 +9,8 @@ use chrono::{DateTime, Utc};
 use super::{ComposeFilesByService, Record, StateDir};
 use crate::fuzz::{Parser, folder, seen};
 use crate::state::{
-    History, anchors, clean_tree, commits, known_services, local_work, pass_problems, pause,
-    releases, reported, silent_registries, skipped,
+    History, anchors, clean_tree, commits, footprint, known_services, local_work, pass_problems,
+    pause, releases, reported, silent_registries, skipped,
 };
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
@@ -23,6 +23,7 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
         "state/history.rs",
         "decide/named.rs",
         "state/file.rs",
+        "state/footprint.rs",
         "state/pause.rs",
         "state/local_work.rs",
         "state/record.rs",
@@ -43,12 +44,13 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
 }];
 
 /// The files of a state directory, with one service.
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     "accepted",
     "anchors/shop.json",
     "cache/clean-tree",
     "cache/head",
     "cache/shop.0.json",
+    "cache/unchanged",
     "entries.json",
     "first-head",
     "history/shop.json",
@@ -96,6 +98,7 @@ fn state_file(input: &[u8]) -> Option<u64> {
         pass_problems::load(&state).ok(),
         reported::load(&state),
         clean_tree::load(&state, ""),
+        (footprint::load_unchanged(&state, ""), footprint::all(&state).count()),
         known_services::former(&state, Path::new("/srv/renew.json"), &ComposeFilesByService::new()),
         (commits::head(&state), commits::accepted(&state), commits::first_head(&state)),
     );

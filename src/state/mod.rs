@@ -13,6 +13,7 @@ mod dir;
 pub mod event_log;
 pub mod event_summary;
 mod file;
+pub(crate) mod footprint;
 #[cfg(test)]
 pub(crate) mod fuzz;
 pub mod history;
@@ -48,6 +49,7 @@ pub use attempt::Attempt;
 pub use cache::{Resolved, UnsetVariable};
 pub use delays::{Awaited, Delay, DelayKey, Delays};
 pub use dir::{STACKS_MAX, StateDir};
+pub use footprint::Footprint;
 pub use history::History;
 pub use images::Images;
 pub use known_services::{ComposeFilesByService, FormerServices};

@@ -45,6 +45,8 @@ mod fleet {
     pub mod lease_rollout;
 }
 mod git {
+    pub mod cached_models;
+    pub mod commit_cost;
     pub mod repository;
     pub mod signatures;
 }

@@ -84,6 +84,8 @@ struct RepositorySnapshot {
     choice: TargetChoice,
     ownership: Ownership,
     directories: Arc<BTreeSet<String>>,
+    /// The footprints of the cached models that hold for the target.
+    unchanged: Arc<BTreeSet<String>>,
 }
 
 impl Round {
@@ -117,6 +119,7 @@ impl Round {
             Worktree::read_only(clients, config, &state, &git, &snapshot.choice, ownership);
         let cx = Context::new(worktree, &compose);
         cx.directories.get_or_init(|| Arc::clone(&snapshot.directories));
+        cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&snapshot.unchanged));
         let mut report = cx.report(snapshot.fetch_error.clone());
         // A run that has no work does not wait.
         report.services.extend(Run::default().take_turn(&cx, service).ok().flatten());
@@ -157,6 +160,7 @@ impl Round {
             choice,
             ownership: cx.worktree.ownership().clone(),
             directories: cx.directories(),
+            unchanged: Arc::clone(cx.resolver.unchanged(None)),
         }));
     }
 

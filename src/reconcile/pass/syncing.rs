@@ -200,6 +200,7 @@ impl Pass {
             }
         };
         let cx = Context::new(worktree, &compose);
+        cx.resolver.unchanged(Some(&lock));
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
         match &request.round {
             Some(round) if config_moved || !rename_errors.is_empty() => round.withdraw(),

@@ -54,8 +54,7 @@ fn job(service: &Service, program: &str, resolver: &Resolver<'_>) -> Result<Job,
             "add \"scripts\" to `contained.allow`, or use env_file",
         ));
     }
-    let (export, base) = (resolver.export()?, resolver.git.base());
-    export.complete(resolver.git)?;
+    let (export, base) = (resolver.whole_export()?, resolver.git.base());
     let mut job = Job::new(locate(program, export, base)?, service.timeouts.script)
         .env("PATH", sys::env::search_path())
         .env("HOME", sys::trust::home())

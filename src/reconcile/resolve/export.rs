@@ -1,5 +1,6 @@
 //! A copy of the target commit in a private folder, in which compose resolves stacks before the
-//! working tree changes. Untracked files of the working tree (`.env`, secrets) are linked in.
+//! working tree changes. Untracked files of the working tree (`.env`, secrets) are linked in. It
+//! starts empty and grows by what stacks ask for, so that its cost is not that of the repository.
 
 mod external;
 mod filtered;
@@ -8,11 +9,13 @@ pub mod links;
 pub mod needed;
 pub mod selection;
 pub mod surroundings;
+mod trail;
 
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fs, io};
 
 use super::env_file::BYTES_MAX;
 use super::spec::StackSpec;
@@ -25,7 +28,7 @@ use crate::sys::overlap::overlap;
 use crate::sys::temp::TempDir;
 use filtered::Filters;
 use links::Links;
-use selection::{Selection, is_exportable, is_yaml, is_yaml_or_env};
+use selection::{file_name, is_yaml, is_yaml_or_env};
 use surroundings::Surroundings;
 
 /// The suffix that marks an executable file in [`Export::mount_ids`].
@@ -39,8 +42,19 @@ pub struct Export {
     top: PathBuf,
     listing: Arc<Listing>,
     links: Links,
+    /// The paths of the index, which are not linked in.
+    tracked: Tracked,
+    state_dir: PathBuf,
+    /// The folders that are laid out.
+    folders: RefCell<BTreeSet<PathBuf>>,
     /// The real paths of the untracked files that are linked in.
-    untracked: Vec<PathBuf>,
+    untracked: RefCell<Vec<PathBuf>>,
+    /// True once it has every file that compose could read for any stack.
+    is_wide: Cell<bool>,
+    /// The paths that were looked up for the present stack, as [`Export::entry`] notes them.
+    looked_up: RefCell<BTreeSet<String>>,
+    /// True if the present stack may depend on any path.
+    needs_all: Cell<bool>,
     filters: Filters,
     _space: TempDir,
 }
@@ -57,18 +71,16 @@ pub struct Opened {
 }
 
 impl Export {
-    /// Exports `target` below `parent`. The folder has the same name as the working tree, because
-    /// compose names a project after it, and the same neighbours. `listing` has the files of the
-    /// target, if they are known; `selection` has the names that compose reads first.
+    /// Begins an export of `target` below `parent`. The folder has the same name as the working
+    /// tree, because compose names a project after it, and the same neighbours. `listing` has the
+    /// files of the target, if they are known.
     ///
     /// # Errors
-    /// The repository is not trusted, git cannot read the commit, the files cannot be written, or
-    /// compose may read too many of them.
+    /// The repository is not trusted, git cannot read the commit, or the files cannot be written.
     pub fn make(
         git: &Git<'_>,
         target: &Commit,
         listing: Option<Arc<Listing>>,
-        selection: Selection,
         parent: &Path,
         state_dir: &Path,
     ) -> Result<Export, Problem> {
@@ -81,8 +93,11 @@ impl Export {
         let space = TempDir::create_in(parent).map_err(fail)?;
         let surroundings = Surroundings::make(space.path(), git.top()).map_err(fail)?;
         let root = surroundings.place(git.top());
-        let links = Links::new(git.top(), &root, space.path());
-        let mut export = Export {
+        let mut links = Links::new(git.top(), &root, space.path());
+        Files::OWN.create_dirs(links.placeholders()).map_err(fail)?;
+        let (read, tracked) = overlap(|| links.read(git, &listing), || git::tracked::list(git));
+        read?;
+        let export = Export {
             commit: target.clone(),
             filters: Filters::new(&root, &target.tree, Arc::clone(&listing)),
             root,
@@ -90,19 +105,19 @@ impl Export {
             top: git.top().to_path_buf(),
             listing,
             links,
-            untracked: Vec::new(),
+            tracked: tracked?,
+            state_dir: state_dir.to_path_buf(),
+            folders: RefCell::default(),
+            untracked: RefCell::default(),
+            is_wide: Cell::new(false),
+            looked_up: RefCell::default(),
+            needs_all: Cell::new(false),
             _space: space,
         };
-        let (written, tracked) = overlap(
-            || {
-                export
-                    .write_folders_and_links(git)
-                    .and_then(|()| export.write_files(git, selection))
-            },
-            || git::tracked::list(git),
-        );
-        written.map_err(|error| error.into_problem(parent))?;
-        export.link_untracked(&tracked?, state_dir).map_err(fail)?;
+        export.lay_out(Path::new("")).map_err(fail)?;
+        // They decide how the other files are written.
+        let attributes = |entry: &TreeEntry<'_>| file_name(entry.path) == ".gitattributes";
+        export.write_more(git, &Vec::from_iter(export.listing.entries().filter(attributes)))?;
         Ok(export)
     }
 
@@ -114,11 +129,6 @@ impl Export {
     /// The folders around the export.
     pub fn surroundings(&self) -> &Surroundings {
         &self.surroundings
-    }
-
-    /// The entry of the commit at `path`.
-    pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
-        self.listing.entry(path)
     }
 
     /// The object id of each of `paths` that the commit has.
@@ -188,7 +198,7 @@ impl Export {
             return Some(self.surroundings.to_host_path(file));
         };
         let path = self.links.on_host(inside);
-        let is_linked_in = self.untracked.iter().any(|real| path.starts_with(real));
+        let is_linked_in = self.untracked.borrow().iter().any(|real| path.starts_with(real));
         (is_linked_in || path.starts_with(state_dir)).then_some(path)
     }
 
@@ -197,49 +207,17 @@ impl Export {
         &self.links
     }
 
-    fn link_untracked(&mut self, tracked: &Tracked, state_dir: &Path) -> io::Result<()> {
-        let mut folders = vec![PathBuf::new()];
-        // A submodule that renew does not follow stays empty, even if somebody checked it out.
-        let own = self.listing.entries().filter(|entry| entry.kind == EntryKind::Folder);
-        folders.extend(own.map(|entry| entry.path.into()));
-        while let Some(folder) = folders.pop() {
-            let Ok(present) = fs::read_dir(self.top.join(&folder)) else { continue };
-            for entry in present.flatten() {
-                let path = folder.join(entry.file_name());
-                let real = self.top.join(&path);
-                let place = self.root.join(&path);
-                // Submodules have a `.git` too.
-                let is_internal = entry.file_name() == ".git" || real == state_dir;
-                let in_target = path.to_str().and_then(|path| self.listing.entry(path));
-                let is_exported = in_target.is_some_and(|entry| is_exportable(&entry));
-                if is_internal || is_exported || place.symlink_metadata().is_ok() {
-                    continue;
-                }
-                if !tracked.has(&path) {
-                    Files::OWN.create_dirs(&self.root.join(&folder))?;
-                    Files::OWN.link(&real, &place)?;
-                    self.untracked.push(real);
-                } else if in_target.is_none() && entry.file_type()?.is_dir() {
-                    // Git leaves the untracked files of a folder that the commit removes.
-                    folders.push(path);
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// Starts to watch which files of the export, and which untracked files, are opened.
     ///
     /// # Errors
     /// A limit of inotify(7) is reached.
     pub fn watch(&self) -> io::Result<OpenWatch> {
         let mut watch = OpenWatch::start()?;
-        watch.add(&self.root)?;
         watch.add(self.links.placeholders())?;
-        for folder in self.listing.entries().filter(is_folder) {
-            watch.add(&self.root.join(folder.path))?;
+        for folder in self.folders.borrow().iter() {
+            watch.add(&self.root.join(folder))?;
         }
-        for real in &self.untracked {
+        for real in self.untracked.borrow().iter() {
             // This fails for a dangling link, or for a file that compose cannot read either.
             let _ = watch.add(real);
         }
@@ -257,7 +235,7 @@ impl Export {
         let mut classified = Opened::default();
         for path in opened {
             if let Some(link) = self.links.link_to_placeholder(path) {
-                classified.escaping.insert(link.to_owned());
+                classified.escaping.insert(link);
                 continue;
             }
             match path.strip_prefix(&self.root) {
@@ -284,7 +262,7 @@ impl Export {
                 opened.tracked.insert(entry.path.to_owned());
             }
         }
-        for real in &self.untracked {
+        for real in self.untracked.borrow().iter() {
             if real.is_file() && is_yaml_or_env(&real.to_string_lossy()) {
                 opened.untracked.insert(real.clone());
             }

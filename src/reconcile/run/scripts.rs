@@ -166,8 +166,7 @@ impl<'a> Scripts<'a> {
             let message = format!("{key} {} {what}", self.label(path));
             Err(Problem::setup(reason, message, resolution))
         };
-        let export = self.cx.resolver.export()?;
-        export.complete(self.cx.git)?;
+        let export = self.cx.resolver.whole_export()?;
         // Links are followed as in the working tree, so the script runs from its real directory.
         let path = export.links().inside(&self.cx.git.base().join(path))?;
         export.refuse_submodule(&path)?;

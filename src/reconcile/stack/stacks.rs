@@ -71,7 +71,7 @@ impl Stacks {
                 env_problem.is_none()
                     && cached.spec == spec.key_text()
                     && (service.contained.is_none() || cached.reached.is_some())
-                    && cached.is_valid(&resolver.key(&spec, &env), now)
+                    && resolver.is_current(cached, &spec, &env, now)
             });
             let run_compose = || {
                 let resolved = resolver.resolve(&spec, &env, now)?;

@@ -122,6 +122,25 @@ fn a_settled_round_makes_each_request_once() {
 }
 
 #[test]
+fn the_daemon_compares_all_stacks_with_a_commit_once() {
+    let Some(sandbox) = settled_host(STACKS, 2) else { return };
+    let gits = sandbox.records_git_calls();
+    sandbox.commit(&[("README", "Other words")], "Nothing that a stack reads");
+    sandbox.forget_started();
+    let (daemon, trace) = Trace::of(&sandbox, "run");
+    let daemon = Running::start(daemon);
+    wait_for_round(&sandbox);
+    daemon.terminate();
+    daemon.finish().expect(0);
+    assert_eq!(sandbox.started(), []);
+    let calls = fs::read_to_string(gits).unwrap();
+    for verb in [" ls-remote ", " ls-tree "] {
+        assert_eq!(calls.matches(verb).count(), 1, "{calls}");
+    }
+    assert_eq!(trace.with(".0.json~"), [""; 0], "no model is written again");
+}
+
+#[test]
 fn a_run_with_work_asks_the_remote_and_the_engine_again() {
     let Some(sandbox) = settled_host(3, 1) else { return };
     let stopped = sandbox.fill("SANDBOX-1-web1-1");

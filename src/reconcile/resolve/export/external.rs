@@ -123,8 +123,8 @@ impl Export {
 
     /// Returns true if the commit has files at or below `path`, and none of them gets checked out.
     fn is_left_out(&self, path: &Path) -> bool {
-        let leaves = self.listing.entries().filter(|entry| entry.kind != EntryKind::Folder);
-        let mut below = leaves.filter(|entry| Path::new(entry.path).starts_with(path)).peekable();
+        let leaves = self.listing.within(path).filter(|entry| entry.kind != EntryKind::Folder);
+        let mut below = leaves.peekable();
         below.peek().is_some() && below.all(|entry| entry.kind == EntryKind::LeftOut)
     }
 
@@ -139,23 +139,19 @@ impl Export {
         if let Some(file) = failed.iter().find(|file| Path::new(file).starts_with(path)) {
             return Err(Unsupported::Filter(file.clone()).problem());
         }
-        for entry in self.empty_submodules() {
-            if Path::new(entry.path).starts_with(path) || path.starts_with(entry.path) {
-                return Err(self.explain(&Unsupported::Submodule(entry.path.to_owned())));
-            }
+        let above = path.ancestors().filter_map(|above| self.listing.entry(above.to_str()?));
+        match above.chain(self.listing.within(path)).find(|it| it.kind == EntryKind::Submodule) {
+            Some(entry) => Err(self.explain(&Unsupported::Submodule(entry.path.to_owned()))),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// The first LFS pointer at or below `path`.
     fn first_lfs_pointer(&self, git: &Git<'_>, path: &str) -> Result<Option<String>, Problem> {
         let mut not_exported: Vec<TreeEntry<'_>> = Vec::new();
-        for entry in self.listing.entries() {
+        for entry in self.listing.within(Path::new(path)) {
             let is_file = matches!(entry.kind, EntryKind::File | EntryKind::Program);
-            if !is_file
-                || entry.size > POINTER_BYTES_MAX
-                || !Path::new(entry.path).starts_with(path)
-            {
+            if !is_file || entry.size > POINTER_BYTES_MAX {
                 continue;
             }
             match read_bounded(&self.root.join(entry.path), POINTER_BYTES_MAX) {
@@ -180,12 +176,8 @@ impl Export {
         if let Some(name) = self.filters.failed().iter().find(|name| text.contains(&place(name))) {
             return Some(Unsupported::Filter(name.clone()));
         }
-        let mut submodules = self.empty_submodules();
+        let mut submodules = self.listing.entries().filter(|it| it.kind == EntryKind::Submodule);
         let named = submodules.find(|entry| text.contains(&format!("{}/", place(entry.path))))?;
         Some(Unsupported::Submodule(named.path.to_owned()))
-    }
-
-    fn empty_submodules(&self) -> impl Iterator<Item = TreeEntry<'_>> {
-        self.listing.entries().filter(|entry| entry.kind == EntryKind::Submodule)
     }
 }

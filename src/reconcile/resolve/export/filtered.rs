@@ -34,12 +34,17 @@ impl Filters {
         Filters { root, tree, listing, in_use: Cell::new(false), done, failed }
     }
 
+    /// Returns true if attributes were found that may change files on checkout.
+    pub(super) fn are_in_use(&self) -> bool {
+        self.in_use.get()
+    }
+
     /// The files whose filter has failed so far.
     pub(super) fn failed(&self) -> Ref<'_, BTreeSet<String>> {
         self.failed.borrow()
     }
 
-    /// Filters those of the newly written `files` whose names suggest that compose reads them.
+    /// Filters those of the written `files` whose names suggest that compose reads them.
     pub(super) fn apply(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
         let attributes = self.concatenate(|path| file_name(path) == ".gitattributes");
         if !git::filtered::may_filter(git, &attributes) {
@@ -90,8 +95,7 @@ impl Filters {
         if !self.in_use.get() {
             return Ok(());
         }
-        let exportable = self.listing.entries().filter(is_exportable);
-        let below = exportable.filter(|entry| Path::new(entry.path).starts_with(folder));
+        let below = self.listing.within(folder).filter(is_exportable);
         for files in below.collect::<Vec<_>>().chunks(FILES_AT_ONCE) {
             let files = files.iter().map(|entry| (entry.path, *entry)).collect();
             for (path, content) in git::filtered::contents(git, &self.tree, &files)? {

@@ -1,12 +1,15 @@
 //! Follows the symbolic links of a commit as the kernel would in the working tree. Reads the
 //! content of no file of the host.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
+use crate::git::{EntryKind, Git, Listing};
 use crate::problem::{Cause, Problem};
 use crate::sys::beneath::Beneath;
 use crate::sys::files::Files;
@@ -37,7 +40,7 @@ pub struct Links {
     targets: BTreeMap<PathBuf, PathBuf>,
     /// The links that lead out of the tree. Each is exported as a link to its own empty
     /// placeholder, so that nothing outside is read and an attempt can be traced to the link.
-    escaping: Vec<String>,
+    escaping: RefCell<Vec<String>>,
 }
 
 impl Links {
@@ -46,7 +49,20 @@ impl Links {
         // `space` mirrors the root of the host, which has no entry of this name.
         let placeholders = space.join("renew~outside");
         let (top, copy) = (top.to_path_buf(), copy.to_path_buf());
-        Links { top, copy, placeholders, targets: BTreeMap::new(), escaping: Vec::new() }
+        Links { top, copy, placeholders, targets: BTreeMap::new(), escaping: RefCell::default() }
+    }
+
+    /// Adds the links of a commit.
+    ///
+    /// # Errors
+    /// Fails if git cannot read them.
+    pub fn read(&mut self, git: &Git<'_>, listing: &Listing) -> Result<(), Problem> {
+        let links = listing.entries().filter(|entry| entry.kind == EntryKind::Link);
+        let links: Vec<_> = links.filter(|link| link.size <= PATH_BYTES_MAX as u64).collect();
+        git.contents(&links, |entry, text| {
+            self.add(entry.path, Path::new(OsStr::from_bytes(text)));
+            Ok(())
+        })
     }
 
     /// Adds a link and its target.
@@ -59,22 +75,25 @@ impl Links {
         self.targets.keys().map(PathBuf::as_path)
     }
 
-    /// Writes the links. A link that stays in the tree points to the same path in the export.
+    /// Writes the missing links of one folder. A link that stays in the tree points to the same
+    /// path in the export.
     ///
     /// # Errors
-    /// The errors of mkdir(2) and symlink(2).
-    pub fn write(&mut self, beneath: &mut Beneath) -> io::Result<()> {
-        Files::OWN.create_dirs(&self.placeholders)?;
-        for link in self.targets.keys() {
+    /// The errors of open(2) and symlink(2).
+    pub fn write_in(&self, folder: &Path, beneath: &mut Beneath) -> io::Result<()> {
+        let later = self.targets.range(folder.to_path_buf()..).map(|(link, _)| link);
+        let below = later.take_while(|link| link.starts_with(folder));
+        let mut escaping = self.escaping.borrow_mut();
+        for link in below.filter(|it| it.parent() == Some(folder) && !self.copy.join(it).is_symlink()) {
             match self.destination(link) {
                 Destination::Inside(path) => beneath.link(link, &self.copy.join(path))?,
                 Destination::Outside { to, .. } => {
-                    let place = self.placeholders.join(self.escaping.len().to_string());
+                    let place = self.placeholders.join(escaping.len().to_string());
                     if to.is_file() {
                         Files::OWN.write(&place, b"")?;
                     }
                     beneath.link(link, &place)?;
-                    self.escaping.push(link.to_string_lossy().into_owned());
+                    escaping.push(link.to_string_lossy().into_owned());
                 }
             }
         }
@@ -87,10 +106,10 @@ impl Links {
     }
 
     /// The link that points to the placeholder at `place`.
-    pub fn link_to_placeholder(&self, place: &Path) -> Option<&str> {
+    pub fn link_to_placeholder(&self, place: &Path) -> Option<String> {
         let number =
             place.strip_prefix(&self.placeholders).ok()?.to_str()?.parse::<usize>().ok()?;
-        self.escaping.get(number).map(String::as_str)
+        self.escaping.borrow().get(number).cloned()
     }
 
     fn destination(&self, path: &Path) -> Destination {
@@ -99,7 +118,7 @@ impl Links {
 
     /// The target of a link. Skips impossibly long paths: a compose file may name one, and each of
     /// its ancestors is looked up.
-    fn target_of(&self, link: &Path) -> Option<&PathBuf> {
+    pub(super) fn target_of(&self, link: &Path) -> Option<&PathBuf> {
         if link.as_os_str().len() < PATH_BYTES_MAX { self.targets.get(link) } else { None }
     }
 
@@ -161,9 +180,9 @@ impl Links {
     /// The problem to report if compose tried to read through a link out of the tree: one that it
     /// `opened`, or else one that its error `message` mentions.
     pub fn escape_problem(&self, opened: &BTreeSet<String>, message: &str) -> Option<Problem> {
-        let link = opened.first().or_else(|| {
-            self.escaping.iter().find(|link| mentions(message, &self.copy.join(link)))
-        })?;
+        let escaping = self.escaping.borrow();
+        let mentioned = || escaping.iter().find(|link| mentions(message, &self.copy.join(link)));
+        let link = opened.first().or_else(mentioned)?;
         self.inside(Path::new(link)).err()
     }
 }

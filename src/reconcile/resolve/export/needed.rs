@@ -27,11 +27,10 @@ pub fn supply(export: &Export, git: &Git<'_>, files: &BTreeSet<PathBuf>) -> Resu
     }
     let entries: Vec<_> =
         files.iter().filter_map(|file| file_of_commit(export, file, &export.root)).collect();
-    let lacking: Vec<_> = entries.iter().copied().filter(|entry| export.lacks(entry)).collect();
-    export.write_more(git, &lacking)?;
+    let has_written = export.write_more(git, &entries)?;
     let has_filtered = export.filters.apply_to(git, &entries)?;
     entries.iter().try_for_each(|entry| export.check_readable(entry.path))?;
-    Ok(has_filtered || !lacking.is_empty())
+    Ok(has_filtered || has_written)
 }
 
 /// Relinks the mirror wherever a link of the host leads one of the `files` to a file of the commit.

@@ -48,22 +48,26 @@ impl Resolver<'_> {
         spec: &StackSpec,
         opened: &Opened,
         named: &BTreeSet<PathBuf>,
-        on_host: BTreeSet<PathBuf>,
+        surveyed: Surveyed,
         model: &Value,
     ) -> Vec<(PathBuf, Stamp)> {
         let mounted = referenced_files::mounted(model);
         let mut paths = referenced_files::without_mounted(&opened.untracked, model);
         let dotenv = self.git.top().join(spec.folder()).join(".env");
-        for path in named.iter().cloned().chain([dotenv]) {
+        let scanned = named.iter().cloned().chain([dotenv]).filter(|path| !mounted.contains(path));
+        // Compose reads these even if they are mounted, and follows the links of the commit.
+        let inside = surveyed.all.iter().filter_map(|path| self.git.inside(path));
+        let ends = inside.filter_map(|path| export.links().inside(path).ok());
+        for path in scanned.chain(ends.map(|end| self.git.top().join(end))) {
             let relative = path.strip_prefix(self.git.top()).ok().and_then(Path::to_str);
             let is_tracked = relative.is_some_and(|path| export.entry(path).is_some());
             // The stamp of a device changes with every write to it.
             let is_plain = fs::metadata(&path).map_or(true, |meta| meta.is_file());
-            if is_plain && !is_tracked && !mounted.contains(&path) {
+            if is_plain && !is_tracked {
                 paths.insert(path);
             }
         }
-        paths.extend(on_host);
+        paths.extend(surveyed.on_host);
         paths.into_iter().map(|path| (path.clone(), Stamp::of(&path))).collect()
     }
 

@@ -1,11 +1,12 @@
 //! Finds the paths that the files and links of a stack lead to. Changes only the export.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::detour::Detour;
 use super::host_files::Surveyed;
-use super::survey::{Authors, NamedFiles, Reached, Survey};
+use super::survey::{Authors, Lead, NamedFiles, Reached, Survey};
 use crate::docker::compose::Scope;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
@@ -112,16 +113,31 @@ impl Resolver<'_> {
         )
     }
 
-    /// Runs `ask` on a survey of the export. A problem names the paths of the working tree.
+    /// Runs `ask` on a survey of the export, which gets the files as the survey comes to them. A
+    /// problem names the paths of the working tree.
     fn with_survey<T>(
         &self,
         export: &Export,
         scope: Scope,
         ask: impl FnOnce(&Survey<'_>) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
-        let survey =
-            Survey { compose: self.compose, scope, root: real(export.root()), temp: self.temp() };
-        ask(&survey).map_err(|problem| {
+        let failure = OnceCell::new();
+        let on_lead = &|lead: Lead<'_>| {
+            let written = match lead {
+                _ if failure.get().is_some() => return,
+                Lead::To(path) => export.provide(self.git, &[path.to_path_buf()]).map(drop),
+                Lead::Unknown => self.widen(export),
+            };
+            if let Err(problem) = written {
+                failure.get_or_init(|| problem);
+            }
+        };
+        let (compose, root, temp) = (self.compose, real(export.root()), self.temp());
+        let answer = ask(&Survey { compose, scope, root, temp, on_lead });
+        if let Some(problem) = failure.into_inner() {
+            return Err(problem);
+        }
+        answer.map_err(|problem| {
             let message = export.surroundings().to_host(&problem.message);
             problem.with_message(message)
         })

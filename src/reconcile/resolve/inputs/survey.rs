@@ -53,6 +53,17 @@ pub struct Survey<'a> {
     pub root: PathBuf,
     /// The folder for temporary files.
     pub temp: &'a Path,
+    /// Hears of each lead before the survey goes on, so that it can put files in place.
+    pub on_lead: &'a dyn Fn(Lead<'_>),
+}
+
+/// Where the files of a stack lead compose.
+#[derive(Clone, Copy)]
+pub enum Lead<'p> {
+    /// To this path, which need not exist.
+    To(&'p Path),
+    /// To files that the survey cannot tell.
+    Unknown,
 }
 
 /// The paths that a survey has found so far.
@@ -131,11 +142,11 @@ impl Survey<'_> {
         while !open.is_empty() {
             found.refuse_special()?;
             if !self.load_documents(&open, &mut texts)? {
-                let why = "compose cannot parse them one by one";
-                return match authors {
-                    Authors::Trusted => Ok(found),
-                    Authors::Contained => Err(inconclusive(&self.scope, why)),
-                };
+                if authors == Authors::Contained {
+                    return Err(inconclusive(&self.scope, "compose cannot parse them one by one"));
+                }
+                (self.on_lead)(Lead::Unknown);
+                return Ok(found);
             }
             for part in std::mem::take(&mut open) {
                 if seen.insert(part.clone()) {
@@ -186,6 +197,9 @@ impl Survey<'_> {
         let Some(used) = extends.as_str().or(extends["service"].as_str()) else {
             return Vec::new();
         };
+        if part.has_own_variables && used.contains('$') {
+            (self.on_lead)(Lead::Unknown);
+        }
         let template = Some((plain(used), user.to_owned()));
         let Some(file) = extends["file"].as_str() else {
             return vec![Part { template, ..part.clone() }];
@@ -250,6 +264,7 @@ impl Survey<'_> {
         }
         let mut existing = Vec::new();
         for place in places.into_iter().filter(|place| place != Path::new("/dev/null")) {
+            (self.on_lead)(Lead::To(&place));
             found.files.entry(place.clone()).or_default().insert(user.to_owned());
             match fs::canonicalize(&place) {
                 Ok(end) => {
@@ -262,6 +277,7 @@ impl Survey<'_> {
             }
         }
         if is_guess {
+            (self.on_lead)(Lead::Unknown);
             outside = vec![PathBuf::from("/")];
         }
         for path in outside {
@@ -304,6 +320,12 @@ impl Survey<'_> {
             let Some(parsed) = output[format!("{KEY_PREFIX}{number}")].as_array() else {
                 return Ok(false);
             };
+            // Paths may contain the name of the project, which `name_line` can miss.
+            let has_other_name = |it: &Value| it["name"].is_string() && it["name"] != output["name"];
+            let may_name = self.scope.project.is_none() && self.scope.files.contains(&key.0);
+            if may_name && parsed.iter().any(has_other_name) {
+                (self.on_lead)(Lead::Unknown);
+            }
             texts.entry(key).or_default().extend(parsed.iter().cloned());
         }
         Ok(true)
