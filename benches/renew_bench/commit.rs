@@ -33,7 +33,12 @@ pub fn measure(table: &mut Table) {
     table.ratio("  the README, times the bump by hand", few.readme, few.by_hand, Some(1.5));
     let Some(many) = costs(table, 400) else { return };
     let beyond = many.bump.saturating_sub(many.settled);
-    table.ratio("  the bump less a settled sync, times by hand among 60", beyond, few.by_hand, Some(4.0));
+    table.ratio(
+        "  the bump less a settled sync, times by hand among 60",
+        beyond,
+        few.by_hand,
+        Some(4.0),
+    );
 }
 
 fn costs(table: &mut Table, stacks: usize) -> Option<Costs> {
@@ -82,7 +87,10 @@ fn running(stacks: usize) -> Option<Host> {
         files.push((beside("app.env"), format!("STACK={n}\n")));
         for other in 2..FILES_EACH {
             let folder = ["conf", "docs"][other % 2];
-            files.push((beside(&format!("{folder}/{other}.txt")), format!("{n} {other}\n").repeat(50)));
+            files.push((
+                beside(&format!("{folder}/{other}.txt")),
+                format!("{n} {other}\n").repeat(50),
+            ));
         }
     }
     let files: Vec<(&str, &str)> = files.iter().map(|(path, text)| (&**path, &**text)).collect();

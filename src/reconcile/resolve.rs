@@ -139,7 +139,18 @@ impl<'a> Resolver<'a> {
         sha256(&format!("({}) {env_hash}{more}{sparse}", parts.join(", ")))
     }
 
-    /// Resolves one stack with compose.
+    /// Puts the folder of a stack into the export. From now on, every path of the commit that is
+    /// looked up counts as an input of that stack, and no earlier one does.
+    ///
+    /// # Errors
+    /// The target cannot be exported.
+    pub fn begin_stack(&self, spec: &StackSpec) -> Result<(), Problem> {
+        let export = self.export()?;
+        export.forget_lookups();
+        self.with_repair(&mut || export.provide_stack(self.git, spec))
+    }
+
+    /// Resolves one stack with compose, after [`Resolver::begin_stack`].
     ///
     /// # Errors
     /// The target cannot be exported, or compose cannot resolve it.
@@ -161,8 +172,6 @@ impl<'a> Resolver<'a> {
         now: DateTime<Utc>,
     ) -> Result<Resolved, Problem> {
         let key = self.key(spec, env);
-        export.begin_stack();
-        export.provide_stack(self.git, spec)?;
         let copy = env.copy_below(&self.temp)?;
         let scope = self.scope(export, spec, copy.as_ref())?;
         let (detour, surveyed) = self.prepare_inputs(export, spec, &scope)?;

@@ -55,7 +55,8 @@ impl Resolver<'_> {
         let mut earlier = footprint::all(state).filter(|one| one.tree != *tree).peekable();
         if earlier.peek().is_some() {
             let listing = self.revision.listing.clone();
-            let listing = listing.map_or_else(|| git::tree::list(self.git, tree).map(Arc::new), Ok)?;
+            let listing =
+                listing.map_or_else(|| git::tree::list(self.git, tree).map(Arc::new), Ok)?;
             // A mounted folder keeps its id when a submodule in it can no longer be had.
             for one in earlier.filter(|_| listing.is_whole()) {
                 if self.hash(&one, &listing) == one.sha256 {
@@ -63,7 +64,8 @@ impl Resolver<'_> {
                 }
             }
         }
-        if let Some(Err(problem)) = lock.map(|it| footprint::save_unchanged(state, it, &unchanged)) {
+        if let Some(Err(problem)) = lock.map(|it| footprint::save_unchanged(state, it, &unchanged))
+        {
             log::debug!("{problem}");
         }
         Ok(unchanged)

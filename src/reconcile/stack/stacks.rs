@@ -84,7 +84,9 @@ impl Stacks {
                 (Some(problem), _) => Err(problem.clone()),
                 (None, Some(cached)) => Ok(cached),
                 (None, None) => clients
-                    .while_prefetching_info(run_compose)
+                    .while_prefetching_info(|| {
+                        resolver.begin_stack(&spec).and_then(|()| run_compose())
+                    })
                     .inspect(|fresh| cache(state, lock, index, fresh)),
             };
             let resolved = match result {

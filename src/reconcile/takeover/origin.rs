@@ -119,6 +119,7 @@ impl Origin {
         let revision = Revision { commit, listing: None, services: &cx.config.services };
         let resolver =
             Resolver::new(cx.git, cx.worktree.repository, revision, &compose, temp, skip);
+        resolver.begin_stack(&stack.spec)?;
         resolver.reuse_version(&stack.resolved);
         let resolved = resolver.resolve(&stack.spec, env, cx.clients.clock.now())?;
         let stack = Stack::with_hashed_inputs(stack.spec.clone(), resolved);

@@ -151,8 +151,8 @@ fn push(sandbox: &Sandbox, author: &Path) {
 fn history(seed: u64, rounds: usize) {
     let Some(sandbox) = Sandbox::open() else { return };
     let (mut random, author) = (Random(seed), sandbox.root().join("author"));
-    let mut services =
-        STACKS.map(|(name, file)| json!({ "name": name, "compose_files": [file], "mode": "observe" }));
+    let mut services = STACKS
+        .map(|(name, file)| json!({ "name": name, "compose_files": [file], "mode": "observe" }));
     if seed % 2 == 1 {
         services[1]["contained"] = json!({});
     }

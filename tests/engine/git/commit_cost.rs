@@ -32,8 +32,7 @@ fn grow_to(sandbox: &Sandbox, before: usize, stacks: usize) {
         let [file, conf] = ["compose.yaml", "conf/site"].map(|it| format!("SANDBOX-{n}/{it}"));
         sandbox.commit(&[(&file, &stack(n, 1)), (&conf, "a site")], "A stack");
     }
-    let service =
-        |n| json!({ "name": format!("s{n}"), "compose_files": [format!("SANDBOX-{n}/compose.yaml")] });
+    let service = |n| json!({ "name": format!("s{n}"), "compose_files": [format!("SANDBOX-{n}/compose.yaml")] });
     sandbox.config((0..stacks).map(service).collect());
     sandbox.renew(["sync"]).expect(0);
 }

@@ -35,7 +35,8 @@ impl Export {
     pub fn provide_stack(&self, git: &Git<'_>, spec: &StackSpec) -> Result<(), Problem> {
         let mut wanted = Vec::new();
         if let Ok(folder) = self.links.inside(&spec.folder()) {
-            let is_beside = |entry: &TreeEntry<'_>| Path::new(entry.path).parent() == Some(&*folder);
+            let is_beside =
+                |entry: &TreeEntry<'_>| Path::new(entry.path).parent() == Some(&*folder);
             wanted.extend(self.listing.within(&folder).filter(is_exportable).filter(is_beside));
         }
         if !fits(&wanted, BESIDE) {

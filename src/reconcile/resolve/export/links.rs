@@ -84,7 +84,9 @@ impl Links {
         let later = self.targets.range(folder.to_path_buf()..).map(|(link, _)| link);
         let below = later.take_while(|link| link.starts_with(folder));
         let mut escaping = self.escaping.borrow_mut();
-        for link in below.filter(|it| it.parent() == Some(folder) && !self.copy.join(it).is_symlink()) {
+        for link in
+            below.filter(|it| it.parent() == Some(folder) && !self.copy.join(it).is_symlink())
+        {
             match self.destination(link) {
                 Destination::Inside(path) => beneath.link(link, &self.copy.join(path))?,
                 Destination::Outside { to, .. } => {

@@ -11,7 +11,7 @@ use crate::sys::path::follow_links;
 
 impl Export {
     /// Forgets the paths of the stack before.
-    pub fn begin_stack(&self) {
+    pub fn forget_lookups(&self) {
         self.looked_up.take();
         self.needs_all.set(false);
     }

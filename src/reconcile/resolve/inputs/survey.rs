@@ -321,7 +321,8 @@ impl Survey<'_> {
                 return Ok(false);
             };
             // Paths may contain the name of the project, which `name_line` can miss.
-            let has_other_name = |it: &Value| it["name"].is_string() && it["name"] != output["name"];
+            let has_other_name =
+                |it: &Value| it["name"].is_string() && it["name"] != output["name"];
             let may_name = self.scope.project.is_none() && self.scope.files.contains(&key.0);
             if may_name && parsed.iter().any(has_other_name) {
                 (self.on_lead)(Lead::Unknown);

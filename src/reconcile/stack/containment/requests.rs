@@ -42,7 +42,8 @@ pub fn asked_for(
     for files in &service.stacks {
         let given = service.env_file.clone().filter(|file| file.is_file());
         let scope = scope_in_tree(service, files, &here, given);
-        let mut survey = Survey { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
+        let mut survey =
+            Survey { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
         survey.checked_files(Authors::Contained)?;
         let (text, _) = compose.config(&survey.scope, DEADLINE)?;
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
