@@ -5,9 +5,10 @@ pub mod encrypted;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
+mod footprint;
 pub(crate) mod inputs;
 pub mod profiles;
-mod reuse;
+pub mod reuse;
 pub mod secrets;
 pub mod spec;
 mod unset_uses;
@@ -80,7 +81,7 @@ pub struct Resolver<'a> {
 pub struct ResolverMemory {
     export: OnceCell<Export>,
     version: OnceCell<String>,
-    /// Cache of [`Resolver::unchanged`].
+    /// Cache of [`reuse::unchanged`].
     pub unchanged: OnceCell<Arc<BTreeSet<String>>>,
     /// The results of `env_command`, by service.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
@@ -146,7 +147,7 @@ impl<'a> Resolver<'a> {
     /// The target cannot be exported.
     pub fn begin_stack(&self, spec: &StackSpec) -> Result<(), Problem> {
         let export = self.export()?;
-        export.forget_lookups();
+        export.trail().clear();
         self.with_repair(&mut || export.provide_stack(self.git, spec))
     }
 
@@ -171,7 +172,7 @@ impl<'a> Resolver<'a> {
         env: &Env,
         now: DateTime<Utc>,
     ) -> Result<Resolved, Problem> {
-        let key = self.key(spec, env);
+        let (key, tree) = (self.key(spec, env), &self.revision.commit.tree);
         let copy = env.copy_below(&self.temp)?;
         let scope = self.scope(export, spec, copy.as_ref())?;
         let (detour, surveyed) = self.prepare_inputs(export, spec, &scope)?;
@@ -225,7 +226,7 @@ impl<'a> Resolver<'a> {
             encrypted: encrypted::by_service(view, &all_texts),
             env_sha256: env.sha256().map(str::to_owned),
             // Last, because the other fields look up paths.
-            footprint: self.footprint(export, spec, &mounted.all),
+            footprint: footprint::take(self.git, export, tree, spec, &mounted.all),
             model,
         })
     }

@@ -19,6 +19,7 @@ use crate::reconcile::clients::engine_snapshot::LatestEngineSnapshot;
 use crate::reconcile::clients::freshness::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
+use crate::reconcile::resolve::reuse;
 use crate::reconcile::run::Run;
 use crate::reconcile::source::fetch::Fetched;
 use crate::reconcile::source::path_owners::Ownership;
@@ -160,7 +161,7 @@ impl Round {
             choice,
             ownership: cx.worktree.ownership().clone(),
             directories: cx.directories(),
-            unchanged: Arc::clone(cx.resolver.unchanged(None)),
+            unchanged: reuse::unchanged(&cx.resolver, None),
         }));
     }
 

@@ -13,6 +13,7 @@ use crate::reconcile::clients::freshness::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::Report;
+use crate::reconcile::resolve::reuse;
 use crate::reconcile::source::fetch;
 use crate::reconcile::source::open::open_or_clone;
 use crate::reconcile::source::path_owners::Ownership;
@@ -200,7 +201,7 @@ impl Pass {
             }
         };
         let cx = Context::new(worktree, &compose);
-        cx.resolver.unchanged(Some(&lock));
+        reuse::unchanged(&cx.resolver, Some(&lock));
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
         match &request.round {
             Some(round) if config_moved || !rename_errors.is_empty() => round.withdraw(),

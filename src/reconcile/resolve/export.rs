@@ -9,7 +9,7 @@ pub mod links;
 pub mod needed;
 pub mod selection;
 pub mod surroundings;
-mod trail;
+pub mod trail;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,11 +25,13 @@ use crate::sys::files::Files;
 use crate::sys::fs::text_or_empty;
 use crate::sys::open_watch::OpenWatch;
 use crate::sys::overlap::overlap;
+use crate::sys::path::follow_links;
 use crate::sys::temp::TempDir;
 use filtered::Filters;
 use links::Links;
 use selection::{file_name, is_yaml, is_yaml_or_env};
 use surroundings::Surroundings;
+use trail::Trail;
 
 /// The suffix that marks an executable file in [`Export::mount_ids`].
 pub const PROGRAM: &str = "+x";
@@ -51,10 +53,7 @@ pub struct Export {
     untracked: RefCell<Vec<PathBuf>>,
     /// True once it has every file that compose could read for any stack.
     is_wide: Cell<bool>,
-    /// The paths that were looked up for the present stack, as [`Export::entry`] notes them.
-    looked_up: RefCell<BTreeSet<String>>,
-    /// True if the present stack may depend on any path.
-    needs_all: Cell<bool>,
+    trail: Trail,
     filters: Filters,
     _space: TempDir,
 }
@@ -110,8 +109,7 @@ impl Export {
             folders: RefCell::default(),
             untracked: RefCell::default(),
             is_wide: Cell::new(false),
-            looked_up: RefCell::default(),
-            needs_all: Cell::new(false),
+            trail: Trail::default(),
             _space: space,
         };
         export.lay_out(Path::new("")).map_err(fail)?;
@@ -129,6 +127,44 @@ impl Export {
     /// The folders around the export.
     pub fn surroundings(&self) -> &Surroundings {
         &self.surroundings
+    }
+
+    /// The lookups for the stack that is being resolved.
+    pub fn trail(&self) -> &Trail {
+        &self.trail
+    }
+
+    /// The files of the commit, for a look that no stack depends on.
+    pub fn listing(&self) -> &Listing {
+        &self.listing
+    }
+
+    /// Returns true if git may have converted the files.
+    pub fn is_filtered(&self) -> bool {
+        self.filters.are_in_use()
+    }
+
+    /// The entry of the commit at `path`. The stack that is being resolved depends on the answer.
+    pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
+        self.trail.note(path, &self.listing);
+        self.listing.entry(path)
+    }
+
+    /// Looks up every step of an absolute path, in the export or on the host, through the links of
+    /// both. Returns the entries of the commit on the way.
+    pub fn follow(&self, path: &Path) -> Vec<TreeEntry<'_>> {
+        let mut met = Vec::new();
+        follow_links(&self.surroundings.to_host_path(path), |step| {
+            let inside = step.strip_prefix(&self.top).ok().and_then(Path::to_str);
+            match inside.and_then(|inside| self.entry(inside)) {
+                Some(entry) => {
+                    met.push(entry);
+                    self.links.target_of(Path::new(entry.path)).cloned()
+                }
+                None => step.read_link().ok(),
+            }
+        });
+        met
     }
 
     /// The object id of each of `paths` that the commit has.

@@ -17,6 +17,7 @@ use crate::reconcile::model::difference;
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::Env;
+use crate::reconcile::resolve::reuse::is_current;
 use crate::reconcile::resolve::spec::StackSpec;
 use crate::reconcile::source::worktree::UsedPaths;
 use crate::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
@@ -71,7 +72,7 @@ impl Stacks {
                 env_problem.is_none()
                     && cached.spec == spec.key_text()
                     && (service.contained.is_none() || cached.reached.is_some())
-                    && resolver.is_current(cached, &spec, &env, now)
+                    && is_current(resolver, cached, &spec, &env, now)
             });
             let run_compose = || {
                 let resolved = resolver.resolve(&spec, &env, now)?;

@@ -63,7 +63,7 @@ impl Export {
     /// # Errors
     /// As [`Export::make`], or compose may read too many files.
     pub fn widen(&self, git: &Git<'_>, selection: &dyn Fn() -> Selection) -> Result<(), Problem> {
-        self.needs_all.set(true);
+        self.trail.note_all();
         if !self.is_wide.get() {
             self.write_more(git, &Vec::from_iter(self.listing.entries().filter(is_folder)))?;
             self.write_selected(git, selection())?;

@@ -58,7 +58,15 @@ impl Resolver<'_> {
         // Compose reads these even if they are mounted, and follows the links of the commit.
         let inside = surveyed.all.iter().filter_map(|path| self.git.inside(path));
         let ends = inside.filter_map(|path| export.links().inside(path).ok());
-        for path in scanned.chain(ends.map(|end| self.git.top().join(end))) {
+        let targets = referenced_files::ends_of_mounts(model, "target");
+        let (doubtful, read): (Vec<_>, Vec<_>) = ends
+            .map(|end| self.git.top().join(end))
+            .partition(|end| targets.contains(end) && !end.exists());
+        // A missing file that is also a path in a container is looked for again with each commit.
+        if !doubtful.is_empty() {
+            export.trail().note_all();
+        }
+        for path in scanned.chain(read) {
             let relative = path.strip_prefix(self.git.top()).ok().and_then(Path::to_str);
             let is_tracked = relative.is_some_and(|path| export.entry(path).is_some());
             // The stamp of a device changes with every write to it.

@@ -179,7 +179,7 @@ pub fn without_mounted(opened: &BTreeSet<PathBuf>, model: &Value) -> BTreeSet<Pa
 }
 
 /// One end of all mounts: `source` or `target`.
-fn ends_of_mounts(model: &Value, end: &str) -> BTreeSet<PathBuf> {
+pub fn ends_of_mounts(model: &Value, end: &str) -> BTreeSet<PathBuf> {
     let mut paths = BTreeSet::new();
     for (_, service) in Model::new(model).services() {
         for volume in service["volumes"].as_array().into_iter().flatten() {
