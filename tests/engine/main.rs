@@ -51,6 +51,8 @@ mod folders {
     pub mod repository;
 }
 mod git {
+    pub mod cached_models;
+    pub mod commit_cost;
     pub mod repository;
     pub mod signatures;
 }

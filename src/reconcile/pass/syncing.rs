@@ -14,6 +14,7 @@ use crate::reconcile::clients::freshness::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::Report;
+use crate::reconcile::resolve::reuse;
 use crate::reconcile::source::fetch;
 use crate::reconcile::source::open::open_or_clone;
 use crate::reconcile::source::path_owners::Ownership;
@@ -201,6 +202,7 @@ impl Pass {
             }
         };
         let cx = Context::new(worktree, &compose);
+        reuse::unchanged(&cx.resolver, Some(&lock));
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
         let has_folders = cx.folders().store(&lock)?;
         match &request.round {

@@ -18,6 +18,7 @@ use crate::reconcile::model::difference;
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::Env;
+use crate::reconcile::resolve::reuse::is_current;
 use crate::reconcile::resolve::spec::StackSpec;
 use crate::reconcile::source::worktree::UsedPaths;
 use crate::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
@@ -79,7 +80,7 @@ impl Stacks {
                 obstacle.is_none()
                     && cached.spec == spec.key_text()
                     && (service.contained.is_none() || cached.reached.is_some())
-                    && cached.is_valid(&resolver.key(&spec, &env), now)
+                    && is_current(resolver, cached, &spec, &env, now)
             });
             let run_compose = || {
                 let resolved = resolver.resolve(&spec, &env, now)?;
@@ -92,7 +93,9 @@ impl Stacks {
                 (Some(problem), _) => Err(problem.clone()),
                 (None, Some(cached)) => Ok(cached),
                 (None, None) => clients
-                    .while_prefetching_info(run_compose)
+                    .while_prefetching_info(|| {
+                        resolver.begin_stack(&spec).and_then(|()| run_compose())
+                    })
                     .inspect(|fresh| cache(state, lock, index, fresh)),
             };
             let (spec, resolved) = match result {

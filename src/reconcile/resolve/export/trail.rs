@@ -1,0 +1,52 @@
+//! Notes every path of the commit that is looked up while a stack is resolved, found or not.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+
+use crate::git::{EntryKind, Listing};
+
+/// The lookups for one stack.
+#[derive(Default)]
+pub struct Trail {
+    paths: RefCell<BTreeSet<String>>,
+    /// True if the stack may depend on any path.
+    has_all: Cell<bool>,
+}
+
+impl Trail {
+    /// Begins the trail of another stack.
+    pub fn clear(&self) {
+        self.paths.take();
+        self.has_all.set(false);
+    }
+
+    /// Notes a path and the folders on its way.
+    pub(super) fn note(&self, path: &str, listing: &Listing) {
+        let ends = path.match_indices('/').map(|(slash, _)| slash).chain([path.len()]);
+        for step in ends.map(|end| &path[..end]) {
+            self.paths.borrow_mut().insert(step.to_owned());
+            // Nothing can appear further down while this step stays as it is.
+            if listing.entry(step).is_none_or(|entry| entry.kind != EntryKind::Folder) {
+                break;
+            }
+        }
+    }
+
+    /// Notes that any path may have been looked up.
+    pub fn note_all(&self) {
+        self.has_all.set(true);
+    }
+
+    /// Returns true if any path may have been looked up.
+    pub fn has_all(&self) -> bool {
+        self.has_all.get()
+    }
+
+    /// The noted paths, and the attributes that may convert them.
+    pub fn paths(&self) -> BTreeSet<String> {
+        let noted = self.paths.borrow();
+        let folders = noted.iter().map(|path| &path[..path.rfind('/').map_or(0, |at| at + 1)]);
+        let attributes = folders.map(|folder| format!("{folder}.gitattributes"));
+        attributes.chain(noted.iter().cloned()).collect()
+    }
+}

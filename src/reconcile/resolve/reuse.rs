@@ -1,0 +1,73 @@
+//! Decides if a cached model holds for the target: it does while nothing that the stack read or
+//! looked for has changed. All stacks are compared with a new tree once, and one file keeps the result.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use chrono::{DateTime, Utc};
+
+use super::Resolver;
+use super::env_file::Env;
+use super::footprint::{env_names, hash};
+use super::spec::StackSpec;
+use crate::git;
+use crate::problem::Problem;
+use crate::state::footprint::{self, Unchanged};
+use crate::state::{Resolved, StateDir};
+use crate::sys::lock::Lock;
+
+/// Returns true if resolving the stack again would give the `cached` result.
+pub fn is_current(
+    resolver: &Resolver<'_>,
+    cached: &Resolved,
+    spec: &StackSpec,
+    env: &Env,
+    now: DateTime<Utc>,
+) -> bool {
+    let footprint = &cached.footprint;
+    cached.is_valid(&resolver.key(spec, env), now)
+        && footprint.env_names.as_ref().is_none_or(|names| *names == env_names(resolver.git, spec))
+        && (footprint.tree == resolver.revision.commit.tree
+            || unchanged(resolver, None).contains(&footprint.sha256))
+}
+
+/// The hashes of the footprints from other trees that are the same in the target. With the lock of
+/// the `repository` they are stored, so that later passes need not list the tree.
+pub fn unchanged(resolver: &Resolver<'_>, repository: Option<&Lock>) -> Arc<BTreeSet<String>> {
+    Arc::clone(resolver.memory.unchanged.get_or_init(|| {
+        let state = StateDir::at(&resolver.state_dir);
+        let known = footprint::load_unchanged(&state, &resolver.revision.commit.tree);
+        let found = known.map_or_else(|| compare_all(resolver, &state, repository), Ok);
+        let found = found.inspect_err(|problem| log::debug!("{problem}"));
+        Arc::new(found.map(|unchanged| unchanged.footprints).unwrap_or_default())
+    }))
+}
+
+fn compare_all(
+    resolver: &Resolver<'_>,
+    state: &StateDir,
+    repository: Option<&Lock>,
+) -> Result<Unchanged, Problem> {
+    let (git, tree) = (resolver.git, &resolver.revision.commit.tree);
+    if let Some(problem) = git.distrust() {
+        return Err(problem.clone());
+    }
+    let mut unchanged = Unchanged { tree: tree.clone(), footprints: BTreeSet::new() };
+    let mut earlier = footprint::all(state).filter(|one| one.tree != *tree).peekable();
+    if earlier.peek().is_some() {
+        let listing = resolver.revision.listing.clone();
+        let listing = listing.map_or_else(|| git::tree::list(git, tree).map(Arc::new), Ok)?;
+        // A mounted folder keeps its id when a submodule in it can no longer be had.
+        for one in earlier.filter(|_| listing.is_whole()) {
+            if hash(git, &one, tree, &listing) == one.sha256 {
+                unchanged.footprints.insert(one.sha256);
+            }
+        }
+    }
+    if let Some(lock) = repository
+        && let Err(problem) = footprint::save_unchanged(state, lock, &unchanged)
+    {
+        log::debug!("{problem}");
+    }
+    Ok(unchanged)
+}
