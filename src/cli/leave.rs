@@ -90,10 +90,16 @@ fn describe(stack: &Handback) -> String {
     text
 }
 
-fn how_to_carry_on(Handback { service, command, recreates, instead, .. }: &Handback) -> String {
+fn how_to_carry_on(stack: &Handback) -> String {
+    let Handback { service, command, recreates, instead, encrypted, .. } = stack;
     let given_back = format!("{service}: given back. This command recreates nothing:");
     let Some(instead) = instead else { return paragraph(&given_back, command) };
     let warning = match recreates {
+        _ if !encrypted.is_empty() => format!(
+            "Compose decrypts nothing. Before you follow the working tree, put the plain text of {} \
+             where compose reads it:",
+            Vec::from_iter(encrypted.iter().map(|file| sanitize::one_line(file))).join(", ")
+        ),
         Some(names) => format!(
             "The working tree or the images behind its tags differ from what runs, as after a \
              rollback or with a pending change. Following them would recreate {}:",

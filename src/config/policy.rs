@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::unknown_keys;
 use crate::config::read::{Found, Reader};
 use crate::config::value::choice::{
-    FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, UpdateOrder,
+    EnvRestart, FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, UpdateOrder,
 };
 use crate::config::value::name;
 use crate::decide::plan::{Policy, RecreateOn};
@@ -32,6 +32,9 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
         recreate_on: recreate_on(reader).unwrap_or(base.planner.recreate_on),
         files: reader.optional("files_action", FilesAction::parse).unwrap_or(base.planner.files),
         heal: reader.optional("heal", Heal::parse).unwrap_or(base.planner.heal),
+        env_restart: reader
+            .optional("env_restart", EnvRestart::parse)
+            .unwrap_or(base.planner.env_restart),
         ..base.planner
     };
     EffectivePolicy {

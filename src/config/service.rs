@@ -44,6 +44,11 @@ pub struct Service {
     pub env_file: Option<PathBuf>,
     /// A program and its arguments that print the env file instead; empty for none.
     pub env_command: Vec<String>,
+    /// A program and its arguments that print the plain text of an encrypted env file of the
+    /// commit, whose path is appended; empty for none.
+    pub decrypt_command: Vec<String>,
+    /// The name of an encrypted file that stands for the `.env` of its folder.
+    pub encrypted_env: Option<String>,
     /// Compose project; by default compose's own choice.
     pub compose_project_name: Option<String>,
     /// Time for which the daemon reuses a registry's answer about an image.
@@ -125,6 +130,11 @@ impl Service {
         self.contained.as_ref().is_none_or(|allow| allow.contains(&Ask::All(Whole::Scripts)))
     }
 
+    /// Returns true if a program supplies secret variables.
+    pub(crate) fn has_env_program(&self) -> bool {
+        !self.env_command.is_empty() || !self.decrypt_command.is_empty()
+    }
+
     /// Returns the policy of one of its compose services.
     pub fn for_compose_service(&self, name: &str) -> EffectivePolicy {
         self.per_service.get(name).unwrap_or(&self.policy).clone()
@@ -152,6 +162,7 @@ pub fn read(
     };
     let stacks = stack::read(reader, index, marks);
     let policy = read_policy_only(reader, config_dir);
+    check_encrypted_env(reader);
     let pre_script = script(reader, "pre_script", index, marks);
     let clean_script = script(reader, "clean_script", index, marks);
     for (key, subject) in [
@@ -200,6 +211,8 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         policy,
         env_file,
         env_command,
+        decrypt_command: read_decrypt_command(reader),
+        encrypted_env: reader.optional("encrypted_env", path::file_name),
         compose_project_name: reader.optional("compose_project_name", name::compose_project),
         image_check_every: reader.duration("image_check_every"),
         remove_orphans: reader.flag_or_preset("remove_orphans"),
@@ -242,6 +255,26 @@ fn read_env(reader: &mut Reader, config_dir: &Path) -> (Option<PathBuf>, Vec<Str
         reader.sink.error(found.node.offset, found.path, problem);
     }
     if is_file_own == Some(true) { (file, Vec::new()) } else { (None, command) }
+}
+
+fn read_decrypt_command(reader: &mut Reader) -> Vec<String> {
+    let command = reader.list("decrypt_command", |text| plain(text).map(str::to_owned));
+    if let (Some(_), Some(found)) = (&command, reader.find("decrypt_command"))
+        && found.node.items().is_empty()
+    {
+        let problem = ValueError::new("is empty", "name a program and its arguments");
+        reader.sink.error(found.node.offset, found.path, problem);
+    }
+    command.unwrap_or_default()
+}
+
+/// Reports an `encrypted_env` that nothing decrypts. Either field may come from `defaults`.
+fn check_encrypted_env(reader: &mut Reader) {
+    if let (Some(found), None) = (reader.find("encrypted_env"), reader.find("decrypt_command")) {
+        let hint = "add \"decrypt_command\": [\"sops\", \"-d\"] beside it";
+        let problem = ValueError::new("needs a decrypt_command", hint);
+        reader.sink.error(found.node.offset, found.path, problem);
+    }
 }
 
 fn read_schedule(reader: &mut Reader) -> Option<Schedule> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use super::plan::{Desired, DesiredService, ImageFact, Registry, ServiceKey, Wait};
+use super::plan::{Desired, DesiredService, EnvRestart, ImageFact, Registry, ServiceKey, Wait};
 
 /// The target of one compose service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl ServiceTarget {
         let Some(declared) = declared else { return self.absent };
         let same = self.definition == declared.definition
             && self.files == declared.files
-            && self.env == declared.env;
+            && (self.env == declared.env || declared.policy.env_restart == EnvRestart::Changed);
         let image = images.map(|images| images.get(&declared.image).cloned().unwrap_or_default());
         !self.absent && same && image.is_none_or(|image| self.has_image(&declared.image, &image))
     }

@@ -68,7 +68,9 @@ fn unlisted_files(host: Host<'_>, stack: &StackFacts, running: &[Container]) -> 
     for container in running {
         if container.project == stack.project && stack.services.contains(&container.compose_service)
         {
-            in_use.extend(container.compose_files().iter().map(|file| real(file)));
+            // `renew compose` passes a decrypted stack in memory.
+            let files = container.compose_files().into_iter();
+            in_use.extend(files.filter(|file| !file.starts_with("/proc")).map(|file| real(&file)));
         }
     }
     let folder = stack.files.first().and_then(|file| file.parent()).unwrap_or(Path::new("/"));

@@ -190,7 +190,7 @@ causes! {
         UnitMissing = "unit_missing", UnitInactive = "unit_inactive", UnitRestart = "unit_restart",
         OldTimer = "old_timer", RivalUpdater = "rival_updater", NoStacks = "no_stacks",
         LeaseTaken = "lease_taken", LeaseUnreachable = "lease_unreachable",
-        LeaseMisconfigured = "lease_misconfigured",
+        LeaseMisconfigured = "lease_misconfigured", DecryptCommand = "decrypt_command",
     }
     (Owner::Renew, Blame::None, Retry::Later) {
         Config = "config", ServiceRemoved = "service_removed", NoRelease = "no_release",

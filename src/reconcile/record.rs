@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use crate::decide::plan::{
-    Action, Definition, Desired, DesiredService, FilesAction, Lifetime, Reason, Renamed,
-    ServiceKey, Step,
+    Action, Definition, Desired, DesiredService, EnvRestart, FilesAction, Lifetime, Reason,
+    Renamed, ServiceKey, Step,
 };
 use crate::reconcile::observe::{Observation, networks};
 use crate::reconcile::source::unmoved::Unmoved;
@@ -195,13 +195,14 @@ fn record_service(
         now.apart = past.map(|past| past.apart.clone()).unwrap_or_default();
     }
     let origin = running_definition(deployment.observation, key);
+    let env_restart = declared.policy.env_restart;
     Some(match (change, past) {
         (DefinitionChange::Applied, _) | (DefinitionChange::Unchanged, None) => now,
-        (DefinitionChange::Unchanged, Some(past)) => refresh(past, now, origin),
+        (DefinitionChange::Unchanged, Some(past)) => refresh(past, now, origin, env_restart),
         (DefinitionChange::FilesDelivered, past) => {
             let (files, whole) = (now.files.clone(), now.whole);
             let past = past.cloned().unwrap_or_else(|| now.clone());
-            ServiceRecord { files, whole, ..refresh(&past, now, origin) }
+            ServiceRecord { files, whole, ..refresh(&past, now, origin, env_restart) }
         }
     })
 }
@@ -292,8 +293,14 @@ fn running_definition(observation: &Observation, key: &ServiceKey) -> Definition
 ///
 /// The definition stays, since drift that `recreate_on` ignores was not applied. It is replaced if
 /// only the compose version changed it, or if somebody else applied the declared one. The files
-/// stay as recorded, and so does the hash of the env file, unless it was unknown.
-fn refresh(past: &ServiceRecord, now: ServiceRecord, definition: Definition) -> ServiceRecord {
+/// stay as recorded, and so does the hash of the env file, unless it was unknown or its new content
+/// does not concern the service.
+fn refresh(
+    past: &ServiceRecord,
+    now: ServiceRecord,
+    definition: Definition,
+    env_restart: EnvRestart,
+) -> ServiceRecord {
     let same_meaning = past.definition_sha256 == now.definition_sha256;
     let by_compose_alone = past.inputs == now.inputs && past.compose_version != now.compose_version;
     let labels = match definition {
@@ -305,8 +312,10 @@ fn refresh(past: &ServiceRecord, now: ServiceRecord, definition: Definition) -> 
     if definition == Definition::Declared {
         return ServiceRecord { files: past.files.clone(), whole: past.whole, ..now };
     }
-    let env_sha256 =
-        now.env_sha256.as_ref().and(past.env_sha256.as_ref().or(now.env_sha256.as_ref()));
+    let is_spared = env_restart == EnvRestart::Changed
+        && (same_meaning || past.compared_sha256() == now.definition_sha256);
+    let kept = past.env_sha256.as_ref().filter(|_| !is_spared);
+    let env_sha256 = now.env_sha256.as_ref().and(kept.or(now.env_sha256.as_ref()));
     let now = ServiceRecord { env_sha256: env_sha256.cloned(), ..now };
     let is_declared = past.unlike.is_none() || past.runs_as_declared(&now.definition_sha256);
     if is_declared && (same_meaning || by_compose_alone) {

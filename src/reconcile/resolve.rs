@@ -1,11 +1,13 @@
 //! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
 //! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
+pub mod decrypt;
 pub mod encrypted;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
 pub(crate) mod inputs;
+pub mod plain_files;
 pub mod profiles;
 pub mod secrets;
 pub mod spec;
@@ -80,7 +82,7 @@ pub struct Resolver<'a> {
 pub struct ResolverMemory {
     export: OnceCell<Export>,
     version: OnceCell<String>,
-    /// The results of `env_command`, by service.
+    /// The results of `env_command` by service, and of `decrypt_command` by service and file.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
 }
 
@@ -221,6 +223,8 @@ impl<'a> Resolver<'a> {
             unset: self.unset_uses(spec, &detour, view, &all_texts, &unset)?,
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
             encrypted: encrypted::by_service(view, &all_texts),
+            decrypted: BTreeSet::new(),
+            decryption: String::new(),
             env_sha256: env.sha256().map(str::to_owned),
             model,
         })

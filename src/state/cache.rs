@@ -80,6 +80,12 @@ pub struct Resolved {
     /// The files from which each compose service takes values that are still encrypted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub encrypted: BTreeMap<String, BTreeSet<String>>,
+    /// The files of the repository whose plain text compose was given.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub decrypted: BTreeSet<String>,
+    /// SHA-256 of the settings for decrypting that it was made with; empty if there were none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub decryption: String,
     /// Values in the model that must not appear in output.
     #[serde(default)]
     pub secrets: BTreeSet<String>,

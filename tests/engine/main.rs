@@ -79,8 +79,10 @@ mod rollback {
 mod secrets {
     #[allow(dead_code, reason = "as above")]
     pub mod canary;
+    pub mod decrypt;
     pub mod env_file;
     pub mod redaction;
+    pub mod sealed;
 }
 mod takeover {
     pub mod first_run;

@@ -136,8 +136,10 @@ mod secrets {
     #[allow(dead_code, reason = "as above")]
     pub mod canary;
     pub mod ciphertext;
+    pub mod decrypt_cases;
     pub mod env_command;
     pub mod redaction_errors;
+    pub mod sealed;
     pub mod unset_variables;
 }
 mod self_update;

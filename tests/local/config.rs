@@ -213,6 +213,15 @@ fn invalid_values_are_reported() {
             s("\"compose_project_name\": \"App\""),
             &["2:25 services[0].compose_project_name: \"App\" is not a compose project name"],
         ),
+        (s("\"decrypt_command\": []"), &["2:20 services[0].decrypt_command: is empty"]),
+        (
+            s("\"encrypted_env\": \"e\""),
+            &["2:18 services[0].encrypted_env: needs a decrypt_command"],
+        ),
+        (
+            s("\"encrypted_env\": \"a/e\", \"decrypt_command\": [\"d\"]"),
+            &["2:18 services[0].encrypted_env: \"a/e\" is not the name of a file"],
+        ),
         (s("\"env_file\": \"\""), &["2:13 services[0].env_file: is empty"]),
         (s("\"env_file\": \"~/x\""), &["2:13 services[0].env_file: \"~\" is not expanded"]),
         (

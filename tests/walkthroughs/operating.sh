@@ -27,7 +27,10 @@ step cookbook/restore-after-loss-of-state.1
 same "$(containers)" "$before"
 
 step cookbook/secrets-with-sops-or-age.1
-step cookbook/secrets-with-sops-or-age.2
+# The machine has no sops, and no file for it: the settings alone change nothing.
+step cookbook/env-files-of-sops.1
+same "$(containers)" "$before"
+step cookbook/one-command-for-all-variables.1
 web_has TOKEN=correct-horse
 
 # A commit as Renovate makes it.

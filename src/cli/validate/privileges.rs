@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::cli::clients::clients;
 use crate::config::value::ValueError;
+use crate::config::value::choice::Whole;
 use crate::config::value::privilege::Ask;
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service, tree_top};
 use crate::reconcile::{asked_for, covers};
@@ -106,7 +107,10 @@ fn needless(loaded: &Loaded, file: &Path, needed: &[BTreeSet<Ask>]) -> Vec<Diagn
     let mut entries = Vec::new();
     for place in &loaded.places {
         if let PlaceKind::Allowed(allowed) = &place.subject {
-            entries.push((place, needed[place.service].iter().any(|ask| covers(allowed, ask))));
+            let is_for_secrets = *allowed == Ask::All(Whole::Scripts)
+                && loaded.config.services[place.service].has_env_program();
+            let is_asked = needed[place.service].iter().any(|ask| covers(allowed, ask));
+            entries.push((place, is_asked || is_for_secrets));
         }
     }
     let mut warnings: Vec<Diagnostic> = Vec::new();

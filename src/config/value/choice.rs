@@ -2,7 +2,7 @@
 //! documentation cannot disagree.
 
 use crate::config::value::ValueError;
-pub use crate::decide::plan::{FilesAction, Heal};
+pub use crate::decide::plan::{EnvRestart, FilesAction, Heal};
 use crate::text::suggest::nearest;
 
 /// An enum whose every variant has one word in the configuration file.
@@ -296,6 +296,18 @@ impl Heal {
     pub fn parse(word: &str) -> Result<Heal, ValueError> {
         let mut all = [Heal::All, Heal::Crashed, Heal::Nothing].into_iter();
         all.find(|heal| heal.word() == word).ok_or_else(|| unknown(word, Heal::WORDS))
+    }
+}
+
+impl EnvRestart {
+    /// Parses one of [`EnvRestart::WORDS`].
+    ///
+    /// # Errors
+    /// Fails for any other word.
+    pub fn parse(word: &str) -> Result<EnvRestart, ValueError> {
+        let mut all = [EnvRestart::All, EnvRestart::Changed].into_iter();
+        let found = all.find(|choice| choice.word().eq_ignore_ascii_case(word));
+        found.ok_or_else(|| unknown(word, EnvRestart::WORDS))
     }
 }
 

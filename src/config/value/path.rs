@@ -46,6 +46,18 @@ pub fn in_repository(text: &str) -> Result<PathBuf, ValueError> {
     Ok(clean)
 }
 
+/// The name of a file, without a folder.
+///
+/// # Errors
+/// Empty text, control characters, and any path.
+pub(crate) fn file_name(text: &str) -> Result<String, ValueError> {
+    if plain(text)?.contains('/') || [".", ".."].contains(&text) {
+        let hint = "write only the name, like \".env.sops\": it counts in every folder";
+        return Err(ValueError::new(format!("{text:?} is not the name of a file"), hint));
+    }
+    Ok(text.to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;

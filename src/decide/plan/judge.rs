@@ -5,7 +5,7 @@ use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::{Decision, recreate};
 use super::detail::{CHANGED, RECREATED_OUTSIDE};
 use super::key::ServiceKey;
-use super::policy::Fetch;
+use super::policy::{EnvRestart, Fetch};
 use super::types::{
     ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Lifetime, Memory,
     Observed, Registry, ServiceMemory,
@@ -120,10 +120,14 @@ fn drift(
     files::drift(service, past, containers, image)
 }
 
-/// Returns true if the env file changed since the containers were created. An env file that is new,
-/// or no longer configured, has not changed.
+/// Returns true if the env file changed since the containers were created, and `env_restart` lets
+/// that reach them. An env file that is new, or no longer configured, has not changed.
 fn rotated(service: &DesiredService, past: &ServiceMemory) -> bool {
-    service.env.is_some() && past.env.is_some() && service.env != past.env
+    let reaches = match service.policy.env_restart {
+        EnvRestart::All => true,
+        EnvRestart::Changed => past.definition != service.definition,
+    };
+    reaches && service.env.is_some() && past.env.is_some() && service.env != past.env
 }
 
 /// Returns true for a one-shot whose containers all exited with 0, at least in their first run.

@@ -33,7 +33,7 @@ pub use guard::{
 pub use key::ServiceKey;
 pub use limits::blocked;
 pub use mounts::{Mount, MountSource, Mounts};
-pub use policy::{Changes, Fetch, FilesAction, Heal, Policy, RecreateOn};
+pub use policy::{Changes, EnvRestart, Fetch, FilesAction, Heal, Policy, RecreateOn};
 pub use sharing::{Join, Joined, Parent, Shared, Tie};
 pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};

@@ -9,6 +9,8 @@ use std::time::Duration;
 pub struct Policy {
     /// The kinds of drift that lead to a recreate.
     pub recreate_on: RecreateOn,
+    /// The response to new content of the env file.
+    pub env_restart: EnvRestart,
     /// The response to a changed mounted file.
     pub files: FilesAction,
     /// Mounted paths of the repository that are single files. A running container keeps the old
@@ -42,6 +44,29 @@ pub struct RecreateOn {
 impl Default for RecreateOn {
     fn default() -> Self {
         RecreateOn { image: true, config: true, files: true, unhealthy: false }
+    }
+}
+
+/// The compose services that new content of the env file recreates.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum EnvRestart {
+    /// All, whether they use the file or not.
+    #[default]
+    All,
+    /// Those whose definition has changed.
+    Changed,
+}
+
+impl EnvRestart {
+    /// Every word of the configuration file, in the order of the documentation.
+    pub const WORDS: &[&str] = &[EnvRestart::All.word(), EnvRestart::Changed.word()];
+
+    /// The word in the configuration file.
+    pub const fn word(self) -> &'static str {
+        match self {
+            EnvRestart::All => "all",
+            EnvRestart::Changed => "changed",
+        }
     }
 }
 

@@ -6,8 +6,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::{AllFailed, QuarantinedTarget, ServiceTarget, waits};
 use crate::decide::plan::{
-    Desired, DesiredService, DesiredStack, ImageFact, Lifetime, Mounts, Policy, Registry,
-    ServiceKey, Wait,
+    Desired, DesiredService, DesiredStack, EnvRestart, ImageFact, Lifetime, Mounts, Policy,
+    Registry, ServiceKey, Wait,
 };
 
 struct World {
@@ -96,6 +96,11 @@ fn only_another_target_lifts_a_quarantine() {
         ("the definition", |w| w.web().definition = "d9".into(), ""),
         ("a mounted file", |w| drop(w.web().files.insert("conf".into(), "o2".into())), ""),
         ("the env file", |w| w.web().env = Some("e2".into()), ""),
+        (
+            "the env file, which counts only through the definition",
+            |w| (w.web().env, w.web().policy.env_restart) = (None, EnvRestart::Changed),
+            "db web",
+        ),
         ("the number", |w| w.web().replicas = 3, "db web"),
         ("another image here", |w| w.image().local_id = Some("i2".into()), "db"),
         (

@@ -42,14 +42,7 @@ pub(super) fn problem(scope: &Scope, output: &str) -> Problem {
         texts.iter().any(|text| forms.iter().any(|form| text.contains(form)))
     });
     match missing_env_file(complaint) {
-        Some(path) => Problem::setup(
-            Cause::ComposeEnvFile,
-            message,
-            format!(
-                "make {path} on this host, push it if it belongs to the repository, or declare it \
-                 with `required: false`"
-            ),
-        ),
+        Some(path) => Problem::setup(Cause::ComposeEnvFile, message, how_to_provide(path)),
         None if !unset.is_empty() => Problem::setup(
             Cause::ComposeConfig,
             format!("{message}; nothing sets {}", Vec::from_iter(unset).join(", ")),
@@ -62,6 +55,18 @@ pub(super) fn problem(scope: &Scope, output: &str) -> Problem {
             "fix the compose file in git; until then the running version stays",
         ),
     }
+}
+
+/// The resolution for an env file that is missing.
+fn how_to_provide(path: &str) -> String {
+    let encrypted = match path.ends_with("/.env") {
+        true => "; if git has it encrypted, as in `.env.sops`, name that file in encrypted_env",
+        false => "",
+    };
+    format!(
+        "make {path} on this host, push it if it belongs to the repository, or declare it with \
+         `required: false`{encrypted}"
+    )
 }
 
 /// Returns the words of a compose file that look like the URL of a remote file.

@@ -9,6 +9,11 @@ pub fn lacks_key(output: &str) -> bool {
     NO_KEY.iter().any(|phrase| output.contains(phrase))
 }
 
+/// Returns true if the error output of sops says that the file lacks the format that it expected.
+pub(crate) fn expects_other_format(output: &str) -> bool {
+    output.contains("unmarshal")
+}
+
 /// The beginning of a value as sops stores it.
 const CIPHERTEXT: &str = "ENC[AES256_GCM,";
 
@@ -27,7 +32,48 @@ pub(crate) fn is_document(text: &str) -> bool {
     text.contains("sops") && text.contains("lastmodified")
 }
 
+/// The form in which sops stores an env file. The ending of the file's name has chosen it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SopsFormat {
+    /// An env file with encrypted values.
+    Dotenv,
+    /// YAML, or JSON around the whole content.
+    Document,
+}
+
+/// The format of a file that has the marks of sops: ciphertext, and metadata at its top level.
+pub(crate) fn sops_format(text: &str) -> Option<SopsFormat> {
+    ciphertexts(text).next()?;
+    if text.lines().any(is_metadata) {
+        return Some(SopsFormat::Dotenv);
+    }
+    let is_json = text.starts_with('{') && text.contains("\"sops\":");
+    (is_json || text.lines().any(|line| line.starts_with("sops:"))).then_some(SopsFormat::Document)
+}
+
 /// Returns true for the name of a variable in which sops keeps the metadata of an env file.
 pub(crate) fn is_metadata(name: &str) -> bool {
     name.starts_with("sops_")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SopsFormat::{Document, Dotenv};
+    use super::sops_format;
+
+    #[test]
+    fn only_a_whole_file_of_sops_has_its_marks() {
+        for (text, expected) in [
+            ("A=SECRET\nsops_mac=SECRET\n", Some(Dotenv)),
+            ("A_unencrypted=1\r\nsops_mac=SECRET\r\n", Some(Dotenv)),
+            ("A: SECRET\nsops:\n    mac: SECRET\n", Some(Document)),
+            ("{\n\t\"data\": \"SECRET\",\n\t\"sops\": {}\n}", Some(Document)),
+            ("A=SECRET\n", None),
+            ("sops_version=3.9.0\n", None),
+            ("configs:\n  a:\n    content: |\n      A=SECRET\n      sops_mac=SECRET\n", None),
+        ] {
+            let text = text.replace("SECRET", "ENC[AES256_GCM,data:eA==,type:str]");
+            assert_eq!(sops_format(&text), expected, "{text}");
+        }
+    }
 }

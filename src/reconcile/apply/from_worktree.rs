@@ -72,12 +72,7 @@ fn model_for(clients: &Clients<'_>, stack: &Stack, names: &[&str]) -> Result<Val
 fn write_model(work: &StackWork<'_>, model: &Value) -> Result<Scope, Problem> {
     let stack = work.stack;
     let path = work.apply.state.model(work.apply.service.name.as_str(), work.index);
-    let (mut model, variables) = variables::for_compose(model);
-    // The model has the labels already. Compose 5 prints the files too, and would read them again.
-    for (_, service) in model["services"].as_object_mut().into_iter().flatten() {
-        service.as_object_mut().map(|keys| keys.remove("label_file"));
-    }
-    let text = model.to_string();
+    let (text, variables) = variables::as_compose_file(model);
     let same = read_own(&path).is_ok_and(|before| before == text.as_bytes());
     if !same {
         crate::sys::fs::replace(&path, text.as_bytes()).map_err(|cause| {
@@ -109,6 +104,10 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     let files = stack.files(&apply.top);
     let all_exist = files.iter().all(|file| file.is_file());
     if apply.tree == Tree::Barred || !all_exist || !apply.stacks.env.is_unchanged() {
+        return None;
+    }
+    // The working tree has only the ciphertext.
+    if !stack.resolved.decrypted.is_empty() {
         return None;
     }
     // Containment was checked in the export. In the working tree the same path may lead to another

@@ -159,6 +159,16 @@ pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
     (model, variables)
 }
 
+/// As [`for_compose`], but as the text of a file from which compose creates containers.
+pub fn as_compose_file(model: &Value) -> (String, BTreeMap<String, String>) {
+    let (mut model, variables) = for_compose(model);
+    // The model has the labels already. Compose 5 prints the files too, and would read them again.
+    for (_, service) in model["services"].as_object_mut().into_iter().flatten() {
+        service.as_object_mut().map(|keys| keys.remove("label_file"));
+    }
+    (model.to_string(), variables)
+}
+
 /// Fixes output that compose cannot read back (seen with 2.26): it omits a limit of zero, prints
 /// "unlimited" as a string, and capitalises the keys of block devices.
 fn make_readable(service: &mut Value) {

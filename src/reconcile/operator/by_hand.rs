@@ -7,38 +7,138 @@ use crate::config::{Config, Service};
 use crate::docker::compose::Scope;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::{Model, variables};
 use crate::reconcile::resolve::env_command::env_of;
-use crate::reconcile::resolve::spec::scope_in_tree;
+use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
+use crate::reconcile::resolve::export::selection::is_yaml;
+use crate::reconcile::resolve::plain_files::PlainFiles;
+use crate::reconcile::resolve::spec::{StackSpec, scope_in_tree};
 use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::source::open::open;
 use crate::reconcile::source::target;
-use crate::state::StateDir;
+use crate::state::{Resolved, StateDir};
 use crate::sys;
 use crate::sys::exec::attached::MemoryFile;
-use crate::sys::fs::real;
+use crate::sys::files::Files;
+use crate::sys::fs::{read_bounded, real};
 
 /// The stacks of a service, ready for compose.
 pub struct ByHand {
     /// The options of each stack. They are valid while this value lives.
     pub scopes: Vec<Scope>,
-    _output: Option<MemoryFile>,
+    /// The files with secrets that the options name.
+    files: Vec<MemoryFile>,
 }
 
 impl ByHand {
-    /// Prepares the stacks, and runs `env_command` if there is one.
+    /// Prepares the stacks. `env_command` and `decrypt_command` run on the commit that is checked
+    /// out, if a sync would accept that commit.
     ///
     /// # Errors
-    /// Fails if that command cannot be run or fails.
+    /// Fails if such a command cannot be run or fails, or a decrypted stack does not resolve.
     pub fn new(
         clients: &Clients<'_>,
         config: &Config,
         service: &Service,
     ) -> Result<ByHand, Problem> {
-        let has_command = !service.env_command.is_empty();
-        let output = has_command.then(|| run_env_command(clients, config, service)).transpose()?;
-        let env_file = output.as_ref().map(MemoryFile::path).or(service.env_file.clone());
-        Ok(ByHand { scopes: scopes(config, service, env_file.as_deref()), _output: output })
+        let in_tree = scopes(config, service, service.env_file.as_deref());
+        let mut by_hand = ByHand { scopes: in_tree, files: Vec::new() };
+        if !service.has_env_program() {
+            return Ok(by_hand);
+        }
+        let state = StateDir::at(&config.state_dir);
+        state.check()?;
+        let git = open(clients, config, service.timeouts.git)?;
+        let position = target::position(config, &git)?;
+        let choice = target::choose(config, &state, &git, &position, position.head.clone(), None)?;
+        let revision =
+            Revision { commit: &choice.target, listing: None, services: &config.services };
+        let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
+        let resolver =
+            Resolver::new(&git, None, revision, &compose, temp, config.state_dir.clone());
+        let env = env_of(service, &resolver, clients)?;
+        if !service.env_command.is_empty() {
+            let output = by_hand.in_memory(&env.text(), Cause::EnvCommand)?;
+            by_hand.scopes = scopes(config, service, Some(&output));
+        }
+        if !service.decrypt_command.is_empty() {
+            by_hand.decrypt(service, &env, &resolver, clients)?;
+        }
+        Ok(by_hand)
     }
+
+    /// Gives compose the resolved model of each stack that has encrypted files, since it would read
+    /// the ciphertext in the working tree.
+    fn decrypt(
+        &mut self,
+        service: &Service,
+        env: &Env,
+        resolver: &Resolver<'_>,
+        clients: &Clients<'_>,
+    ) -> Result<(), Problem> {
+        copy_local_edits(resolver)?;
+        for (index, files) in service.stacks.iter().enumerate() {
+            let spec = StackSpec::new(service, files, resolver.git().base());
+            let plain = PlainFiles::lay_out(service, &spec, env, resolver, clients)?;
+            if plain.is_empty() {
+                continue;
+            }
+            let resolve =
+                |spec: &StackSpec| plain.conclude(resolver.resolve(spec, env, clients.clock.now()));
+            let Resolved { mut model, services, .. } = resolve(&spec)?;
+            let profiles = Model::new(&model).profiles();
+            // The arguments may name a compose service of an inactive profile.
+            if services.len() > Model::new(&model).services().count() {
+                match resolve(&StackSpec { profiles: vec!["*".to_owned()], ..spec }) {
+                    Ok(whole) => model = whole.model,
+                    Err(problem) => log::debug!("inactive profiles are left out: {problem}"),
+                }
+            }
+            let (text, variables) = variables::as_compose_file(&model);
+            self.scopes[index] = Scope {
+                project: Some(Model::new(&model).project().to_owned()),
+                files: vec![self.in_memory(&text, Cause::DecryptCommand)?],
+                // An empty env file keeps compose from reading `.env`.
+                env_files: vec!["/dev/null".into()],
+                profiles,
+                variables,
+                ..self.scopes[index].clone()
+            };
+        }
+        Ok(())
+    }
+
+    /// Returns a path at which compose can read `text`, the result of the command in a `field`.
+    fn in_memory(&mut self, text: &str, field: Cause) -> Result<PathBuf, Problem> {
+        let file = MemoryFile::new(text.as_bytes()).map_err(|cause| {
+            let message = format!("cannot pass the output of {} to compose: {cause}", field.key());
+            Problem::setup(field, message, "check the memory and the limits of this host")
+        })?;
+        let path = file.path();
+        self.files.push(file);
+        Ok(path)
+    }
+}
+
+/// Brings the compose files and env files of the working tree into the export, so that a hotfix
+/// counts. Scripts stay as they were committed.
+fn copy_local_edits(resolver: &Resolver<'_>) -> Result<(), Problem> {
+    let export = resolver.export()?;
+    for path in export.possible_inputs().tracked {
+        let (place, in_tree) = (export.root().join(&path), resolver.git().top().join(&path));
+        let name = path.rsplit('/').next().unwrap_or_default();
+        let is_input = is_yaml(name) || name.contains(".env");
+        if is_input
+            && !place.is_symlink()
+            && let Ok(content) = read_bounded(&in_tree, BYTES_MAX)
+        {
+            Files::OWN.write(&place, &content).map_err(|cause| {
+                let message = format!("cannot write {}: {cause}", place.display());
+                Problem::setup(Cause::Export, message, "free space there, or make it writable")
+            })?;
+        }
+    }
+    Ok(())
 }
 
 /// The options of each stack of a service, with this env file.
@@ -46,24 +146,4 @@ pub(super) fn scopes(config: &Config, service: &Service, env_file: Option<&Path>
     let here = real(&config.repo.dir);
     let stacks = service.stacks.iter();
     stacks.map(|files| scope_in_tree(service, files, &here, env_file.map(PathBuf::from))).collect()
-}
-
-/// Runs the command on the commit that is checked out, if a sync would accept that commit.
-fn run_env_command(
-    clients: &Clients<'_>,
-    config: &Config,
-    service: &Service,
-) -> Result<MemoryFile, Problem> {
-    let state = StateDir::at(&config.state_dir);
-    state.check()?;
-    let git = open(clients, config, service.timeouts.git)?;
-    let position = target::position(config, &git)?;
-    let choice = target::choose(config, &state, &git, &position, position.head.clone(), None)?;
-    let revision = Revision { commit: &choice.target, listing: None, services: &config.services };
-    let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
-    let resolver = Resolver::new(&git, None, revision, &compose, temp, config.state_dir.clone());
-    MemoryFile::new(env_of(service, &resolver, clients)?.text().as_bytes()).map_err(|cause| {
-        let message = format!("cannot pass the output of env_command to compose: {cause}");
-        Problem::setup(Cause::EnvCommand, message, "check the memory and the limits of this host")
-    })
 }

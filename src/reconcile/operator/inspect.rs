@@ -10,6 +10,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::report::Commits;
+use crate::reconcile::resolve::decrypt::decrypt;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::secrets::of_service;
 use crate::secrets;
@@ -66,6 +67,10 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, None, cx.clients)?;
     if let Some(problem) = stacks.fallen_back {
         return Err(problem.without_secrets());
+    }
+    // A cached model does not show that the key is still there.
+    for file in stacks.list.iter().flat_map(|stack| &stack.resolved.decrypted) {
+        decrypt(service, file, &cx.resolver, cx.clients)?;
     }
     let facts = stacks.list.iter().map(|stack| StackFacts {
         project: stack.project().to_owned(),

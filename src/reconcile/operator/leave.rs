@@ -43,6 +43,8 @@ pub struct Handback {
     pub instead: Option<String>,
     /// Commands that point tags of the service back at good images; on its last stack only.
     pub retags: Vec<String>,
+    /// The encrypted files that `command` needs in plain text.
+    pub encrypted: BTreeSet<String>,
     /// The file in the state directory that `instead` reads.
     model: Option<PathBuf>,
 }
@@ -128,8 +130,10 @@ fn hand_back(
     config: &Config,
     service: &Service,
 ) -> Vec<Handback> {
-    // A lost key must not keep anybody from leaving.
-    let by_hand = ByHand::new(clients, config, service).inspect_err(|why| log::warn!("{why}")).ok();
+    // The printed commands decrypt no files, and a lost key must not keep anybody from leaving.
+    let plain = Service { decrypt_command: Vec::new(), ..service.clone() };
+    let by_hand = ByHand::new(clients, config, &plain).inspect_err(|why| log::warn!("{why}")).ok();
+    let state = StateDir::at(&config.state_dir);
     let variable = Some(Path::new(ENV_VARIABLE)).filter(|_| !service.env_command.is_empty());
     let mut stacks = Vec::new();
     for (index, scope) in
@@ -140,17 +144,19 @@ fn hand_back(
         let up = up_command(clients, scope);
         let (mut instead, mut model) = (None, None);
         if recreates != Some(Vec::new()) {
-            let path = StateDir::at(&config.state_dir).model(service.name.as_str(), index);
+            let path = state.model(service.name.as_str(), index);
             (instead, model) = match as_running(compose, scope, &path) {
                 Some(scope) => (Some(up_command(clients, &scope)), Some(path)),
                 None => (Some(with_env(config, service, &format!("{up} --no-recreate"))), None),
             };
         }
+        let cached = state.cached(service.name.as_str(), index);
+        let (encrypted, retags) = (cached.map(|it| it.decrypted).unwrap_or_default(), Vec::new());
         let (command, service) = (with_env(config, service, &up), service.name.to_string());
-        stacks.push(Handback { service, command, recreates, instead, retags: Vec::new(), model });
+        stacks.push(Handback { service, command, recreates, instead, retags, encrypted, model });
     }
     if let Some(last) = stacks.last_mut() {
-        let record = StateDir::at(&config.state_dir).record(service.name.as_str());
+        let record = state.record(service.name.as_str());
         last.retags = retags(clients, &record.unwrap_or_default());
     }
     stacks

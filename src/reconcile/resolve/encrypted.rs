@@ -40,7 +40,7 @@ pub fn encrypted_values(subject: &str, files: &BTreeSet<String>) -> Problem {
     Problem::setup(
         Cause::EncryptedValue,
         format!("{subject} would get values that are still encrypted with sops, from {origin}"),
-        "decrypt the file with env_command and use its variables as `${NAME}`, or name a decrypted \
-         file outside git in its place",
+        "set decrypt_command, such as [\"sops\", \"-d\"], which opens the whole env files of sops in \
+         git, and encrypted_env if one stands for `.env`; a file outside git needs env_command",
     )
 }

@@ -1,5 +1,5 @@
-//! Runs `env_command` in the export of a commit. Quotes neither of its output streams: after a
-//! failure the secrets are unknown, so they could not be hidden.
+//! Runs `env_command` or `decrypt_command` in the export of a commit. Quotes neither of their output
+//! streams: after a failure the secrets are unknown, so they could not be hidden.
 
 use std::path::{Path, PathBuf};
 
@@ -25,108 +25,134 @@ pub fn env_of(
     resolver: &Resolver<'_>,
     clients: &Clients<'_>,
 ) -> Result<Env, Problem> {
-    let Some((program, args)) = service.env_command.split_first() else {
+    if service.env_command.is_empty() {
         return Env::read(service.env_file.as_deref(), clients);
-    };
+    }
+    let printer = EnvPrinter { field: Cause::EnvCommand, words: &service.env_command };
     let mut outputs = resolver.memory.env_outputs.borrow_mut();
-    let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
-        let job = job(service, program, resolver)?.args(args);
-        variables(real_program(&service.env_command).unwrap_or(program), clients.exec.run(&job))
-    });
+    let output = outputs
+        .entry(service.name.to_string())
+        .or_insert_with(|| printer.variables(clients.exec.run(&printer.job(service, resolver)?)));
     Env::from_command(output.clone()?)
 }
 
-/// The program that `env NAME=VALUE PROGRAM` starts, for messages.
-fn real_program(command: &[String]) -> Option<&String> {
-    let (_, args) = command.split_first().filter(|(first, _)| Path::new(first).ends_with("env"))?;
-    args.iter().find(|word| !word.contains('=')).filter(|word| !word.starts_with('-'))
+/// A command of the configuration that prints an env file.
+pub(super) struct EnvPrinter<'s> {
+    /// The cause of its failures, whose key is the name of its field.
+    pub field: Cause,
+    /// The program and its arguments.
+    pub words: &'s [String],
 }
 
-fn job(service: &Service, program: &str, resolver: &Resolver<'_>) -> Result<Job, Problem> {
-    if !service.runs_on(&[sys::env::hostname()]) {
-        return Err(failure(program, "is for another host", "see `hosts` in renew.json"));
+impl EnvPrinter<'_> {
+    /// Prepares the command and the export in which it runs.
+    pub fn job(&self, service: &Service, resolver: &Resolver<'_>) -> Result<Job, Problem> {
+        if !service.runs_on(&[sys::env::hostname()]) {
+            return Err(self.failure("is for another host", "see `hosts` in renew.json"));
+        }
+        // Any argument may be a script of the commit, as in `sh decrypt.sh`.
+        if !service.may_run_scripts() {
+            let field = self.field.key();
+            return Err(Problem::setup(
+                Cause::NotAllowed,
+                format!(
+                    "{field} would run on files of the commit, which `contained` does not allow"
+                ),
+                "add \"scripts\" to `contained.allow`, or use env_file",
+            ));
+        }
+        let (export, base) = (resolver.export()?, resolver.git.base());
+        export.complete(resolver.git)?;
+        let mut job = Job::new(self.locate(export, base)?, service.timeouts.script)
+            .args(self.words.iter().skip(1))
+            .env("PATH", sys::env::search_path())
+            .env("HOME", sys::trust::home())
+            .env("LANG", "C.UTF-8")
+            .env("RENEW_SERVICE", service.name.as_str())
+            .env("RENEW_COMMIT", &resolver.revision.commit.id);
+        job.cwd = Some(export.root().join(export.links().inside(base)?));
+        Ok(job)
     }
-    // Any argument may be a script of the commit, as in `sh decrypt.sh`.
-    if !service.may_run_scripts() {
-        return Err(Problem::setup(
-            Cause::NotAllowed,
-            "env_command would run on files of the commit, which `contained` does not allow",
-            "add \"scripts\" to `contained.allow`, or use env_file",
-        ));
-    }
-    let (export, base) = (resolver.export()?, resolver.git.base());
-    export.complete(resolver.git)?;
-    let mut job = Job::new(locate(program, export, base)?, service.timeouts.script)
-        .env("PATH", sys::env::search_path())
-        .env("HOME", sys::trust::home())
-        .env("LANG", "C.UTF-8")
-        .env("RENEW_SERVICE", service.name.as_str())
-        .env("RENEW_COMMIT", &resolver.revision.commit.id);
-    job.cwd = Some(export.root().join(export.links().inside(base)?));
-    Ok(job)
-}
 
-/// Finds the program. A relative path means a file of the commit, never an untracked one.
-fn locate(program: &str, export: &Export, base: &Path) -> Result<PathBuf, Problem> {
-    if program.starts_with('/') || !program.contains('/') {
-        return Ok(program.into());
+    fn program(&self) -> &str {
+        self.words.first().map_or("", String::as_str)
     }
-    let path = export.links().inside(&sys::path::normal(&base.join(program)))?;
-    match export.entry(&path.to_string_lossy()) {
-        Some(entry) if entry.kind == EntryKind::Program => Ok(export.root().join(path)),
-        Some(_) | None => Err(failure(
-            program,
-            "is not an executable file of the commit",
-            &format!("run `git add --chmod=+x {}` and push that", path.display()),
-        )),
+
+    /// The program for messages: of `env NAME=VALUE PROGRAM`, the one that it starts.
+    fn real_program(&self) -> &str {
+        let started = self.words.iter().skip(1).find(|word| !word.contains('='));
+        let is_env = Path::new(self.program()).ends_with("env");
+        started
+            .filter(|word| is_env && !word.starts_with('-'))
+            .map_or(self.program(), String::as_str)
     }
-}
 
-/// Returns the output of the command if it can serve as an env file.
-fn variables(program: &str, result: Result<Done, ExecError>) -> Result<Vec<u8>, Problem> {
-    let by_hand = "run it in repo.dir as renew's user to see its messages, which may hold secrets";
-    let done = result.map_err(|error| match error {
-        ExecError::Cancelled => Problem::interrupted(),
-        ExecError::NotFound(_) if program.contains(' ') => {
-            failure(program, "is no program", "there is no shell: give each word its own string")
+    /// Finds the program. A relative path means a file of the commit, never an untracked one.
+    fn locate(&self, export: &Export, base: &Path) -> Result<PathBuf, Problem> {
+        let program = self.program();
+        if program.starts_with('/') || !program.contains('/') {
+            return Ok(program.into());
         }
-        ExecError::NotFound(_) => {
-            failure(program, "is not installed", "install it, or give its path")
+        let path = export.links().inside(&sys::path::normal(&base.join(program)))?;
+        match export.entry(&path.to_string_lossy()) {
+            Some(entry) if entry.kind == EntryKind::Program => Ok(export.root().join(path)),
+            Some(_) | None => Err(self.failure(
+                "is not an executable file of the commit",
+                &format!("run `git add --chmod=+x {}` and push that", path.display()),
+            )),
         }
-        ExecError::Deadline(_, limit, _) => {
-            let what = format!("did not finish within {} s (timeouts.script)", limit.as_secs());
-            failure(program, &what, by_hand)
-        }
-        ExecError::Io(_, cause) => failure(program, &format!("cannot be run: {cause}"), by_hand),
-        ExecError::TooMuchOutput(_) => failure(program, "printed more than 1 MiB", by_hand),
-    })?;
-    let values: Vec<String> = assignments(&done.text()).into_iter().map(|one| one.value).collect();
-    let what = match done.exit {
-        // A script may go on after one of several files has failed.
-        _ if lacks_key(&done.complaint()) => {
-            let resolution = "put the key on this host, or encrypt the file for this host's key; \
-                              variables such as SOPS_AGE_KEY_FILE count only in env_command itself, \
-                              after `env`";
-            return Err(failure(program, "has no key that decrypts the file", resolution));
-        }
-        Exit::Code(0) if done.stdout.len() as u64 > BYTES_MAX => {
-            "printed more than 1 MiB".to_owned()
-        }
-        // Compose would take a lone word, such as the `null` of jq, for a name.
-        Exit::Code(0) if values.iter().all(String::is_empty) => {
-            "printed no variable as NAME=value".to_owned()
-        }
-        Exit::Code(0) if values.iter().any(|value| is_encrypted(value)) => {
-            "printed values that are still encrypted".to_owned()
-        }
-        Exit::Code(0) => return Ok(done.stdout),
-        Exit::Code(code) => format!("exited with code {code}"),
-        Exit::Signal(signal) => format!("was ended by signal {signal}"),
-    };
-    Err(failure(program, &what, by_hand))
-}
+    }
 
-fn failure(program: &str, what: &str, resolution: &str) -> Problem {
-    let message = format!("env_command `{program}` {what}");
-    Problem::setup(Cause::EnvCommand, message, format!("{resolution}; {MEANWHILE}"))
+    /// Returns the output of the command if it can serve as an env file.
+    pub fn variables(&self, result: Result<Done, ExecError>) -> Result<Vec<u8>, Problem> {
+        let by_hand =
+            "run it in repo.dir as renew's user to see its messages, which may hold secrets";
+        let done = result.map_err(|error| match error {
+            ExecError::Cancelled => Problem::interrupted(),
+            ExecError::NotFound(_) if self.real_program().contains(' ') => {
+                self.failure("is no program", "there is no shell: give each word its own string")
+            }
+            ExecError::NotFound(_) => {
+                self.failure("is not installed", "install it, or give its path")
+            }
+            ExecError::Deadline(_, limit, _) => {
+                let what = format!("did not finish within {} s (timeouts.script)", limit.as_secs());
+                self.failure(&what, by_hand)
+            }
+            ExecError::Io(_, cause) => self.failure(&format!("cannot be run: {cause}"), by_hand),
+            ExecError::TooMuchOutput(_) => self.failure("printed more than 1 MiB", by_hand),
+        })?;
+        let values: Vec<String> =
+            assignments(&done.text()).into_iter().map(|one| one.value).collect();
+        let what = match done.exit {
+            // A script may go on after one of several files has failed.
+            _ if lacks_key(&done.complaint()) => {
+                let resolution = format!(
+                    "put the key on this host, or encrypt the file for this host's key; variables \
+                     such as SOPS_AGE_KEY_FILE count only in {} itself, after `env`",
+                    self.field.key()
+                );
+                return Err(self.failure("has no key that decrypts the file", &resolution));
+            }
+            Exit::Code(0) if done.stdout.len() as u64 > BYTES_MAX => {
+                "printed more than 1 MiB".to_owned()
+            }
+            // Compose would take a lone word, such as the `null` of jq, for a name.
+            Exit::Code(0) if values.iter().all(String::is_empty) => {
+                "printed no variable as NAME=value".to_owned()
+            }
+            Exit::Code(0) if values.iter().any(|value| is_encrypted(value)) => {
+                "printed values that are still encrypted".to_owned()
+            }
+            Exit::Code(0) => return Ok(done.stdout),
+            Exit::Code(code) => format!("exited with code {code}"),
+            Exit::Signal(signal) => format!("was ended by signal {signal}"),
+        };
+        Err(self.failure(&what, by_hand))
+    }
+
+    fn failure(&self, what: &str, resolution: &str) -> Problem {
+        let message = format!("{} `{}` {what}", self.field.key(), self.real_program());
+        Problem::setup(self.field.clone(), message, format!("{resolution}; {MEANWHILE}"))
+    }
 }

@@ -37,6 +37,16 @@ impl KeyText for StackSpec {
 }
 
 impl StackSpec {
+    /// The stack of a service with these `files`, which are relative to the folder `base` of the
+    /// working tree.
+    pub fn new(service: &Service, files: &[PathBuf], base: &Path) -> StackSpec {
+        StackSpec {
+            files: files.iter().map(|file| base.join(file)).collect(),
+            profiles: service.profiles.clone(),
+            project: service.compose_project_name.clone(),
+        }
+    }
+
     /// The folder compose takes for the project directory: that of the first file, relative to the
     /// root of the working tree.
     pub fn folder(&self) -> PathBuf {
@@ -82,7 +92,8 @@ pub fn inputs(resolved: &Resolved, spec: &StackSpec) -> String {
         spec.key_text(),
         resolved.env_sha256.key_text(),
     ];
-    sha256(&parts.join(" "))
+    let decryption = if resolved.decrypted.is_empty() { "" } else { &resolved.decryption };
+    sha256(&(parts.join(" ") + decryption))
 }
 
 /// The size limit for hashing a file. A larger one is identified by its size and times.

@@ -15,8 +15,10 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::difference;
 use crate::reconcile::resolve::Resolver;
+use crate::reconcile::resolve::decrypt::settings_hash;
 use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::Env;
+use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::spec::StackSpec;
 use crate::reconcile::source::worktree::UsedPaths;
 use crate::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
@@ -58,11 +60,7 @@ impl Stacks {
         let env_problem = fallen_back.clone();
         let now = clients.clock.now();
         for (index, files) in service.stacks.iter().enumerate() {
-            let spec = StackSpec {
-                files: files.iter().map(|file| resolver.git().base().join(file)).collect(),
-                profiles: service.profiles.clone(),
-                project: service.compose_project_name.clone(),
-            };
+            let spec = StackSpec::new(service, files, resolver.git().base());
             let cached = state.cached(service.name.as_str(), index);
             if let Some(cached) = &cached {
                 resolver.reuse_version(cached);
@@ -70,11 +68,13 @@ impl Stacks {
             let valid = cached.filter(|cached| {
                 env_problem.is_none()
                     && cached.spec == spec.key_text()
+                    && cached.decryption == settings_hash(service)
                     && (service.contained.is_none() || cached.reached.is_some())
                     && cached.is_valid(&resolver.key(&spec, &env), now)
             });
             let run_compose = || {
-                let resolved = resolver.resolve(&spec, &env, now)?;
+                let plain = PlainFiles::lay_out(service, &spec, &env, resolver, clients)?;
+                let resolved = plain.conclude(resolver.resolve(&spec, &env, now))?;
                 match &service.contained {
                     Some(_) => resolver.with_reached(resolved, &spec, &env),
                     None => Ok(resolved),

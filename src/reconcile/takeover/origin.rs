@@ -16,6 +16,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::model::variables;
 use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
 use crate::reconcile::resolve::env_file::Env;
+use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::spec::DEADLINE;
 use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::stack::desired::read_desired;
@@ -120,7 +121,9 @@ impl Origin {
         let resolver =
             Resolver::new(cx.git, cx.worktree.repository, revision, &compose, temp, skip);
         resolver.reuse_version(&stack.resolved);
-        let resolved = resolver.resolve(&stack.spec, env, cx.clients.clock.now())?;
+        let plain = PlainFiles::lay_out(service, &stack.spec, env, &resolver, cx.clients)?;
+        let resolved =
+            plain.conclude(resolver.resolve(&stack.spec, env, cx.clients.clock.now()))?;
         let stack = Stack::with_hashed_inputs(stack.spec.clone(), resolved);
         let (list, renamed) = (vec![stack.clone()], Vec::new());
         let (fallen_back, contained) = (None, None);

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::secrets::sealed::Tool;
 use crate::support::{Output, Sandbox};
 
 /// A substring of every secret: plain, and in base64 at each of the three alignments.
@@ -108,6 +109,8 @@ pub struct Fixture {
     pub sandbox: Sandbox,
     outputs: Vec<(String, String)>,
     gits: std::path::PathBuf,
+    /// The program with which the variables are encrypted in git, if they are.
+    tool: Option<Tool>,
 }
 
 impl Fixture {
@@ -117,15 +120,22 @@ impl Fixture {
         sandbox.publish("web:1");
         sandbox.write("app.env", ENV_FILE);
         let gits = sandbox.records_git_calls();
-        Some(Fixture { sandbox, outputs: Vec::new(), gits })
+        Some(Fixture { sandbox, outputs: Vec::new(), gits, tool: None })
+    }
+
+    /// Moves all variables for [`Fixture::run_cases`] into an `encrypted_env`.
+    pub fn encrypt_with(&mut self, tool: Tool) {
+        self.sandbox.write("app.env", "");
+        self.tool = Some(tool);
     }
 
     /// Pushes the compose file of the service `name`, with the files that hold its secrets.
     pub fn push(&self, name: &str, stack: &str) {
         let path = |file: &str| format!("{name}/{file}");
+        let sealed = self.tool.map(|tool| tool.seal(&self.sandbox, &[ENV_FILE, DOT_ENV].concat()));
         let files = [
             (path("compose.yaml"), stack),
-            (path(".env"), DOT_ENV),
+            sealed.as_deref().map_or((path(".env"), DOT_ENV), |text| (path(".env.sops"), text)),
             (path("web.env"), "C=c4n4ryc\n"),
             (path("secret.txt"), "c4n4rys\nand another c4n4ryt\n"),
         ];
@@ -167,7 +177,11 @@ impl Fixture {
     #[track_caller]
     pub fn run_cases(&mut self, cases: &[Case]) {
         let names: Vec<&str> = cases.iter().map(|(name, ..)| *name).collect();
-        self.sandbox.config(names.iter().map(|name| service(name, &json!({}))).collect());
+        let more = self.tool.map_or(
+            json!({}),
+            |tool| json!({ "decrypt_command": tool.command(), "encrypted_env": ".env.sops" }),
+        );
+        self.sandbox.config(names.iter().map(|name| service(name, &more)).collect());
         for (name, _, lines, more) in cases {
             let image = if lines.starts_with("image:") { "" } else { "image: IMAGES/web:1\n    " };
             let alone = if lines.contains("networks:") { "" } else { "\n    network_mode: none" };

@@ -32,7 +32,7 @@ fn published() -> Option<Sandbox> {
 #[track_caller]
 fn is_blocked_by(sandbox: &Sandbox, file: &str) {
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.plan_then_sync(1).trouble().says("encrypted_value", &["db", file], "env_command");
+    sandbox.plan_then_sync(1).trouble().says("encrypted_value", &["db", file], "decrypt_command");
     assert!(!sandbox.ids().contains_key("db"));
     for command in ["plan", "doctor"] {
         let said = sandbox.renew([command, "--json"]).stdout;
@@ -60,7 +60,7 @@ fn ciphertext_blocks_a_first_start() {
     sandbox.commit(&[("compose.yaml", &in_command), (".env", ENCRYPTED)], "In a command");
     is_blocked_by(&sandbox, "/.env");
     sandbox.commit(&[("compose.yaml", &stack(1, "ports: ['${DB_PASSWORD}:80']"))], "As a port");
-    sandbox.plan_then_sync(1).trouble().says("encrypted_value", &["/.env"], "env_command");
+    sandbox.plan_then_sync(1).trouble().says("encrypted_value", &["/.env"], "decrypt_command");
 
     sandbox.commit(&[("compose.yaml", &by_name), (".env", "DB_PASSWORD=sesame\n")], "Plain");
     sandbox.plan_then_sync(0);
@@ -87,7 +87,7 @@ fn a_container_that_was_taken_over_keeps_its_plain_values() {
     sandbox.plan_then_sync(0).assert_actions("db start stopped\n web none settled");
     let heals = |down: &[&str]| {
         sandbox.docker([down, &[&sandbox.ids()["db"][0]]].concat());
-        sandbox.plan_then_sync(1).trouble().says("encrypted_value", &["db.env"], "env_command");
+        sandbox.plan_then_sync(1).trouble().says("encrypted_value", &["db.env"], "decrypt_command");
         sandbox.runs(&["db", "web"]);
         assert!(sandbox.has_env("db", "DB_PASSWORD=ses$ame"));
         assert!(!sandbox.container("db").to_string().contains("ENC["));

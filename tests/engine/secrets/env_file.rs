@@ -107,6 +107,22 @@ fn a_rotation_recreates_every_long_running_container_of_the_service_once() {
 }
 
 #[test]
+fn with_env_restart_changed_a_rotation_recreates_only_those_that_use_it() {
+    let Some(sandbox) = running(SHOP) else { return };
+    configure(&sandbox, &json!({ "env_restart": "changed", "recreate_on": ["image"] }));
+    sandbox.write("app.env", "TOKEN=first\nUNUSED=1\n");
+    sandbox.plan_then_sync(0).assert_actions(SETTLED);
+    sandbox.write("app.env", "TOKEN=second\n");
+    sandbox
+        .plan_then_sync(0)
+        .assert_actions("db recreate env\n init none completed\n web none settled");
+    assert!(sandbox.has_env("db", "TOKEN=second"));
+    // The rotation is over for `web` too.
+    configure(&sandbox, &json!({}));
+    sandbox.settled();
+}
+
+#[test]
 fn a_file_that_is_touched_or_replaced_with_the_same_content_is_no_drift() {
     let Some(sandbox) = running(SHOP) else { return };
     let touched = std::time::SystemTime::now();

@@ -2,7 +2,7 @@
 
 use super::{Registry, decide};
 use crate::decide::plan::ContainerState::{Exited, Paused, Running, Stopped};
-use crate::decide::plan::{Definition, Lifetime};
+use crate::decide::plan::{Definition, EnvRestart, Lifetime};
 
 use super::World;
 
@@ -33,6 +33,21 @@ fn a_rotation_recreates_whatever_recreate_on_says() {
         w.image().registry = Registry::Newer;
     };
     assert_eq!(decide(moved), "recreate+pull image", "one recreate brings both");
+}
+
+#[test]
+fn env_restart_changed_reaches_only_a_changed_definition() {
+    let narrow = |w: &mut World| {
+        rotated(w);
+        w.service().policy.env_restart = EnvRestart::Changed;
+        w.service().policy.recreate_on.config = false;
+    };
+    assert_eq!(decide(narrow), "none settled");
+    let uses_it = |w: &mut World| {
+        narrow(w);
+        w.service().definition = "e".into();
+    };
+    assert_eq!(decide(uses_it), "recreate env", "whatever recreate_on says");
 }
 
 #[test]

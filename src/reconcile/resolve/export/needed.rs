@@ -78,8 +78,18 @@ fn alias_of_worktree<'p>(export: &Export, path: &'p Path) -> Option<(&'p Path, P
 /// old content.
 pub fn bypassed(export: &Export, files: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
     let mut bypassed = files.clone();
-    bypassed.retain(|file| file_of_commit(export, file, &export.top).is_some());
+    bypassed.retain(|file| {
+        file_of_commit(export, file, &export.top).is_some() || has_stand_in(export, file)
+    });
     bypassed
+}
+
+/// Returns true for a path of the working tree that only the export links to a file of the commit,
+/// as it does for an `encrypted_env`.
+fn has_stand_in(export: &Export, file: &Path) -> bool {
+    let target = export.surroundings.place(file).read_link();
+    file.starts_with(&export.top)
+        && target.is_ok_and(|target| file_of_commit(export, &target, &export.root).is_some())
 }
 
 /// Points the `bypassed` paths at the export, where one of `files` spells them out.

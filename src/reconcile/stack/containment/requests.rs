@@ -19,6 +19,9 @@ use crate::reconcile::source::open::open;
 use crate::sys;
 use crate::sys::fs::real;
 
+/// The resolution for a stack that may need its encrypted files to resolve.
+const NOT_DECRYPTED: &str = "`renew validate` decrypts nothing; `renew plan` shows what is refused";
+
 /// Lists [`Contained::asked`] for each compose service in the working tree. Does not query the
 /// engine, so the owners of existing volumes are unknown. Empty if the service is not contained.
 ///
@@ -44,7 +47,13 @@ pub fn asked_for(
         let scope = scope_in_tree(service, files, &here, given);
         let mut survey = Survey { compose: &compose, scope, root: top.clone(), temp: &temp };
         survey.checked_files(Authors::Contained)?;
-        let (text, _) = compose.config(&survey.scope, DEADLINE)?;
+        let (text, _) = compose.config(&survey.scope, DEADLINE).map_err(|problem| match service
+            .decrypt_command
+            .is_empty()
+        {
+            true => problem,
+            false => problem.with_resolution(NOT_DECRYPTED.to_owned()),
+        })?;
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
         survey.scope.project = Some(Model::new(&model).project().to_owned());
         let reached = with_untracked(survey.reached()?, &top, tracked.as_ref());

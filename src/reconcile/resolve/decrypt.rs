@@ -1,0 +1,71 @@
+//! Runs `decrypt_command` on one file of the commit.
+
+use std::path::Path;
+
+use super::Resolver;
+use super::env_command::EnvPrinter;
+use super::env_file::BYTES_MAX;
+use super::secrets::of_env_file;
+use crate::config::Service;
+use crate::docker::compose::TempFile;
+use crate::key_text::KeyText;
+use crate::problem::foreign::decrypt::{SopsFormat, expects_other_format, sops_format};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::secrets;
+use crate::sys::fs::text_or_empty;
+use crate::sys::sha256::sha256;
+
+/// SHA-256 of the settings that decide what is decrypted, and how. Empty if nothing is.
+pub fn settings_hash(service: &Service) -> String {
+    if service.decrypt_command.is_empty() {
+        return String::new();
+    }
+    let (command, name) = (service.decrypt_command.key_text(), service.encrypted_env.key_text());
+    let allowed = if service.may_run_scripts() { "allowed" } else { "refused" };
+    sha256(&format!("{command} {name} {allowed}"))
+}
+
+/// Returns the plain text of a `file` of the commit, and registers its secrets. The command runs
+/// once per resolver, service and file.
+///
+/// # Errors
+/// The command may not run, fails, or prints no variable.
+pub fn decrypt(
+    service: &Service,
+    file: &str,
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+) -> Result<Vec<u8>, Problem> {
+    let mut outputs = resolver.memory.env_outputs.borrow_mut();
+    let output = outputs
+        .entry(format!("{} {file}", service.name))
+        .or_insert_with(|| run(service, file, resolver, clients));
+    let plain = output.clone().map_err(|problem| {
+        let message = format!("cannot decrypt {file}: {}", problem.message);
+        problem.with_message(message)
+    })?;
+    secrets::know(of_env_file(&String::from_utf8_lossy(&plain)));
+    Ok(plain)
+}
+
+fn run(
+    service: &Service,
+    file: &str,
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+) -> Result<Vec<u8>, Problem> {
+    let printer = EnvPrinter { field: Cause::DecryptCommand, words: &service.decrypt_command };
+    let job = printer.job(service, resolver)?;
+    let run_on = |path: &Path| clients.exec.run(&job.clone().args([path]));
+    let place = resolver.export()?.root().join(file);
+    let mut result = run_on(&place);
+    // sops takes the format from the ending of the name, and so misreads an `.env.sops`.
+    if result.as_ref().is_ok_and(|done| !done.ok() && expects_other_format(&done.complaint())) {
+        let text = text_or_empty(&place, BYTES_MAX);
+        if sops_format(&text) == Some(SopsFormat::Dotenv) {
+            result = run_on(&TempFile::write(resolver.temp(), "sops.env", text.as_bytes())?.path);
+        }
+    }
+    printer.variables(result)
+}
