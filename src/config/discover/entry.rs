@@ -115,7 +115,7 @@ fn fill_in_name(service: &mut Service, name: &str) {
         paths.extend(lease.client_files.iter_mut().flat_map(|(cert, key)| [cert, key]));
     }
     paths.into_iter().for_each(|path| fill_in_path(path, name));
-    for argument in &mut service.env_command {
+    for argument in service.env_command.iter_mut().chain(&mut service.decrypt_command) {
         *argument = argument.replace(NAME, name);
     }
     if let Some(project) = &mut service.compose_project_name {

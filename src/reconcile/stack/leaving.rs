@@ -28,11 +28,7 @@ pub(super) fn stacks(
     let Some(member) = &service.discovered else { return Ok(None) };
     let Some(departure) = member.departure else { return Ok(None) };
     let name = service.name.as_str();
-    let spec = StackSpec {
-        files: member.files().map(|file| base.join(file)).collect(),
-        profiles: service.profiles.clone(),
-        project: service.compose_project_name.clone(),
-    };
+    let spec = StackSpec::new(service, &Vec::from_iter(member.files()), base);
     let (record, last) = (state.record(name)?, state.last_resolved(name, &spec.key_text()));
     let depends_on = last.map(|last| Model::new(&last.model).depends_on()).unwrap_or_default();
     let projects = record.projects.keys().chain(record.attempts.keys());

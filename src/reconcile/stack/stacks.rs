@@ -16,8 +16,10 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::difference;
 use crate::reconcile::resolve::Resolver;
+use crate::reconcile::resolve::decrypt::settings_hash;
 use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::Env;
+use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::reuse::is_current;
 use crate::reconcile::resolve::spec::StackSpec;
 use crate::reconcile::source::worktree::UsedPaths;
@@ -58,7 +60,8 @@ impl Stacks {
         lock: Option<&ServiceLock>,
         clients: &Clients<'_>,
     ) -> Result<Stacks, Problem> {
-        if let Some((list, leaving)) = leaving::stacks(service, resolver.git().base(), state)? {
+        let base = resolver.git().base();
+        if let Some((list, leaving)) = leaving::stacks(service, base, state)? {
             return Ok(Stacks { leaving: Some(leaving), ..Stacks::new(list, Env::None) });
         }
         let mut list = Vec::new();
@@ -71,7 +74,7 @@ impl Stacks {
         let obstacle = fallen_back.clone().or(target.problem.clone());
         let now = clients.clock.now();
         for (index, files) in target.stacks.iter().enumerate() {
-            let spec = spec_of(service, files, resolver);
+            let spec = StackSpec::new(service, files, base);
             let cached = state.cached(service.name.as_str(), index);
             if let Some(cached) = &cached {
                 resolver.reuse_version(cached);
@@ -79,30 +82,22 @@ impl Stacks {
             let valid = cached.filter(|cached| {
                 obstacle.is_none()
                     && cached.spec == spec.key_text()
+                    && cached.decryption == settings_hash(service)
                     && (service.contained.is_none() || cached.reached.is_some())
                     && is_current(resolver, cached, &spec, &env, now)
             });
-            let run_compose = || {
-                let resolved = resolver.resolve(&spec, &env, now)?;
-                match &service.contained {
-                    Some(_) => resolver.with_reached(resolved, &spec, &env),
-                    None => Ok(resolved),
-                }
-            };
             let result = match (&obstacle, valid) {
                 (Some(problem), _) => Err(problem.clone()),
                 (None, Some(cached)) => Ok(cached),
                 (None, None) => clients
-                    .while_prefetching_info(|| {
-                        resolver.begin_stack(&spec).and_then(|()| run_compose())
-                    })
+                    .while_prefetching_info(|| run_compose(service, &spec, &env, resolver, clients))
                     .inspect(|fresh| cache(state, lock, index, fresh)),
             };
             let (spec, resolved) = match result {
                 Ok(resolved) => (spec, resolved),
                 Err(problem) => {
-                    let earlier = target.earlier(index, service, resolver.git().base(), state);
-                    let earlier = earlier.map(|files| spec_of(service, &files, resolver));
+                    let earlier = target.earlier(index, service, base, state);
+                    let earlier = earlier.map(|files| StackSpec::new(service, &files, base));
                     let last = [spec].into_iter().chain(earlier).find_map(|spec| {
                         let last = state.last_resolved(service.name.as_str(), &spec.key_text())?;
                         Some((spec, last))
@@ -253,12 +248,20 @@ impl Stacks {
     }
 }
 
-/// Describes the stack of a service that has these `files`.
-fn spec_of(service: &Service, files: &[PathBuf], resolver: &Resolver<'_>) -> StackSpec {
-    StackSpec {
-        files: files.iter().map(|file| resolver.git().base().join(file)).collect(),
-        profiles: service.profiles.clone(),
-        project: service.compose_project_name.clone(),
+/// Resolves one stack with compose, with its encrypted files in plain text.
+fn run_compose(
+    service: &Service,
+    spec: &StackSpec,
+    env: &Env,
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+) -> Result<Resolved, Problem> {
+    resolver.begin_stack(spec)?;
+    let plain = PlainFiles::lay_out(service, spec, env, resolver, clients)?;
+    let resolved = plain.conclude(resolver.resolve(spec, env, clients.clock.now()))?;
+    match &service.contained {
+        Some(_) => resolver.with_reached(resolved, spec, env),
+        None => Ok(resolved),
     }
 }
 
