@@ -8,7 +8,7 @@ use crate::problem::{Cause, Problem};
 /// The label of watchtower's image, under any name.
 const WATCHTOWER: &str = "com.centurylinklabs.watchtower";
 /// The image names of updaters, without registry and owner.
-const UPDATERS: &[&str] = &[
+pub(crate) const UPDATERS: &[&str] = &[
     "watchtower",
     "doco-cd",
     "ouroboros",

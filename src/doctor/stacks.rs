@@ -64,17 +64,18 @@ fn resolved(StackFacts { project, unset, encrypted, .. }: &StackFacts) -> Findin
 /// Finds compose files that are not in the configuration, although containers were created from
 /// them or a plain `docker compose up` would read them.
 fn unlisted_files(host: Host<'_>, stack: &StackFacts, running: &[Container]) -> Vec<Problem> {
+    let folder = stack.files.first().and_then(|file| file.parent()).unwrap_or(Path::new("/"));
     let mut in_use = BTreeSet::new();
     for container in running {
         if container.project == stack.project && stack.services.contains(&container.compose_service)
         {
-            in_use.extend(container.compose_files().iter().map(|file| real(file)));
+            in_use.extend(files_in_this_clone(container, folder));
         }
     }
-    let folder = stack.files.first().and_then(|file| file.parent()).unwrap_or(Path::new("/"));
     let beside = OVERRIDES.iter().map(|name| real(&folder.join(name)));
     let candidates: BTreeSet<PathBuf> = beside.chain(in_use.iter().cloned()).collect();
     let models = real(&StateDir::at(&host.config.state_dir).models());
+    let (repo, config) = (real(&host.config.repo.dir), host.config.path.display());
     let mut problems = Vec::new();
     for file in candidates {
         let is_listed = stack.files.iter().any(|listed| real(listed) == file);
@@ -85,11 +86,38 @@ fn unlisted_files(host: Host<'_>, stack: &StackFacts, running: &[Container]) -> 
             true => "running containers were created with",
             false => "a plain `docker compose up` also reads",
         };
+        let step = match file.strip_prefix(&repo) {
+            Ok(relative) => format!("add {}", relative.display()),
+            Err(_) => "commit a copy beside the stack's compose file, and add that".to_owned(),
+        };
         problems.push(Problem::setup(
             Cause::OverrideUnlisted,
             format!("{usage} {}, which renew does not read", file.display()),
-            format!("add it to compose_files in {}", host.config.path.display()),
+            format!("{step} to the service's compose_files in {config}"),
         ));
     }
     problems
+}
+
+/// The compose files of a container. For one from another directory, such as the clone of another
+/// tool, a file that the stack's `folder` has too stands for it.
+fn files_in_this_clone(container: &Container, folder: &Path) -> Vec<PathBuf> {
+    let made_in = container.working_dir.as_deref().map(Path::new);
+    let made_in = made_in.filter(|made_in| real(made_in) != real(folder));
+    let mut files = Vec::new();
+    for (index, file) in container.compose_files().iter().enumerate() {
+        match made_in.and_then(|made_in| counterpart(file, made_in, folder)) {
+            Some(here) if here.is_file() => files.push(real(&here)),
+            // The main file has another name here, and is no override.
+            Some(_) if index == 0 => {}
+            _ => files.push(real(file)),
+        }
+    }
+    files
+}
+
+/// The path that is to `folder` what `file` is to `made_in`.
+fn counterpart(file: &Path, made_in: &Path, folder: &Path) -> Option<PathBuf> {
+    let mut levels = made_in.ancestors().zip(folder.ancestors());
+    levels.find_map(|(there, here)| Some(here.join(file.strip_prefix(there).ok()?)))
 }

@@ -3,6 +3,7 @@
 pub mod condition;
 pub mod crash_loop;
 pub mod definition;
+pub mod elsewhere;
 pub mod engine_outage;
 pub mod incidents;
 pub mod interrupted;
@@ -12,7 +13,6 @@ pub mod sharing;
 pub mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::time::Duration;
 
 use crate::config::Service;
@@ -30,7 +30,6 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::stack::Stacks;
 use crate::state::{Record, ServiceRecord};
-use crate::sys::fs::real;
 use definition::made_from;
 use sharing::Joins;
 
@@ -120,6 +119,7 @@ pub fn observe(
     let (mut record, unproven) =
         interrupted::apply_attempts(record, &containers, &models, &files, is_foreign);
     topology::forget(clients, desired, &containers, &mut record)?;
+    elsewhere::forget_vanished(&mut record);
     let mut notes = condition::Notes::default();
     let mut facts = Vec::with_capacity(containers.len());
     for container in &containers {
@@ -133,7 +133,6 @@ pub fn observe(
             ContainerState::Absent => Vec::new(),
             _ => networks::lost_by(cx, stacks, &record, container, definition, &joins)?,
         };
-        let working_dir = container.working_dir.as_deref().map(|dir| real(Path::new(dir)));
         facts.push(ContainerFact {
             id: container.id.0.clone(),
             project: container.project.clone(),
@@ -142,7 +141,7 @@ pub fn observe(
             image_id: container.image_id.0.clone(),
             definition,
             mounts: mounts_of(cx, &record, container),
-            working_dir: working_dir.map(|dir| dir.to_string_lossy().into_owned()),
+            working_dir: elsewhere::directory_of(container, &record),
             joins,
             lost_networks,
         });

@@ -15,7 +15,7 @@ use crate::decide::plan::{
     Action, Definition, Desired, DesiredService, FilesAction, Lifetime, Reason, Renamed,
     ServiceKey, Step,
 };
-use crate::reconcile::observe::{Observation, networks};
+use crate::reconcile::observe::{Observation, elsewhere, networks};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::{Verdict, Verdicts};
@@ -73,6 +73,8 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
                     _ if now.files.is_empty() => String::new(),
                     _ => deployment.commit.to_owned(),
                 };
+                let Deployment { observation, desired, .. } = deployment;
+                elsewhere::note(&mut now, &key, observation, &desired.directories);
                 project.services.insert(name.clone(), now);
             }
         }
@@ -378,7 +380,10 @@ pub fn goal(
     let (stack, declared) = pairs
         .filter(|(_, desired)| desired.project == action.project)
         .find_map(|(stack, desired)| Some((stack, desired.services.get(name)?)))?;
-    declared_record(stack, name, declared, past, unmoved)
+    let goal = declared_record(stack, name, declared, past, unmoved)?;
+    // A rollback brings an old definition back, but not the directory of another tool.
+    let elsewhere = goal.elsewhere.clone().filter(|_| !action.follows());
+    Some(ServiceRecord { elsewhere, ..goal })
 }
 
 /// The record of a compose service as declared, with the files that it really sees. Container ids

@@ -29,6 +29,8 @@ fn service(record: &ServiceRecord) -> ServiceMemory {
         replicas: record.replicas,
         completed: record.completed,
         unlike: record.unlike.as_ref().map(|unlike| unlike.how.clone()).unwrap_or_default(),
+        elsewhere: record.elsewhere.clone(),
+        binds_elsewhere: record.binds_elsewhere.clone(),
         first_seen: record.first_seen.clone(),
         difference: String::new(),
     }

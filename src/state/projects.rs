@@ -77,6 +77,12 @@ pub struct ServiceRecord {
     /// The origin of containers that were not created as git declares.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unlike: Option<Unlike>,
+    /// The project directory of its containers, if that is none of the configuration's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub elsewhere: Option<String>,
+    /// The host paths that such containers mount, without links, by their path in the container.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub binds_elsewhere: BTreeMap<String, String>,
     /// A note for the plan, set if this run saw the compose service for the first time.
     #[serde(skip)]
     pub first_seen: Option<String>,

@@ -106,7 +106,9 @@ pub fn withholds(
     }
     wanted(desired, memory, observed).iter().any(|wanted| {
         let key = wanted.key();
-        open.iter().any(|danger| danger.is_caused_by(wanted))
+        // A project of another directory refuses healing too, which the current release does.
+        let is_at_stake = |kind| kind != DangerKind::ProjectMismatch || wanted.follows();
+        open.iter().any(|danger| is_at_stake(danger.kind) && danger.is_caused_by(wanted))
             && actions.iter().any(|action| action.belongs_to(&key) && action.step == Step::Start)
     })
 }

@@ -216,6 +216,10 @@ pub struct ServiceMemory {
     pub completed: bool,
     /// The origin of containers that differ from git, as a phrase to follow "made". Else empty.
     pub unlike: String,
+    /// The directory that its containers belonged to, if that was none of the configuration's.
+    pub elsewhere: Option<String>,
+    /// The host paths that such containers mounted, by their path in the container.
+    pub binds_elsewhere: BTreeMap<String, String>,
     /// A note for the plan, set only in the run that takes the compose service over.
     pub first_seen: Option<String>,
     /// A description of the difference between the recorded and the desired definition.

@@ -189,7 +189,9 @@ pub(super) fn fall_back_where_down(
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let mut down = plan.remaining(tried);
-    down.retain(|action| is_down_and_wanted(plan, record, action));
+    down.retain(|action| {
+        is_down_and_wanted(plan, record, action) || is_refused_elsewhere(record, action)
+    });
     if down.is_empty() || scope.is_rollback {
         return Ok(());
     }
@@ -199,7 +201,10 @@ pub(super) fn fall_back_where_down(
         let denied = denied_privileges(&plan.target, record, std::slice::from_ref(action));
         let obstacles = [plan.image_problem(action), impossible.get(&key), denied.as_ref()];
         let obstacle = obstacles.into_iter().flatten().next().cloned();
-        if obstacle.is_some() || is_refused_its_image(plan, action) {
+        if obstacle.is_some()
+            || is_refused_its_image(plan, action)
+            || is_refused_elsewhere(record, action)
+        {
             report.add_error(obstacle);
             plan.target.down_and_blocked.insert(key);
         }
@@ -236,6 +241,13 @@ fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
         && record.service(&key).is_some()
         && plan.target.follows_git(&key)
         && !plan.is_running(&key)
+}
+
+/// Returns true if an action is refused for a compose service of another directory. The data guard
+/// lets git create nothing for it, so only the current release can heal it.
+pub(super) fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
+    action.reason == Reason::Refused
+        && record.service(&action.key()).is_some_and(|past| past.elsewhere.is_some())
 }
 
 /// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`.

@@ -1,5 +1,7 @@
 //! Plans healing and rollbacks from the current release while changes wait. Changes nothing.
 
+use std::sync::Arc;
+
 use crate::decide::plan::{
     Action, DangerKind, Definition, Desired, HealingPlan, Memory, Observed, Wait, Waits, dangers,
     plan, put_off, resting,
@@ -30,6 +32,11 @@ impl Fallback {
     ) -> Vec<Action> {
         let mut remembered = self.stacks.memory(&observation.record);
         let mut desired = resting(&self.desired, &self.waits);
+        // The current release is healed in whichever directory it was found.
+        let places = observation.record.services().filter_map(|(_, past)| past.elsewhere.clone());
+        for place in places {
+            Arc::make_mut(&mut desired.directories).insert(place);
+        }
         let observed = self.mark_foreign(&observation.observed, &observation.record, &mut desired);
         if self.waits.by_service.values().any(Wait::restores) {
             // Data that the failed target wrote elsewhere stays there, so going back loses nothing.

@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
+use super::checks::is_refused_elsewhere;
 use super::scope::RunScope;
 use super::target::Target;
 use crate::decide::plan::Step;
@@ -56,6 +57,7 @@ fn has_work(
     let actions = target.actions(observation);
     let may_move = target.moving() != Moving::Nothing;
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
+        || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
         || !observation.unproven.is_empty()
         // An older commit would pass for a revert, and free a slot that has to be kept.
         || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()

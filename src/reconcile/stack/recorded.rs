@@ -2,6 +2,7 @@
 //! container from the current release and not from the target.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -11,7 +12,10 @@ use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::NOT_DEFINITION;
+use crate::reconcile::model::mounts::clean;
+use crate::reconcile::model::variables::plain;
 use crate::state::{Record, ServiceRecord};
+use crate::sys::fs::is_gone;
 
 /// The parts of a recorded definition beside the service itself.
 const SECTIONS: &[&str] = &["networks", "volumes", "configs", "secrets"];
@@ -54,11 +58,17 @@ impl Stacks {
                 let image = image(past, wait)?;
                 let differs = !declared
                     || wait.restores()
+                    || past.elsewhere.is_some()
                     // Containers that were taken over may have had the plain values.
                     || stack.resolved.encrypted.contains_key(name)
                     || differs(stack, name, past, &remembered.definition, &image);
                 if differs && placed.insert(key) {
+                    let wanted = stack.model().service(name).map(|it| it["volumes"].clone());
                     overlay(&mut stack.resolved.model, name, past, &image);
+                    if past.elsewhere.is_some() && !wait.restores() {
+                        let service = &mut stack.resolved.model["services"][name];
+                        mount_as_before(service, past, &wanted.unwrap_or_default());
+                    }
                     stack.recorded.insert(name.clone());
                     if !declared {
                         stack.resolved.services.insert(name.clone());
@@ -122,6 +132,22 @@ fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str) {
     for section in SECTIONS {
         for (other, definition) in past.definition[section].as_object().into_iter().flatten() {
             model[section][other] = definition.clone();
+        }
+    }
+}
+
+/// Gives a `service` the host paths that its containers of another directory had. Where one is gone,
+/// the source in the `declared` volumes takes its place.
+fn mount_as_before(service: &mut Value, past: &ServiceRecord, declared: &Value) {
+    for volume in service.get_mut("volumes").and_then(Value::as_array_mut).into_iter().flatten() {
+        let target = clean(&plain(volume["target"].as_str().unwrap_or_default()));
+        let had = past.binds_elsewhere.get(&target).filter(|_| volume["type"] == "bind");
+        let Some(had) = had else { continue };
+        let mut now = declared.as_array().into_iter().flatten();
+        if !is_gone(Path::new(had)) {
+            volume["source"] = had.replace('$', "$$").into();
+        } else if let Some(now) = now.find(|now| now["target"] == volume["target"]) {
+            volume.clone_from(now);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::danger::{Danger, DangerKind};
 use super::renamed::renamed_project;
 use crate::decide::plan::key::ServiceKey;
-use crate::decide::plan::mounts::{Mount, moved, moved_volumes};
+use crate::decide::plan::mounts::{Mount, MountSource, moved, moved_volumes};
 use crate::decide::plan::types::{
     ContainerState, Definition, Desired, DesiredStack, Memory, Observed,
 };
@@ -17,6 +17,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         found.extend(renamed_project(renamed, desired, memory, observed));
     }
     for stack in &desired.stacks {
+        add_files_elsewhere(&mut found, stack, desired, memory, observed);
         found.extend(moved_mounts(stack, observed));
         found.extend(moved_by_images(stack, observed));
         found.extend(blank_first_starts(stack, desired, memory, observed));
@@ -248,23 +249,55 @@ fn foreign_projects(desired: &Desired, observed: &Observed) -> Vec<Danger> {
         if renamed || ours.contains(stack.project.as_str()) {
             continue;
         }
-        let fingerprint =
-            format!("project_mismatch {}: {other} -> {}", stack.project, stack.directory);
-        if found.iter().any(|danger| danger.fingerprint == fingerprint) {
-            continue;
+        let danger = mismatch(stack, other);
+        if !found.contains(&danger) {
+            found.push(danger);
         }
-        found.push(Danger {
-            kind: DangerKind::ProjectMismatch,
-            project: stack.project.clone(),
-            services: BTreeSet::new(),
-            topology: String::new(),
-            description: format!(
-                "containers of project {} belong to {other}, not to {}",
-                stack.project, stack.directory
-            ),
-            way_out: "make sure that nobody else works on them".to_owned(),
-            fingerprint,
-        });
     }
     found
+}
+
+/// Adds the compose services that have lost their containers, which mounted files of another
+/// directory. Only the record shows that new ones would leave those behind.
+fn add_files_elsewhere(
+    found: &mut Vec<Danger>,
+    stack: &DesiredStack,
+    desired: &Desired,
+    memory: &Memory,
+    observed: &Observed,
+) {
+    for (name, service) in &stack.services {
+        let key = ServiceKey::new(&stack.project, name);
+        let Some(past) = memory.service(&key) else { continue };
+        let other = past.elsewhere.as_ref().filter(|other| !desired.directories.contains(*other));
+        let Some(other) = other.filter(|_| observed.present(&key).is_empty()) else { continue };
+        let moves = |(target, had): (&String, &String)| {
+            matches!(service.mounts.declared.get(target), Some(MountSource::Bind(path)) if path != had)
+        };
+        if !past.binds_elsewhere.iter().any(moves) {
+            continue;
+        }
+        let danger = Danger { services: BTreeSet::from([name.clone()]), ..mismatch(stack, other) };
+        match found.iter_mut().find(|known| known.fingerprint == danger.fingerprint) {
+            Some(whole) if whole.services.is_empty() => {}
+            Some(known) => known.services.extend(danger.services),
+            None => found.push(danger),
+        }
+    }
+}
+
+/// The danger of a project whose containers belong to the `other` directory.
+fn mismatch(stack: &DesiredStack, other: &str) -> Danger {
+    let DesiredStack { project, directory, .. } = stack;
+    Danger {
+        kind: DangerKind::ProjectMismatch,
+        project: project.clone(),
+        services: BTreeSet::new(),
+        topology: String::new(),
+        description: format!(
+            "containers of project {project} belong to {other}, not to {directory}"
+        ),
+        way_out: "make sure that nobody else works on them".to_owned(),
+        fingerprint: format!("project_mismatch {project}: {other} -> {directory}"),
+    }
 }
