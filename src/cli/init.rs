@@ -8,20 +8,34 @@ use super::output;
 use super::screen::Screen;
 use super::signals::Signals;
 use crate::config::ConfigFile;
-use crate::init::{self, CloneRequest, Draft};
+use crate::git::redact;
+use crate::init::{self, CloneRequest, Draft, Selection};
 use crate::sys;
 use crate::sys::clock::SystemClock;
+use crate::text::sanitize::shell_word;
 
 /// The `init` command.
 pub(super) const COMMAND: Command = Command {
     name: "init",
     summary: "write a first renew.json, from what runs here or from git",
     help: HELP,
-    options: &[DIR, BRANCH, SSH_KEY, HOST_KEY, TOKEN_FILE],
+    options: &[ONLY, FILE, DIR, BRANCH, SSH_KEY, HOST_KEY, TOKEN_FILE],
     operands: Operands::Word,
     run,
 };
 
+const ONLY: Flag = Flag::with_value(
+    "--only",
+    "PATH",
+    "a folder or compose file of the repository",
+    "take only this folder, such as one host's, or this compose file; may be repeated",
+);
+const FILE: Flag = Flag::with_value(
+    "--file",
+    "NAME",
+    "the name of a compose file",
+    "use this file, such as compose.prod.yml, in each folder that has it; may be repeated",
+);
 const DIR: Flag = Flag::with_value(
     "--dir",
     "DIR",
@@ -41,7 +55,7 @@ const HOST_KEY: Flag = Flag::with_value(
 const TOKEN_FILE: Flag =
     Flag::with_value("--token-file", "FILE", "a file", "the access token for an https address");
 
-const HELP: &str = "Usage: renew [--config PATH] init
+const HELP: &str = "Usage: renew [--config PATH] init [--only PATH] [--file NAME]
        renew [--config PATH] init GIT-URL [OPTIONS]
 
 Writes renew.json in this folder, or at the path of --config, and lists what it
@@ -52,7 +66,11 @@ working tree: the one you are in, else the one with the most. Whatever a first
 sync would change is set to \"mode\": \"observe\", so taking over restarts nothing.
 
 With GIT-URL it clones the repository, shows and pins the host key of an ssh
-server, and adds a service for each folder with a compose file.
+server, and finds the folders with a compose file. It leaves out templates,
+archives and the tool that deployed them so far.
+
+Sibling folders become one \"discover\" entry, which also deploys those that you
+push later. Env files of sops get a \"decrypt_command\".
 
 {options}
 
@@ -65,7 +83,8 @@ Example:
 const NEXT: &str = "`renew doctor`, `renew plan`, then `renew sync`";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
-    if let (None, Some((flag, _))) = (args.operand(), args.options.first()) {
+    let of_clone = args.options.iter().find(|(flag, _)| ![ONLY, FILE].contains(flag));
+    if let (None, Some((flag, _))) = (args.operand(), of_clone) {
         return Err(format!("{} goes with an address: `renew init GIT-URL`", flag.name));
     }
     let (signals, clock, cwd) =
@@ -73,6 +92,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let file = file.filter(|file| file.is_named).cloned().unwrap_or(ConfigFile::in_folder(&cwd));
     let clients = default_clients(&clock, signals.stop.clone());
     let mut draft = Draft::new(&file.path, clients.docker_host());
+    draft.selection = selection(&file, args);
     let drafted = Draft::check_place(&file).and_then(|()| match args.operand() {
         Some(url) => init::from_url(clients.exec.as_ref(), &clone_request(url, args), &mut draft),
         None => init::from_host(&clients, &cwd, &mut draft),
@@ -89,6 +109,20 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         Err(problem) => output::print_text(&notes, vec![problem]),
     };
     Ok(signals.exit_code().unwrap_or(code))
+}
+
+fn selection(file: &ConfigFile, args: &Args) -> Selection {
+    let mut words = vec!["renew".to_owned()];
+    if file.is_named {
+        words.extend(["--config".to_owned(), shell_word(&file.path)]);
+    }
+    words.push(COMMAND.name.to_owned());
+    words.extend(args.operand().map(|url| shell_word(redact(url))));
+    for (flag, value) in &args.options {
+        words.extend([flag.name.to_owned()].into_iter().chain(value.as_ref().map(shell_word)));
+    }
+    let paths = |flag| args.values(flag).into_iter().map(PathBuf::from).collect();
+    Selection { only: paths(ONLY), files: paths(FILE), command: words.join(" ") }
 }
 
 fn clone_request<'a>(url: &'a str, args: &Args) -> CloneRequest<'a> {

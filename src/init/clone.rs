@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::discover;
 use super::draft::{Draft, GIT_DEADLINE, absolute, write_new};
+use super::tree::Tree;
 use crate::config::load::FILE_NAME;
 use crate::config::value::git::repository_url;
 use crate::git::host_keys::SshServer;
@@ -33,7 +34,8 @@ pub struct CloneRequest<'a> {
 /// Clones the repository and fills the draft with its stacks.
 ///
 /// # Errors
-/// Fails if the host key is not the expected one, the clone fails, or it has no stack.
+/// Fails if the host key is not the expected one, the clone fails, or it has no stack. No clone
+/// stays then.
 pub fn from_url(
     exec: &dyn Exec,
     request: &CloneRequest<'_>,
@@ -56,16 +58,31 @@ pub fn from_url(
             resolution,
         ));
     }
+    let existed = dir.exists();
     let access = CredentialFiles {
         ssh_key_file: request.ssh_key_file.as_deref().map(absolute),
         token_file: request.token_file.as_deref().map(absolute),
         known_hosts_file: pin(exec, &url, request.host_key.as_deref(), draft)?,
     };
     let cloned = clone(exec, &url, request.branch.clone(), &dir, &access);
-    cloned.and_then(|git| fill(&git, &url, &access, draft)).inspect_err(|_| {
+    let filled = cloned.and_then(|git| {
+        fill(&git, &url, name, &access, draft).inspect_err(|_| discard(&git, existed))
+    });
+    filled.inspect_err(|_| {
         // Otherwise the next try would refuse to overwrite it.
         let _ = access.known_hosts_file.as_deref().map(|file| Files::OWN.remove(file));
     })
+}
+
+/// Removes a new clone, so that the next try can make it again. A folder that `existed` stays.
+fn discard(git: &Git<'_>, existed: bool) {
+    let files = git.files();
+    for path in files.list(git.top()).unwrap_or_default() {
+        let _ = files.remove(&path).or_else(|_| files.remove_all(&path));
+    }
+    if !existed {
+        let _ = files.remove_dir(git.top());
+    }
 }
 
 /// Writes the host keys of an ssh remote beside the configuration, and returns that file.
@@ -143,6 +160,7 @@ fn clone<'e>(
 fn fill(
     git: &Git<'_>,
     url: &str,
+    name: &str,
     access: &CredentialFiles,
     draft: &mut Draft,
 ) -> Result<(), Problem> {
@@ -161,15 +179,14 @@ fn fill(
             .notes
             .push(format!("the repository has its own {}; you may prefer it", own.display()));
     }
-    discover::add_services(git, draft)?;
+    let tree = Tree::of(git)?;
+    draft.selection.place_in(&tree)?;
+    discover::add_services(&tree, name, draft)?;
     if draft.services.is_empty() {
         return Err(Problem::setup(
             Cause::NoStacks,
-            format!(
-                "the clone in {} has no compose.yaml or docker-compose.yml",
-                git.top().display()
-            ),
-            "push one, remove the clone and try again; or start from renew.example.json",
+            format!("found no compose.yaml or docker-compose.yml to run in {}", redact(url)),
+            "push one, or name a folder or file with --only",
         ));
     }
     draft.validate().map(drop)

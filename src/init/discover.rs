@@ -1,144 +1,251 @@
 //! Finds the stacks of a repository by the names of its files. Runs no compose.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::draft::{Draft, DraftService, TEXT_BYTES_MAX, listed};
+use super::doco_cd::{self, Deployment};
+use super::draft::Draft;
+use super::entry::{DraftService, service_name};
+use super::selection::Selection;
+use super::tree::{Tree, folder_of, is_called, listed, name_of, shown};
+use super::{hosts, inactive, old_tool, patterns, sops};
 use crate::config::disk::OVERRIDES;
-use crate::config::value::name::normalised_project;
-use crate::docker::dotenv::assignments;
-use crate::git::{self, Git};
-use crate::problem::Problem;
-use crate::problem::foreign::decrypt::is_encrypted;
-use crate::sys::fs::{real, text_or_empty};
+use crate::config::value::name::{compose_project, normalised_project};
+use crate::problem::{Cause, Problem};
+use crate::sys;
 use crate::sys::path::normal;
 
-/// The files that compose looks for, best first (compose-go `DefaultFileNames`).
-const DEFAULT_NAMES: &[&str] =
-    &["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+/// Words in the name of a compose file for a server.
+const PRODUCTION: &[&str] = &["prod", "production", "deploy"];
 
-/// Lists the files that a plain `docker compose` would read in each folder. Files that others
-/// include or extend make no stack of their own.
-pub fn stacks(git: &Git<'_>) -> Result<Vec<Vec<PathBuf>>, Problem> {
-    let files = independent_files(git)?;
-    let folders: BTreeSet<&Path> = files.iter().filter_map(|file| file.parent()).collect();
-    let mut stacks = Vec::new();
+/// The compose files that are asked for, and how they refer to each other.
+struct Survey<'t> {
+    tree: &'t Tree,
+    files: Vec<&'t PathBuf>,
+    /// The files that another includes or extends, each with that one.
+    parts: BTreeMap<PathBuf, &'t PathBuf>,
+    /// The files that an `include` has switched off, each with its file.
+    off: BTreeMap<&'t PathBuf, &'t PathBuf>,
+    deployments: Vec<Deployment>,
+}
+
+/// What a folder holds.
+enum Found {
+    Stacks(Vec<DraftService>),
+    /// A stack that is not meant to run, for this reason.
+    LeftOut(String),
+    /// No file that is a stack without doubt.
+    Nothing,
+}
+
+/// Adds a service for each stack that is meant to run. `repository` names the one in the top folder.
+///
+/// # Errors
+/// Fails if there is none until the operator has chosen a file.
+pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<(), Problem> {
+    let survey = Survey::new(tree, &draft.selection);
+    let folders: BTreeSet<&Path> = survey.files.iter().map(|file| folder_of(file)).collect();
+    let (mut explained, mut choices) = (BTreeSet::new(), BTreeMap::new());
     for folder in folders {
-        let dotenv = assignments(&text_of(git, &folder.join(".env")));
-        if let Some(named) = dotenv.iter().rfind(|variable| variable.key == "COMPOSE_FILE") {
-            stacks.push(named.value.split(':').map(|name| normal(&folder.join(name))).collect());
-        } else {
-            stacks.extend(default_files(folder, |file| files.contains(file)));
+        let (mut left_out, mut is_open) = (None, false);
+        match survey.examine(folder, &draft.selection) {
+            Found::Stacks(stacks) => {
+                for stack in stacks {
+                    left_out = add(&survey, stack, repository, draft).err();
+                }
+            }
+            Found::LeftOut(why) => left_out = Some(why),
+            Found::Nothing => is_open = true,
+        }
+        let variants = survey.variants(folder);
+        let is_unused = |file: &&PathBuf| draft.files().all(|used| used != *file);
+        let may_be_meant =
+            is_open || variants.iter().all(is_unused) && variants.iter().any(|it| is_called(it, PRODUCTION));
+        if let Some(why) = left_out {
+            draft.notes.push(format!("left out {}: {why}", shown(folder)));
+            explained.insert(folder);
+        } else if may_be_meant && !variants.is_empty() {
+            choices.insert(folder, variants);
+            explained.insert(folder);
         }
     }
-    Ok(stacks)
-}
-
-/// The compose file and the override that compose reads in a folder if it is given no file.
-pub fn default_files(folder: &Path, exists: impl Fn(&Path) -> bool) -> Option<Vec<PathBuf>> {
-    let first_of =
-        |names: &[&str]| names.iter().map(|name| folder.join(name)).find(|file| exists(file));
-    Some([first_of(DEFAULT_NAMES)?].into_iter().chain(first_of(OVERRIDES)).collect())
-}
-
-/// Adds a service for each stack, named after its folder.
-pub fn add_services(git: &Git<'_>, draft: &mut Draft) -> Result<(), Problem> {
-    for files in stacks(git)? {
-        let first = git.top().join(&files[0]);
-        let folder = first.parent().and_then(Path::file_name).unwrap_or_default();
-        let usual = normalised_project(&folder.to_string_lossy());
-        let name = draft.unused_name(if usual.is_empty() { "stack" } else { &usual });
-        // Folders of the same name would share a project, and so their volumes.
-        let compose_project_name = Some(name.clone()).filter(|name| *name != usual);
-        let compose_files = vec![files];
-        draft.services.push(DraftService {
-            name,
-            compose_files,
-            compose_project_name,
-            ..DraftService::default()
-        });
-    }
+    offer(&choices, draft)?;
     if !draft.services.is_empty() {
         draft.notes.push(
-            "the stacks were found by file name, and the first sync starts all of them. Remove \
-             those that are not for this host, and add profiles and env_file where needed"
+            "the stacks were found by file name, and the first sync starts them. Exclude those \
+             that are not for this host, and add profiles and env_file where needed"
                 .to_owned(),
         );
     }
-    note_encrypted(git, draft)?;
-    note_idle(git, draft)
-}
-
-/// Notes the encrypted env files: those that are named like one, or by a compose file.
-fn note_encrypted(git: &Git<'_>, draft: &mut Draft) -> Result<(), Problem> {
-    let tracked = tracked_files(git)?;
-    let named = named_by(git, tracked.iter().filter(|file| is_compose_file(file)));
-    let mut encrypted = tracked;
-    encrypted.retain(|file| {
-        (file_name(file).contains("env") || named.contains(file))
-            && assignments(&text_of(git, file)).iter().any(|one| is_encrypted(&one.value))
-    });
-    if !encrypted.is_empty() {
-        draft.notes.push(format!(
-            "encrypted with sops: {}. No container is created with such values: have env_command \
-             decrypt them",
-            listed(&encrypted)
-        ));
-    }
+    survey.note_idle(&explained, draft);
+    hosts::assign(tree, &sys::env::hostname(), draft);
+    sops::configure(tree, draft);
+    patterns::add(tree, draft);
     Ok(())
 }
 
 /// Notes the compose files of the repository that are in no service.
-pub fn note_idle(git: &Git<'_>, draft: &mut Draft) -> Result<(), Problem> {
-    let mut idle = independent_files(git)?;
-    idle.retain(|file| draft.files().all(|used| used != file));
-    if !idle.is_empty() {
-        draft.notes.push(format!("not known to be in use, so left out: {}", listed(&idle)));
+pub fn note_idle(tree: &Tree, draft: &mut Draft) {
+    Survey::new(tree, &draft.selection).note_idle(&BTreeSet::new(), draft);
+}
+
+/// Names a stack and adds it, unless it is the old deploy tool.
+fn add(
+    survey: &Survey<'_>,
+    mut service: DraftService,
+    repository: &str,
+    draft: &mut Draft,
+) -> Result<(), String> {
+    let (tree, folder) = (survey.tree, service.folder().to_path_buf());
+    let files = service.compose_files.concat();
+    let project = service.compose_project_name.clone().or_else(|| tree.declared_project(&files));
+    // The top folder has the name that it was given on this host.
+    let names = [
+        service_name(&folder),
+        project.as_ref().and_then(|name| compose_project(name).ok()).unwrap_or_default(),
+        normalised_project(repository),
+    ];
+    service.name = draft.unused_name(names.iter().find(|it| !it.is_empty()).map_or("stack", |it| it));
+    if !draft.selection.names(tree, &folder) {
+        old_tool::examine(tree, &mut service, &mut draft.notes).map_or(Ok(()), Err)?;
     }
+    let by_folder = tree.project(&folder, &files);
+    if project.is_none() && folder.parent().is_none() && by_folder != service.name {
+        draft.notes.push(format!(
+            "{}: compose calls its project {by_folder}, after the folder of the clone. If `docker \
+             compose ls` has it under another name, set compose_project_name to that, or it starts \
+             again on empty volumes",
+            service.name
+        ));
+    }
+    let deployments = survey.deployments.iter().filter(|it| Some(&it.project) == project.as_ref());
+    let mut env_files: Vec<&PathBuf> = deployments.flat_map(|it| &it.env_files).collect();
+    env_files.retain(|file| **file != folder.join(".env") && !sops::is_sealed(tree, file));
+    if !env_files.is_empty() {
+        let (name, files) = (&service.name, listed(env_files));
+        draft.notes.push(format!("{name}: doco-cd also read {files}; put those variables in its env_file"));
+    }
+    draft.services.push(service);
     Ok(())
 }
 
-/// The compose files that no other of them names.
-fn independent_files(git: &Git<'_>) -> Result<BTreeSet<PathBuf>, Problem> {
-    let mut files = tracked_files(git)?;
-    files.retain(|file| is_compose_file(file));
-    Ok(&files - &named_by(git, files.iter()))
+/// Offers the `choices` of files in each folder.
+///
+/// # Errors
+/// Fails if the draft has no stack without them.
+fn offer(choices: &BTreeMap<&Path, Vec<&PathBuf>>, draft: &mut Draft) -> Result<(), Problem> {
+    let files: Vec<&PathBuf> = choices.values().flatten().copied().collect();
+    if files.is_empty() {
+        return Ok(());
+    }
+    let mut names: Vec<&str> = files.iter().map(|file| name_of(file)).collect();
+    names.sort_by_key(|name| (!is_called(Path::new(name), PRODUCTION), *name));
+    names.dedup();
+    let (files, commands) = (listed(files), draft.selection.offer("--file", &names));
+    if draft.services.is_empty() {
+        let message = format!("compose reads none of these files by itself: {files}");
+        return Err(Problem::setup(Cause::NoStacks, message, format!("choose with {commands}")));
+    }
+    draft.notes.push(format!(
+        "left out {files}: compose does not read such a file by itself. To use one, write a \
+         service with it in compose_files, or start over with {commands}"
+    ));
+    Ok(())
 }
 
-fn tracked_files(git: &Git<'_>) -> Result<BTreeSet<PathBuf>, Problem> {
-    let Some(head) = git.commit("HEAD")? else { return Ok(BTreeSet::new()) };
-    Ok(git::tree::list(git, &head.tree)?.entries().map(|entry| entry.path.into()).collect())
-}
+impl<'t> Survey<'t> {
+    fn new(tree: &'t Tree, selection: &Selection) -> Self {
+        let deployments = doco_cd::deployments(tree);
+        let deployed = deployments.iter().flat_map(|it| &it.files).filter_map(|it| tree.files.get(it));
+        let mut files: Vec<&PathBuf> = tree.compose_files().into_iter().chain(deployed).collect();
+        files.retain(|file| selection.covers(file));
+        files.extend(selection.named_files(tree));
+        files.sort();
+        files.dedup();
+        let mut active = files.clone();
+        active.retain(|file| inactive::by_name(selection.unnamed(folder_of(file))).is_none());
+        let mut parts = BTreeMap::new();
+        for file in &active {
+            // A variant builds on the default file of its folder, which is a stack all the same.
+            let own = tree.default_files(folder_of(file)).into_iter().next();
+            let named = tree.named_by(file).into_iter().filter(|it| Some(it) != own.as_ref());
+            parts.extend(named.map(|part| (part, *file)));
+        }
+        Survey { tree, off: inactive::switched_off(tree, &active), files, parts, deployments }
+    }
 
-/// Returns true for a YAML file with `compose` in its name. Hidden folders, such as `.devcontainer`,
-/// do not count.
-fn is_compose_file(file: &Path) -> bool {
-    let name = file_name(file);
-    name.contains("compose")
-        && (name.ends_with(".yml") || name.ends_with(".yaml"))
-        && !file.iter().any(|part| part.as_encoded_bytes().starts_with(b"."))
-}
+    /// Finds the stacks of a folder. The operator's choice goes before doco-cd's, and that before
+    /// any guess.
+    fn examine(&self, folder: &Path, selection: &Selection) -> Found {
+        let chosen = selection.files_in(self.tree, folder);
+        let usual = self.usual_files(folder);
+        let mut stacks = Vec::new();
+        for deployment in self.deployments.iter().filter(|it| it.folder == folder) {
+            let listed = Some(&deployment.files).filter(|files| !files.is_empty());
+            stacks.extend(chosen.as_ref().or(listed).or(usual.as_ref()).map(|files| DraftService {
+                compose_project_name: Some(deployment.project.clone()),
+                profiles: deployment.profiles.iter().cloned().collect(),
+                ..DraftService::of(files.clone())
+            }));
+        }
+        if !stacks.is_empty() {
+            return Found::Stacks(stacks);
+        }
+        let files = chosen.or(usual);
+        if !selection.names(self.tree, folder) {
+            let mut own = self.files.iter().filter(|file| folder_of(file) == folder);
+            let main = files.as_ref().and_then(|files| files.first());
+            let whole = main.and_then(|main| self.parts.get(main));
+            let why = inactive::by_name(selection.unnamed(folder)).or_else(|| {
+                let off = main.or_else(|| own.find(|it| self.off.contains_key(**it)).copied())?;
+                let whole = self.off.get(off).filter(|_| whole.is_none())?;
+                Some(format!("{} does not include {}", whole.display(), off.display()))
+            });
+            match (why, whole) {
+                (Some(why), _) => return Found::LeftOut(why),
+                (None, Some(whole)) if folder.starts_with(folder_of(whole)) => return Found::Stacks(stacks),
+                (None, Some(whole)) => return Found::LeftOut(format!("it is a part of {}", whole.display())),
+                (None, None) => {}
+            }
+        }
+        files.map_or(Found::Nothing, |files| Found::Stacks(vec![DraftService::of(files)]))
+    }
 
-fn file_name(file: &Path) -> &str {
-    file.file_name().and_then(|name| name.to_str()).unwrap_or_default()
-}
+    /// The files that a plain `docker compose` reads in a folder, else a lone one for production.
+    fn usual_files(&self, folder: &Path) -> Option<Vec<PathBuf>> {
+        if let Some(named) = self.tree.variable(folder, "COMPOSE_FILE") {
+            return Some(named.split(':').map(|name| normal(&folder.join(name))).collect());
+        }
+        let default = Some(self.tree.default_files(folder)).filter(|files| !files.is_empty());
+        default.or_else(|| match self.variants(folder)[..] {
+            [file] if is_called(file, PRODUCTION) => Some(vec![file.clone()]),
+            _ => None,
+        })
+    }
 
-/// The other paths that the words of `files` may mean.
-fn named_by<'f>(git: &Git<'_>, files: impl Iterator<Item = &'f PathBuf>) -> BTreeSet<PathBuf> {
-    let mut named = BTreeSet::new();
-    for file in files {
-        for line in text_of(git, file).lines() {
-            let code = line.split('#').next().unwrap_or_default();
-            let words = code.split(|c: char| c.is_whitespace() || "'\",[]{}".contains(c));
-            let paths = words.map(|word| normal(&file.with_file_name(word)));
-            named.extend(paths.filter(|path| path != file));
+    /// The files of a folder that only an option makes compose read.
+    fn variants(&self, folder: &Path) -> Vec<&'t PathBuf> {
+        let default = self.tree.default_files(folder);
+        let mut variants = self.files.clone();
+        variants.retain(|file| {
+            folder_of(file) == folder
+                && !default.contains(file)
+                && !OVERRIDES.contains(&name_of(file))
+                && !self.parts.contains_key(*file)
+        });
+        variants
+    }
+
+    /// Notes the files that are in no service, except in the folders that have a note.
+    fn note_idle(&self, explained: &BTreeSet<&Path>, draft: &mut Draft) {
+        let mut idle = self.files.clone();
+        idle.retain(|file| {
+            !explained.contains(folder_of(file))
+                && !self.parts.contains_key(*file)
+                && draft.files().all(|used| used != *file)
+        });
+        if !idle.is_empty() {
+            draft.notes.push(format!("not known to be in use, so left out: {}", listed(idle)));
         }
     }
-    named
-}
-
-/// The text of a file of the tree; empty behind a link that leaves it.
-fn text_of(git: &Git<'_>, file: &Path) -> String {
-    let path = real(&git.top().join(file));
-    git.inside(&path).map(|_| text_or_empty(&path, TEXT_BYTES_MAX)).unwrap_or_default()
 }

@@ -1,11 +1,15 @@
 //! A configuration in the making, with notes on everything that could not be known.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Serialize;
 
+use super::entry::{DraftService, Entry, Fields, Pattern};
+use super::selection::Selection;
+use super::tree::listed;
+use crate::config::discover::with_working_tree;
 use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
 use crate::docker::engine::{Container, DEFAULT_HOST};
@@ -19,11 +23,6 @@ use crate::sys::sha256::sha256;
 
 /// The time limit of git, which has to cover a first clone.
 pub const GIT_DEADLINE: Duration = Duration::from_secs(600);
-/// Larger compose files and scripts are not searched.
-pub const TEXT_BYTES_MAX: u64 = 1 << 20;
-
-/// Fields of renew.json whose values are text.
-type Fields = BTreeMap<&'static str, String>;
 
 /// A configuration that has not been written yet.
 #[derive(Default, Serialize)]
@@ -34,6 +33,9 @@ pub struct Draft {
     /// Remarks for the operator, also if drafting fails.
     #[serde(skip)]
     pub notes: Vec<String>,
+    /// The part of the repository that it is to describe.
+    #[serde(skip)]
+    pub(crate) selection: Selection,
     pub(super) repo: BTreeMap<&'static str, serde_json::Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     state_dir: Option<PathBuf>,
@@ -41,25 +43,21 @@ pub struct Draft {
     control: Fields,
     #[serde(skip_serializing_if = "Fields::is_empty")]
     docker: Fields,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) defaults: BTreeMap<&'static str, serde_json::Value>,
+    /// All stacks, also those that a pattern stands for.
+    #[serde(skip)]
     pub(super) services: Vec<DraftService>,
+    #[serde(skip)]
+    pub(super) patterns: Vec<Pattern>,
 }
 
-/// An entry of `services`; its fields are those of renew.json.
-#[derive(Default, Serialize)]
-pub(super) struct DraftService {
-    pub name: String,
-    #[serde(serialize_with = "flat_if_possible")]
-    pub compose_files: Vec<Vec<PathBuf>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub compose_project_name: Option<String>,
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub profiles: BTreeSet<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub env_file: Option<PathBuf>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mode: Option<&'static str>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub per_service: BTreeMap<String, Fields>,
+/// A draft as its file has it.
+#[derive(Serialize)]
+struct Document<'d> {
+    #[serde(flatten)]
+    draft: &'d Draft,
+    services: Vec<Entry<'d>>,
 }
 
 impl Draft {
@@ -86,17 +84,46 @@ impl Draft {
         })
     }
 
-    /// The text of the file.
+    /// The text of the file: a line for each top-level key and for each entry of `services`.
     pub fn text(&self) -> String {
-        serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
+        let document = Document { draft: self, services: self.entries() };
+        let (mut text, mut level) = (String::new(), "  ");
+        for line in serde_json::to_string_pretty(&document).unwrap_or_default().lines() {
+            let inner = line.strip_prefix(level).filter(|rest| rest.starts_with([' ', '}', ']']));
+            match inner.map(str::trim_start) {
+                Some(rest) if text.ends_with('[') || rest.starts_with(']') => text += rest,
+                Some(rest) => text.extend([" ", rest]),
+                None => text.extend(["\n", line]),
+            }
+            if line == r#"  "services": ["# {
+                level = "    ";
+            }
+        }
+        text.trim_start().to_owned() + "\n"
     }
 
-    /// One line for each service: its name and its files.
+    /// One line for each entry: its pattern and the stacks that it finds, or its name and files.
     pub fn summary(&self) -> Vec<String> {
-        let lines = self.services.iter().map(|service| {
-            format!("{}: {}", service.name, listed(service.compose_files.iter().flatten()))
+        let lines = self.entries().into_iter().map(|entry| match entry {
+            Entry::Written(service) => {
+                format!("{}: {}", service.name, listed(service.compose_files.iter().flatten()))
+            }
+            Entry::Found { discover, names, .. } => {
+                format!("each folder that matches {discover}, now or later: {}", names.join(", "))
+            }
         });
         lines.collect()
+    }
+
+    /// The entries of `services`, in the order of a sync.
+    fn entries(&self) -> Vec<Entry<'_>> {
+        let written = self.services.iter().filter(|it| !self.is_found(it)).map(Entry::Written);
+        written.chain(self.patterns.iter().map(|pattern| pattern.entry(&self.services))).collect()
+    }
+
+    /// Returns true if a pattern stands for a service.
+    pub(super) fn is_found(&self, service: &DraftService) -> bool {
+        !service.needs_entry() && self.patterns.iter().any(|it| it.matches(service.folder()))
     }
 
     /// Writes the file.
@@ -139,7 +166,12 @@ impl Draft {
     pub(super) fn unused_name(&self, wanted: &str) -> String {
         let mut names =
             [wanted.to_owned()].into_iter().chain((2..).map(|n| format!("{wanted}-{n}")));
-        names.find(|name| self.services.iter().all(|one| one.name != *name)).unwrap_or_default()
+        names.find(|name| !self.has_service(name)).unwrap_or_default()
+    }
+
+    /// Returns true if a service has this name.
+    pub(super) fn has_service(&self, name: &str) -> bool {
+        self.services.iter().any(|service| service.name == name)
     }
 
     /// The compose files of all services.
@@ -152,9 +184,10 @@ impl Draft {
         self.notes.extend(problems.into_iter().map(|problem| problem.to_string()));
     }
 
-    /// Parses the draft.
+    /// Parses the draft, and makes services of the folders that its patterns match.
     pub(super) fn load(&self) -> Result<Loaded, Problem> {
-        config::parse(self.text().as_bytes(), &self.path).map_err(|errors| invalid(&errors))
+        let loaded = config::parse(self.text().as_bytes(), &self.path);
+        Ok(with_working_tree(loaded.map_err(|errors| invalid(&errors))?, &self.path))
     }
 
     /// Checks the draft as `renew validate` would, and notes the warnings.
@@ -169,19 +202,6 @@ impl Draft {
     }
 }
 
-/// Writes the files of a single stack in a single folder as a plain list, which means the same.
-fn flat_if_possible<S: serde::Serializer>(
-    stacks: &[Vec<PathBuf>],
-    out: S,
-) -> Result<S::Ok, S::Error> {
-    match stacks {
-        [files] if files.iter().all(|file| file.parent() == files[0].parent()) => {
-            files.serialize(out)
-        }
-        _ => stacks.serialize(out),
-    }
-}
-
 fn invalid(errors: &[Diagnostic]) -> Problem {
     let errors: Vec<String> = errors.iter().map(in_words).collect();
     let message = format!("the configuration would not be valid: {}", errors.join("; "));
@@ -193,11 +213,6 @@ fn in_words(Diagnostic { path, message, hint, .. }: &Diagnostic) -> String {
         "{path}: {message}{}",
         hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default()
     )
-}
-
-/// Joins paths for a message.
-pub fn listed<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
-    paths.into_iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>().join(", ")
 }
 
 /// Resolves a path of the command line against the current directory.

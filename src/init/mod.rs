@@ -3,15 +3,26 @@
 
 mod clone;
 mod discover;
+mod doco_cd;
 mod draft;
+mod entry;
+mod hosts;
+mod inactive;
+mod old_tool;
+mod patterns;
 mod running;
+mod selection;
 mod settle;
+mod sops;
+mod tree;
+mod yaml;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 pub use clone::{CloneRequest, from_url};
 pub use draft::Draft;
+pub(crate) use selection::Selection;
 
 use crate::config::tree_top;
 use crate::docker::swarm;
@@ -21,8 +32,9 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
 use crate::sys::files::Files;
 use crate::sys::fs::text_or_empty;
-use draft::{GIT_DEADLINE, TEXT_BYTES_MAX};
+use draft::GIT_DEADLINE;
 use running::RunningStack;
+use tree::{TEXT_BYTES_MAX, Tree, name_of};
 
 /// Fills a draft with the compose projects of one working tree: the one around `cwd` if it has
 /// stacks, else the one with the most running stacks.
@@ -34,26 +46,37 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
     let containers = engine.running_containers()?;
     let swarmed = swarm::stacks(&containers).into_iter().map(swarm::refusal);
     draft.note_all(swarmed.chain(doctor::updaters(&containers)));
-    let all = running::stacks(engine.all_compose_containers()?);
+    let mut all = running::stacks(engine.all_compose_containers()?);
     let around = git::open(cwd, GIT_DEADLINE, clients.exec.as_ref()).ok();
     let has_stacks = around.is_some_and(|git| {
-        count_in(&all, git.top()) > 0 || discover::stacks(&git).is_ok_and(|all| !all.is_empty())
+        count_in(&all, git.top()) > 0 || Tree::of(&git).is_ok_and(|it| !it.compose_files().is_empty())
     });
     let busiest =
         all.iter().filter_map(|one| one.tree.clone()).max_by_key(|top| count_in(&all, top));
     let top = has_stacks.then(|| tree_top(cwd)).or(busiest);
-    let runs_here = top.as_ref().is_some_and(|top| count_in(&all, top) > 0);
-    let usable = running::usable(all, top.as_deref(), draft);
-    let top = top.ok_or_else(nothing_found)?;
+    let Some(top) = top else {
+        running::usable(all, None, draft);
+        return Err(nothing_found());
+    };
     let git = git::open(&top, GIT_DEADLINE, clients.exec.as_ref())?;
+    let tree = Tree::of(&git)?;
+    draft.selection.place_in(&tree)?;
+    all.retain(|stack| stack.is_selected(&tree, &draft.selection));
+    let runs_here = count_in(&all, &top) > 0;
+    let usable = running::usable(all, Some(&top), draft);
     draft.follow(&git, &containers)?;
     if runs_here {
-        running::add_services(clients, &git, &usable, draft)?;
-        discover::note_idle(&git, draft)?;
+        if !draft.selection.files.is_empty() {
+            draft.notes.push("--file is not used: running containers name their files".to_owned());
+        }
+        running::add_services(clients, &git, &tree, &usable, draft)?;
+        discover::note_idle(&tree, draft);
+        sops::configure(&tree, draft);
+        patterns::add(&tree, draft);
         settle::until_quiet(clients, draft)?;
         running::note_local_images(draft);
     } else {
-        discover::add_services(&git, draft)?;
+        discover::add_services(&tree, name_of(&top), draft)?;
     }
     if draft.services.is_empty() {
         return Err(nothing_found());

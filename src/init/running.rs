@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::discover::default_files;
-use super::draft::{Draft, DraftService, listed};
+use super::draft::Draft;
+use super::entry::DraftService;
+use super::old_tool;
+use super::selection::Selection;
+use super::tree::{Tree, default_files, listed};
 use crate::config::tree_top;
 use crate::docker::compose::Scope;
 use crate::docker::engine::{Container, State};
@@ -33,6 +36,14 @@ pub struct RunningStack {
     containers: Vec<Container>,
 }
 
+impl RunningStack {
+    /// Returns false for a stack of the tree that the operator has not asked for.
+    pub fn is_selected(&self, tree: &Tree, selection: &Selection) -> bool {
+        let Ok(folder) = self.scope.directory.strip_prefix(&tree.top) else { return true };
+        selection.covers(folder) || selection.names(tree, folder)
+    }
+}
+
 /// Groups containers into stacks, and drops those in which nothing runs.
 pub fn stacks(mut containers: Vec<Container>) -> Vec<RunningStack> {
     // Compose relabels only the containers that it recreates, so the newest knows the last call.
@@ -47,8 +58,10 @@ pub fn stacks(mut containers: Vec<Container>) -> Vec<RunningStack> {
                 .values()
                 .find(|one| one.project == project && one.scope.directory == scope.directory);
             let guess = sibling.map(|one| one.scope.files.clone());
-            let guess = guess.or_else(|| default_files(&scope.directory, Path::is_file));
-            scope.files = guess.unwrap_or(scope.files);
+            let guess = guess.unwrap_or_else(|| default_files(&scope.directory, &Path::is_file));
+            if !guess.is_empty() {
+                scope.files = guess;
+            }
         }
         let stack =
             stacks.entry((project.clone(), scope.files.first().cloned())).or_insert_with(|| {
@@ -138,15 +151,16 @@ fn obstacle(stack: &RunningStack, top: Option<&Path>) -> Option<String> {
     })
 }
 
-/// Adds a service for each stack.
+/// Adds a service for each stack but the old deploy tool.
 pub fn add_services(
     clients: &Clients<'_>,
     git: &Git<'_>,
+    tree: &Tree,
     stacks: &[RunningStack],
     draft: &mut Draft,
 ) -> Result<(), Problem> {
     let (compose, tracked) = (clients.compose()?, git::tracked::list(git)?);
-    let mut joining = Vec::new();
+    let (mut joining, mut parents) = (Vec::new(), BTreeSet::new());
     for stack in stacks {
         let inside = stack.scope.files.iter().filter_map(|file| git.inside(file));
         let files: Vec<PathBuf> = inside.map(PathBuf::from).collect();
@@ -164,11 +178,16 @@ pub fn add_services(
         }
         let mut service = DraftService {
             name: draft.unused_name(&stack.project),
-            compose_files: vec![files],
             compose_project_name: Some(stack.project.clone()),
             env_file: env_file(&stack.scope, &mut notes),
-            ..DraftService::default()
+            ..DraftService::of(files)
         };
+        if !draft.selection.names(tree, service.folder())
+            && let Some(why) = old_tool::examine(tree, &mut service, &mut draft.notes)
+        {
+            draft.notes.push(format!("left out {}: {why}", stack.project));
+            continue;
+        }
         // The plan reports a stack that does not resolve, with its secrets hidden.
         let everything = Scope { profiles: vec!["*".to_owned()], ..stack.scope.clone() };
         let (text, _) = compose.config(&everything, DEADLINE).unwrap_or_default();
@@ -182,19 +201,26 @@ pub fn add_services(
             service.per_service.entry(name).or_default().insert(IMAGE_CHECK, "local".into());
         }
         draft.notes.extend(notes.iter().map(|note| format!("{}: {note}", service.name)));
-        joining.extend(joins_a_container(&model["services"]).then(|| service.name.clone()));
+        let joined = joined_containers(&model["services"]);
+        joining.extend((!joined.is_empty()).then(|| service.name.clone()));
+        let is_joined = |it: &&RunningStack| it.containers.iter().any(|c| joined.contains(&&*c.name));
+        parents.extend(stacks.iter().filter(is_joined).map(|parent| &parent.project));
         draft.services.push(service);
     }
     // A sync goes through the services in order, and these must follow the container that they join.
     draft.services.sort_by_key(|service| joining.contains(&service.name));
+    for service in &mut draft.services {
+        service.is_ordered = joining.contains(&service.name)
+            || service.compose_project_name.as_ref().is_some_and(|it| parents.contains(it));
+    }
     Ok(())
 }
 
-/// Returns true if a compose service shares a namespace with a container that it names.
-fn joins_a_container(services: &Value) -> bool {
+/// The containers with which compose services share a namespace by name.
+fn joined_containers(services: &Value) -> Vec<&str> {
     let services = services.as_object().into_iter().flatten();
-    let mut modes = services.flat_map(|(_, one)| [&one["network_mode"], &one["ipc"], &one["pid"]]);
-    modes.any(|mode| mode.as_str().is_some_and(|mode| mode.starts_with("container:")))
+    let modes = services.flat_map(|(_, one)| [&one["network_mode"], &one["ipc"], &one["pid"]]);
+    modes.filter_map(|mode| mode.as_str()?.strip_prefix("container:")).collect()
 }
 
 /// Notes, in one line, the compose services whose image no registry is asked for.

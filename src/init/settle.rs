@@ -1,11 +1,10 @@
 //! Plans a draft, and holds back whatever its first sync would touch.
 
-use super::draft::{Draft, DraftService};
+use super::draft::Draft;
+use super::entry::{DraftService, OBSERVE};
 use crate::decide::plan::{Action, Reason, Step};
-use crate::problem::{Owner, Problem};
+use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::{self, Clients, PassRequest, Report};
-
-const OBSERVE: &str = "observe";
 
 /// Leaves out the services that cannot be planned, and sets `mode: observe` where a plan has work.
 ///
@@ -14,12 +13,21 @@ const OBSERVE: &str = "observe";
 pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
     let first = plan(clients, draft)?;
     draft.note_all(first.problems);
-    let mut has_work = false;
+    let (mut has_work, mut undecrypted) = (false, None);
     for report in first.services {
         let name = &report.name;
+        if !draft.has_service(name) {
+            exclude_pushed(name, draft);
+            has_work = true;
+            continue;
+        }
         match report.error {
             Some(problem) if !report.actions.is_empty() => {
                 draft.notes.push(format!("{name}: {problem}"))
+            }
+            // The key may well come after the configuration.
+            Some(problem) if problem.cause == Cause::DecryptCommand => {
+                undecrypted.get_or_insert((problem, Vec::new())).1.push(name.clone());
             }
             Some(problem) if [Owner::Stack, Owner::Host].contains(&problem.cause.owner()) => {
                 draft.notes.push(format!("{name} is left out: {problem}"));
@@ -39,18 +47,37 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
         }
         has_work |= report.actions.iter().any(touches);
     }
-    if !has_work {
-        return Ok(());
+    if let Some((problem, names)) = undecrypted {
+        draft.notes.push(format!(
+            "not compared with git yet: {}. See `renew plan` once this is solved: {problem}",
+            names.join(", ")
+        ));
     }
-    for report in
-        plan(clients, draft)?.services.iter().filter(|one| one.actions.iter().any(touches))
-    {
+    if has_work { observe_the_rest(clients, draft) } else { Ok(()) }
+}
+
+/// Plans again, and has each service observed that still has work.
+fn observe_the_rest(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
+    let second = plan(clients, draft)?;
+    if !second.services.iter().all(|report| draft.has_service(&report.name)) {
+        // The folder has another name than its service, and is still found.
+        draft.patterns.clear();
+    }
+    for report in second.services.iter().filter(|one| one.actions.iter().any(touches)) {
         for service in draft.services.iter_mut().filter(|service| service.name == report.name) {
             service.mode = Some(OBSERVE);
             draft.notes.push(format!("{} is only observed: see `renew plan`", service.name));
         }
     }
     Ok(())
+}
+
+/// Excludes a stack that a pattern finds in a newer commit than the one that is checked out.
+fn exclude_pushed(name: &str, draft: &mut Draft) {
+    draft.notes.push(format!("left out {name}: it was pushed, and does not run here yet"));
+    for pattern in &mut draft.patterns {
+        pattern.pushed.push(name.to_owned());
+    }
 }
 
 fn plan(clients: &Clients<'_>, draft: &Draft) -> Result<Report, Problem> {

@@ -84,6 +84,7 @@ mod secrets {
 }
 mod takeover {
     pub mod first_run;
+    pub mod old_tool;
     pub mod upgrade;
 }
 

@@ -116,6 +116,7 @@ deploy_key() {
 # The host that the cookbook and the FAQ assume, with data in its volume.
 shop_runs() {
     renew --config /etc/renew/renew.json init /srv/forge/ops/stacks.git --dir /srv/stacks
+    configure '.services += [{name: "shop", compose_files: ["shop/compose.yaml"]}]'
     configure '.defaults.verify.soak = "0s"'
     renew sync
     systemctl enable --now renew

@@ -32,6 +32,7 @@ git -C ~/stacks pull -q
 
 step migrating/observe-first.1
 printed sync.timer
+same "$(jq -c .services /etc/renew/renew.json)" '[{"discover":"*"}]'
 same "$(containers)" "$before"
 
 # The old timer still deploys, and renew does not repeat its work.

@@ -301,6 +301,37 @@ fn a_project_of_another_checkout_is_refused_until_it_is_accepted() {
 }
 
 #[test]
+fn a_project_of_another_checkout_is_healed_as_it_was_while_its_change_is_refused() {
+    let Some(sandbox) = started_elsewhere() else { return };
+    sandbox.plan_then_sync(0);
+    sandbox.commit(&[("compose.yaml", &DATA.replace("db:1", "db:2"))], "A change");
+    let remove = |name: &str| sandbox.docker(["rm", "-fv", &sandbox.ids()[name][0]]);
+    remove("web");
+    sandbox.plan_then_sync(3).assert_actions("db none refused\n web start missing");
+    // No container is left to show where the data is.
+    remove("web");
+    remove("db");
+    sandbox.renew(["sync"]).expect(0);
+    keeps(&sandbox, &["/data", "/files"]);
+    assert!(sandbox.version("db").starts_with("db:1 "));
+    sandbox.plan_then_sync(3).assert_actions("db none refused\n web none settled");
+    // What the other checkout has lost comes from this one.
+    remove("db");
+    fs::remove_dir_all(sandbox.root().join("home").join(&sandbox.id).join("ro")).expect("a folder");
+    sandbox.renew(["sync"]).expect(0);
+    keeps(&sandbox, &["/files"]);
+    assert_eq!(sandbox.in_db("cat /ro/readme"), "Read");
+
+    remove("db");
+    sandbox.renew(["accept", "app"]).expect(0);
+    sandbox.plan_then_sync(0).assert_actions("db start missing\n web none settled");
+    assert!(sandbox.version("db").starts_with("db:2 "));
+    sandbox.in_db("echo here >/files/file");
+    assert!(sandbox.host.join("files/file").is_file());
+    sandbox.settled();
+}
+
+#[test]
 fn a_path_with_a_symbolic_link_is_the_same_path() {
     let Some(sandbox) = Sandbox::open() else { return };
     for image in ["db:1", "db:2", "web:1"] {

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::operator::doctor::{ONE, one_pulled, shell};
+use crate::secrets::sealed::{Tool, without_key};
 use crate::support::Sandbox;
 
 /// Replaces renew.json with the one that `init` writes in the working tree, which must validate and plan no
@@ -144,4 +145,43 @@ fn a_stack_in_the_network_of_another_follows_it_in_the_same_sync() {
         .commit(&[("compose.yaml", &ONE.replace("none", "none, environment: [A=1]"))], "A setting");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &["client", "web"]);
+}
+
+#[test]
+fn a_pattern_takes_neither_a_folder_that_was_only_pushed_nor_the_order_of_joined_stacks() {
+    let Some(sandbox) = one_pulled() else { return };
+    let client = ONE.replace("web: ", "client: ").replace("none", "'container:SANDBOX-z-z-1'");
+    let [b, z] = ["b: ", "z: "].map(|name| ONE.replace("web: ", name));
+    let [at_a, at_b, at_z, pushed] =
+        ["a", "b", "z", "new"].map(|it| sandbox.fill(&format!("apps/SANDBOX-{it}/compose.yaml")));
+    sandbox.commit(&[(&at_a, &client), (&at_b, &b), (&at_z, &z)], "Three stacks");
+    sandbox.host_pull();
+    shell(&sandbox, "for it in z b a; do (cd SANDBOX/apps/SANDBOX-$it; docker compose up -d); done");
+    sandbox.commit(&[(&pushed, ONE)], "A fourth");
+    let (config, said) = init(&sandbox);
+    let [first, second, pattern] = &config["services"].as_array().expect("services")[..] else {
+        panic!("{config:#}\n{said}");
+    };
+    assert_eq!([&first["compose_files"], &second["compose_files"]], [&json!([at_z]), &json!([at_a])]);
+    assert_eq!(*pattern, json!({ "discover": "apps/*", "exclude": [sandbox.fill("SANDBOX-new")] }));
+}
+
+#[test]
+fn a_running_stack_with_sops_is_kept_without_the_key_and_adopted_with_it() {
+    let Some(sandbox) = one_pulled() else { return };
+    let Some(sops) = Tool::Sops.install(&sandbox) else { return };
+    let stack = ONE.replace("none", "none, env_file: .env");
+    let sealed = sops.seal(&sandbox, "KEY=hunter2x9\n");
+    sandbox.commit(&[("compose.yaml", &stack), (".env.sops", &sealed)], "A secret");
+    sandbox.host_pull();
+    shell(&sandbox, "cd SANDBOX; echo KEY=hunter2x9 >.env; docker compose up -d; rm .env");
+    let before = sandbox.ids();
+    without_key(&sandbox, || {
+        let said = shell(&sandbox, "cd SANDBOX; \"$@\" init -c ../early.json").stdout;
+        assert!(said.contains("not compared with git yet"), "{said}");
+    });
+    let (config, said) = init(&sandbox);
+    assert_eq!(shell(&sandbox, "cat early.json").json(), config, "{said}");
+    sandbox.plan_then_sync(0).assert_actions("web none adopted");
+    sandbox.only_changed(&before, &[]);
 }

@@ -1,4 +1,4 @@
-//! `renew init GIT-URL` against a real ssh server.
+//! `renew init GIT-URL`: with a real ssh server, and on the layouts that people keep.
 
 use std::fs;
 use std::path::Path;
@@ -73,10 +73,179 @@ fn the_default_branch_and_the_stacks_are_found() {
     assert!(said.contains("b/web/docker-compose.prod.yml"), "{said}");
     assert_eq!(config(&dir)["repo"]["branch"], "live");
     let expected = json!([
-        { "name": "web", "compose_files": ["a/web/compose.yaml", "a/web/compose.override.yaml"] },
-        { "name": "web-2", "compose_files": ["b/web/docker-compose.yml"], "compose_project_name": "web-2" },
+        { "discover": "a/*", "hosts": ["a"] },
+        { "discover": "b/*", "hosts": ["b"] },
     ]);
     assert_eq!(config(&dir)["services"], expected);
     let said = renew(&dir, &["init", "-c", "b.json", "https://a:hunter2x9@localhost/x"], 1);
     assert!(!said.contains("hunter2x9"), "{said}");
+}
+
+const APP: &str = "services:\n  web:\n    image: web:1\n";
+const SEALED: &str = "KEY=ENC[AES256_GCM,data:eA==,type:str]\nsops_version=3.9.0\n";
+
+/// The outcome of `init` on a repository.
+struct Drafted {
+    config: Value,
+    lines: usize,
+    /// The output as one line.
+    said: String,
+    /// The output of `validate --json`.
+    valid: String,
+}
+
+/// A repository with [`APP`] in each of the `folders`, and these other files.
+fn repository(folders: &[&str], files: &[(&str, &str)]) -> World {
+    let stacks: Vec<String> = folders.iter().map(|it| format!("{it}/compose.yaml")).collect();
+    let stacks = stacks.iter().map(|file| (file.as_str(), APP));
+    World::with(&stacks.chain(files.iter().copied()).collect::<Vec<_>>())
+}
+
+/// Runs `init` in a new folder, and returns its output as one line.
+#[track_caller]
+fn try_init(world: &World, options: &[&str], code: i32) -> String {
+    let dir = world.root.path().join("new");
+    let _ = fs::remove_dir_all(&dir);
+    let args = [&["init", world.remote.to_str().unwrap(), "--dir", "clone"], options].concat();
+    let said = renew(&dir, &args, code);
+    assert!(code == 0 || fs::read_dir(&dir).unwrap().count() == 0, "a failure leaves nothing");
+    said.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn init(world: &World, options: &[&str]) -> Drafted {
+    let (said, dir) = (try_init(world, options, 0), world.root.path().join("new"));
+    let lines = fs::read_to_string(dir.join("renew.json")).unwrap().lines().count();
+    Drafted { config: config(&dir), lines, said, valid: renew(&dir, &["validate", "--json"], 0) }
+}
+
+impl Drafted {
+    #[track_caller]
+    fn has(&self, services: Value, words: &[&str]) -> &Drafted {
+        assert_eq!(self.config["services"], services, "{}", self.said);
+        for word in words {
+            assert!(self.said.contains(word), "no `{word}` in: {}", self.said);
+        }
+        self
+    }
+}
+
+#[test]
+fn sixty_stacks_with_sops_take_ten_lines_and_what_must_not_run_is_left_out() {
+    let mut folders: Vec<String> = (0..60).map(|n| format!("apps/app{n}")).collect();
+    let sealed: Vec<String> = folders[..40].iter().map(|it| format!("{it}/.env.sops")).collect();
+    folders.extend(["apps/_template", "apps/wiki.old", "archive/x"].map(String::from));
+    let own_tool = "services:\n  agent:\n    image: me/agent\n    environment: [MY_GIT_URL=x]\n    \
+                    volumes:\n      - /var/run/docker.sock:/var/run/docker.sock\n";
+    let doco = "services: {app: {image: 'ghcr.io/x/doco-cd:1'}, p: {image: x/docker-socket-proxy}}";
+    let mut files = vec![
+        ("apps/agent/compose.yaml", own_tool),
+        ("bootstrap/gitops/docker-compose.yml", doco),
+        ("apps/app50/compose.yaml", "services: {web: {image: web, env_file: secrets.enc}}"),
+        ("apps/app50/secrets.enc", SEALED),
+        ("global.env", SEALED),
+    ];
+    files.extend(sealed.iter().map(|file| (file.as_str(), SEALED)));
+    let world = repository(&folders.iter().map(String::as_str).collect::<Vec<_>>(), &files);
+    let drafted = init(&world, &[]);
+    drafted.has(
+        json!([{ "discover": "apps/*", "exclude": ["agent", "wiki.old"] }]),
+        &[
+            "left out apps/_template: _template looks like a template",
+            "left out apps/agent: agent is a deploy tool",
+            "left out apps/wiki.old",
+            "left out archive/x: archive looks like an archive",
+            "left out bootstrap/gitops: app is a deploy tool",
+            "no stack reads global.env",
+        ],
+    );
+    assert_eq!(drafted.config["defaults"]["decrypt_command"][0], "sops");
+    assert_eq!(drafted.config["defaults"]["encrypted_env"], ".env.sops");
+    assert!(drafted.lines <= 10, "{} lines", drafted.lines);
+    assert!(drafted.valid.contains("app59") && !drafted.valid.contains("agent"), "{}", drafted.valid);
+    let archived = json!([{ "name": "x", "compose_files": ["archive/x/compose.yaml"] }]);
+    init(&world, &["--only", "archive/x"]).has(archived, &[]);
+}
+
+#[test]
+fn the_parts_of_an_include_are_no_stacks_whether_on_or_off() {
+    let whole = "include:\n  - parts/db/compose.yaml\n  - path: ./parts/tower/compose.yaml\n  \
+                 # - extra/chat/compose.yaml\n";
+    let tower = "services: {tower: {image: containrrr/watchtower}}";
+    let world = repository(
+        &["parts/db", "parts/never", "extra/chat"],
+        &[("compose.yaml", whole), ("parts/tower/compose.yaml", tower)],
+    );
+    let drafted = init(&world, &[]);
+    drafted.has(
+        json!([{
+            "name": "remote", "compose_files": ["compose.yaml"],
+            "per_service": { "tower": { "mode": "observe" } },
+        }]),
+        &[
+            "left out extra/chat: compose.yaml does not include",
+            "left out parts/never: compose.yaml does not include",
+            "tower is a deploy tool",
+            "compose calls its project clone",
+        ],
+    );
+    assert!(!drafted.said.contains("parts/db") && drafted.config.get("defaults").is_none());
+}
+
+#[test]
+fn the_folders_of_hosts_keep_their_project_names_and_one_can_be_picked() {
+    let world = repository(&["attic/db", "attic/web", "cellar/db", "shed/dns", "common/log"], &[]);
+    init(&world, &[]).has(
+        json!([
+            { "discover": "attic/*", "hosts": ["attic"] },
+            { "discover": "cellar/*", "hosts": ["cellar"] },
+            { "discover": "common/*" },
+            { "discover": "shed/*", "hosts": ["shed"] },
+        ]),
+        &["attic/db, cellar/db are all project db", "different hosts", "--dir clone --only cellar`"],
+    );
+    init(&world, &["--only", "./cellar/"]).has(json!([{ "discover": "cellar/*" }]), &[]);
+    assert!(try_init(&world, &["--only", "celar"], 1).contains("did you mean cellar?"));
+    try_init(&world, &["--only", "../new"], 1);
+
+    let world = repository(&["a/1", "b/2", "b/3", "b/4-old", "c/5", "d/6", "old/7", "old/8"], &[]);
+    init(&world, &[]).has(json!([{ "discover": "*/*", "exclude": ["b/4-old", "old/*"] }]), &[]);
+}
+
+#[test]
+fn a_choice_of_files_is_offered_and_doco_cd_makes_it_too() {
+    let world = World::with(&[("compose.dev.yml", APP), ("compose.prod.yml", APP)]);
+    let said = try_init(&world, &[], 1);
+    for name in ["prod", "dev"] {
+        assert!(said.contains(&format!("--dir clone --file compose.{name}.yml`")), "{said}");
+    }
+    let prod = json!([{ "name": "remote", "compose_files": ["compose.prod.yml"] }]);
+    init(&world, &["--file", "compose.prod.yml"]).has(prod.clone(), &[]);
+    assert!(try_init(&world, &["--file", "compose.prod.yaml"], 1).contains("compose.prod.yml?"));
+
+    world.publish(&[("compose.yaml", APP)]);
+    let base = json!([{ "name": "remote", "compose_files": ["compose.yaml"] }]);
+    init(&world, &[]).has(base, &["--file compose.prod.yml`"]);
+    let both = json!([{ "name": "remote", "compose_files": ["compose.yaml", "compose.prod.yml"] }]);
+    init(&world, &["--file", "compose.prod.yml"]).has(both, &[]);
+    init(&world, &["--only", "compose.prod.yml"]).has(prod, &[]);
+
+    let doco = "name: portal # live\nworking_dir: .\ncompose_files:\n  - compose.prod.yml\n---\n\
+                name: wiki\nworking_dir: apps/wiki\n---\nname: shop-prod\nworking_dir: apps/shop\n";
+    world.publish(&[
+        (".doco-cd.yml", doco),
+        ("apps/wiki/compose.yaml", APP),
+        ("apps/shop/compose.yaml", APP),
+    ]);
+    let named = |name, file, project| {
+        json!({ "name": name, "compose_files": [file], "compose_project_name": project })
+    };
+    init(&world, &[]).has(
+        json!([
+            named("portal", "compose.prod.yml", "portal"),
+            named("shop", "apps/shop/compose.yaml", "shop-prod"),
+            { "discover": "apps/*" },
+        ]),
+        &[],
+    );
 }

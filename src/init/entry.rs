@@ -1,0 +1,154 @@
+//! The entries of a draft's `services`: stacks, and the patterns that stand for several of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+use super::tree::{folder_of, name_of};
+use crate::config::discover;
+
+/// The `mode` in which nothing is changed.
+pub const OBSERVE: &str = "observe";
+
+/// Fields of renew.json whose values are text.
+pub type Fields = BTreeMap<&'static str, String>;
+
+/// An entry as renew.json has it.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub enum Entry<'d> {
+    Written(&'d DraftService),
+    Found {
+        discover: String,
+        #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+        exclude: BTreeSet<String>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        hosts: Vec<String>,
+        /// The services that it matches now.
+        #[serde(skip)]
+        names: Vec<&'d str>,
+    },
+}
+
+/// A stack; the fields that are written are those of renew.json.
+#[derive(Default, Serialize)]
+pub struct DraftService {
+    pub name: String,
+    #[serde(serialize_with = "flat_if_possible")]
+    pub compose_files: Vec<Vec<PathBuf>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compose_project_name: Option<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub profiles: BTreeSet<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub env_file: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encrypted_env: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<&'static str>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub per_service: BTreeMap<String, Fields>,
+    /// True if its name, files and project follow from its folder.
+    #[serde(skip)]
+    pub is_usual: bool,
+    /// True if it shares a namespace with another stack, so that their order matters.
+    #[serde(skip)]
+    pub is_ordered: bool,
+}
+
+impl DraftService {
+    /// A stack of these files, without a name.
+    pub fn of(files: Vec<PathBuf>) -> Self {
+        DraftService { compose_files: vec![files], ..DraftService::default() }
+    }
+
+    /// Its project directory.
+    pub fn folder(&self) -> &Path {
+        self.compose_files.iter().flatten().next().map_or(Path::new(""), |file| folder_of(file))
+    }
+
+    /// Returns true if no pattern can stand for it.
+    pub fn needs_entry(&self) -> bool {
+        !self.is_usual
+            || !self.profiles.is_empty()
+            || self.env_file.is_some()
+            || self.encrypted_env.is_some()
+            || self.mode.is_some()
+            || !self.per_service.is_empty()
+    }
+}
+
+/// The folders at some depth below another.
+pub struct Pattern {
+    pub base: PathBuf,
+    depth: usize,
+    pub hosts: Vec<String>,
+    /// The default compose file of each folder that it matches.
+    pub mains: Vec<PathBuf>,
+    /// The names of folders to exclude that only a newer commit has.
+    pub pushed: Vec<String>,
+}
+
+impl Pattern {
+    /// `mains` are the default compose files of all folders.
+    pub fn new(base: &Path, depth: usize, hosts: &[String], mains: &[PathBuf]) -> Self {
+        let (base, hosts) = (base.to_path_buf(), hosts.to_vec());
+        let pattern = Pattern { base, depth, hosts, mains: Vec::new(), pushed: Vec::new() };
+        let mains = mains.iter().filter(|main| pattern.matches(folder_of(main))).cloned().collect();
+        Pattern { mains, ..pattern }
+    }
+
+    /// Returns true if `discover` looks into a folder.
+    pub fn matches(&self, folder: &Path) -> bool {
+        folder.strip_prefix(&self.base).is_ok_and(|rest| {
+            rest.iter().count() == self.depth
+                && !rest.ancestors().any(|part| name_of(part).starts_with(['.', '_']))
+        })
+    }
+
+    /// Its entry, which excludes each folder that is none of the `services`.
+    pub fn entry<'d>(&self, services: &'d [DraftService]) -> Entry<'d> {
+        let mut exclude: BTreeSet<String> = self.pushed.iter().cloned().collect();
+        let is_used = |main: &&PathBuf| {
+            services.iter().any(|it| it.compose_files.iter().flatten().any(|file| file == *main))
+        };
+        for folder in self.mains.iter().filter(|main| !is_used(main)).map(|main| folder_of(main)) {
+            let group = folder_of(folder);
+            exclude.insert(if self.depth == 1 {
+                name_of(folder).to_owned()
+            } else if services.iter().any(|service| service.folder().starts_with(group)) {
+                folder.display().to_string()
+            } else {
+                format!("{}/*", group.display())
+            });
+        }
+        let found = services.iter().filter(|it| self.matches(it.folder()) && !it.needs_entry());
+        Entry::Found {
+            discover: self.base.join(vec!["*"; self.depth].join("/")).display().to_string(),
+            exclude,
+            hosts: self.hosts.clone(),
+            names: found.map(|service| service.name.as_str()).collect(),
+        }
+    }
+}
+
+/// The name that `discover` gives the service of a folder; empty if it has none.
+pub fn service_name(folder: &Path) -> String {
+    discover::name_of(name_of(folder))
+}
+
+/// Writes the files of a single stack in a single folder as a plain list, which means the same.
+fn flat_if_possible<S: serde::Serializer>(
+    stacks: &[Vec<PathBuf>],
+    out: S,
+) -> Result<S::Ok, S::Error> {
+    match stacks {
+        [files] if files.iter().all(|file| file.parent() == files[0].parent()) => {
+            files.serialize(out)
+        }
+        _ => stacks.serialize(out),
+    }
+}

@@ -1,0 +1,62 @@
+//! Recognises a repository with a folder per host. Their stacks keep compose's project names, which
+//! may be the same, so each is tied to the host of its folder's name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::draft::Draft;
+use super::tree::{Tree, folder_of, listed, name_of};
+
+/// The folders in these are hosts.
+const OF_HOSTS: &[&str] = &["hosts", "machines"];
+/// Folders beside those of hosts that are for all of them.
+const FOR_ALL: &[&str] = &["all", "common", "global", "shared"];
+
+/// Sets `hosts` of the stacks below the folders of hosts, if there are several. `hostname` is ours.
+pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
+    let mut by_project: BTreeMap<(String, String), BTreeSet<PathBuf>> = BTreeMap::new();
+    for service in &draft.services {
+        let (folder, files) = (service.folder(), service.compose_files.concat());
+        let project = service.compose_project_name.clone();
+        let project = project.unwrap_or_else(|| tree.project(folder, &files));
+        let namesakes = by_project.entry((project, name_of(folder).to_owned())).or_default();
+        namesakes.insert(folder.to_path_buf());
+    }
+    let folders: Vec<&PathBuf> = by_project.values().flatten().collect();
+    let groups: BTreeSet<&Path> = folders.iter().flat_map(|it| it.ancestors().skip(1)).collect();
+    let short = hostname.split('.').next().unwrap_or_default();
+    let is_ours = |group: &Path| [hostname, short].iter().any(|it| it.eq_ignore_ascii_case(name_of(group)));
+    let mut shelves: BTreeSet<&Path> = BTreeSet::new();
+    for group in groups.iter().filter(|it| is_ours(it) || OF_HOSTS.contains(&name_of(folder_of(it)))) {
+        shelves.extend(group.parent());
+    }
+    for ((project, _), namesakes) in by_project.iter().filter(|(_, all)| all.len() > 1) {
+        let mut above = namesakes.iter().flat_map(|folder| folder.ancestors());
+        shelves.extend(above.find(|it| namesakes.iter().all(|folder| folder.starts_with(it))));
+        draft.notes.push(format!(
+            "{} are all project {project} to compose, so they must belong to different hosts",
+            listed(namesakes)
+        ));
+    }
+    let mut hosts = groups.clone();
+    hosts.retain(|it| it.parent().is_some_and(|it| shelves.contains(it)) && !FOR_ALL.contains(&name_of(it)));
+    if hosts.len() < 2 {
+        return;
+    }
+    for service in &mut draft.services {
+        let host = service.folder().ancestors().skip(1).find(|folder| hosts.contains(folder));
+        let is_foreign = |c: char| !c.is_ascii_alphanumeric() && !".-_".contains(c);
+        service.hosts = host.iter().map(|it| name_of(it).replace(is_foreign, "*")).collect();
+    }
+    let here = match hosts.iter().find(|host| is_ours(host)) {
+        Some(host) => format!("This one runs those in {}", host.display()),
+        None => format!("This one is {hostname}, so it runs none of them"),
+    };
+    let paths: Vec<&str> = hosts.iter().filter_map(|host| host.to_str()).collect();
+    draft.notes.push(format!(
+        "{} look like a folder per host, and their stacks run only on the host of that name. \
+         {here}. To change that, edit \"hosts\", or start over with {}",
+        paths.join(", "),
+        draft.selection.offer("--only", &paths)
+    ));
+}

@@ -1,0 +1,96 @@
+//! Sets up the decryption of the env files that a repository keeps with sops.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::draft::Draft;
+use super::tree::{Tree, folder_of, is_called, is_yaml, listed, name_of};
+use crate::docker::dotenv::assignments;
+use crate::problem::foreign::decrypt::is_encrypted;
+
+/// sops takes the format from the ending of a file, and these files have any.
+const COMMAND: [&str; 6] = ["sops", "-d", "--input-type", "dotenv", "--output-type", "dotenv"];
+/// Words in the name of a file whose values are not for a server.
+const NOT_FOR_USE: &[&str] = &["dev", "development", "example", "local", "staging", "test"];
+/// A note names no more files than this.
+const NAMED_MAX: usize = 3;
+
+/// Writes `decrypt_command` if an env file is encrypted, and `encrypted_env` for those that lie in
+/// the folder of a stack and that compose would not read.
+pub fn configure(tree: &Tree, draft: &mut Draft) {
+    let readers = tree.compose_files().into_iter().chain(draft.files());
+    let named: BTreeSet<PathBuf> = readers.flat_map(|file| tree.named_by(file)).collect();
+    let is_near = |file: &Path| {
+        let mut folders = draft.services.iter().map(|service| service.folder());
+        draft.selection.covers(file) || folders.any(|folder| folder.starts_with(folder_of(file)))
+    };
+    let mut sealed: Vec<&PathBuf> = tree.files.iter().collect();
+    sealed.retain(|file| {
+        (named.contains(*file) || name_of(file).contains("env") && is_near(file))
+            && is_sealed(tree, file)
+    });
+    if sealed.is_empty() {
+        return;
+    }
+    draft.defaults.insert("decrypt_command", COMMAND.as_slice().into());
+    draft.notes.push(format!(
+        "encrypted with sops: {}. decrypt_command opens them: install sops, and give renew's user \
+         the key, for age in ~/.config/sops/age/keys.txt",
+        some_of(&sealed)
+    ));
+    sealed.retain(|file| !named.contains(*file) && name_of(file) != ".env");
+    let unread = stand_in(tree, sealed, draft);
+    if !unread.is_empty() {
+        draft.notes.push(format!(
+            "no stack reads {}. For variables in such a file, see env_command",
+            some_of(&unread)
+        ));
+    }
+}
+
+/// Returns true for an env file with encrypted values.
+pub fn is_sealed(tree: &Tree, file: &Path) -> bool {
+    !is_yaml(file) && assignments(&tree.text(file)).iter().any(|one| is_encrypted(&one.value))
+}
+
+/// Lets one of the `unread` files stand for the `.env` of each stack: the most common name by
+/// default. Returns the others that lie in or above the folder of a stack.
+fn stand_in<'t>(tree: &Tree, mut unread: Vec<&'t PathBuf>, draft: &mut Draft) -> Vec<&'t PathBuf> {
+    let mut usable = unread.clone();
+    usable.retain(|file| {
+        !is_called(file, NOT_FOR_USE)
+            && !tree.files.contains(&file.with_file_name(".env"))
+            && draft.services.iter().any(|it| it.folder() == folder_of(file))
+    });
+    let rank = |file: &&&PathBuf| {
+        let count = usable.iter().filter(|other| name_of(other) == name_of(file)).count();
+        (Reverse(count), name_of(file).len(), name_of(file).to_owned())
+    };
+    let common = usable.iter().min_by_key(rank).map(|file| name_of(file));
+    // As the default it would also hide the `.env` of a folder that uses both files.
+    let common = common.filter(|name| {
+        let mut files = draft.services.iter().map(|service| service.folder().join(name));
+        !files.any(|file| {
+            let has_own = tree.top.join(&file).with_file_name(".env").exists();
+            has_own && tree.files.contains(&file) && !usable.contains(&&file)
+        })
+    });
+    draft.defaults.extend(common.map(|name| ("encrypted_env", name.into())));
+    for service in &mut draft.services {
+        let own = usable.iter().filter(|file| folder_of(file) == service.folder()).min_by_key(rank);
+        let name = own.map(|file| name_of(file));
+        service.encrypted_env = name.filter(|name| Some(*name) != common).map(str::to_owned);
+        unread.retain(|file| Some(file) != own);
+    }
+    unread.retain(|file| draft.services.iter().any(|it| it.folder().starts_with(folder_of(file))));
+    unread
+}
+
+fn some_of(files: &[&PathBuf]) -> String {
+    let named = listed(files.iter().copied().take(NAMED_MAX));
+    match files.len().saturating_sub(NAMED_MAX) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
+}

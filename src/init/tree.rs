@@ -1,0 +1,146 @@
+//! The tracked files of a working tree, and what their names and text tell. Runs no compose.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::yaml::Yaml;
+use crate::config::default_files::compose_files_among;
+use crate::config::value::name::normalised_project;
+use crate::docker::dotenv::assignments;
+use crate::git::{self, Git};
+use crate::problem::Problem;
+use crate::problem::foreign::decrypt::is_encrypted;
+use crate::sys::fs::{real, text_or_empty};
+use crate::sys::path::normal;
+
+/// Larger compose files and scripts are not searched.
+pub const TEXT_BYTES_MAX: u64 = 1 << 20;
+
+/// A working tree. All other paths are relative to its root.
+pub struct Tree {
+    /// Its root.
+    pub top: PathBuf,
+    /// The files of its commit.
+    pub files: BTreeSet<PathBuf>,
+}
+
+impl Tree {
+    /// Lists the commit that is checked out.
+    pub fn of(git: &Git<'_>) -> Result<Tree, Problem> {
+        let mut files = BTreeSet::new();
+        if let Some(head) = git.commit("HEAD")? {
+            files.extend(git::tree::list(git, &head.tree)?.entries().map(|it| it.path.into()));
+        }
+        Ok(Tree { top: git.top().to_path_buf(), files })
+    }
+
+    /// The YAML files with `compose` in their name.
+    pub fn compose_files(&self) -> Vec<&PathBuf> {
+        let is_compose = |file: &&PathBuf| {
+            name_of(file).contains("compose") && is_yaml(file) && !is_hidden(file)
+        };
+        self.files.iter().filter(is_compose).collect()
+    }
+
+    /// The tracked files that a plain `docker compose` reads in a folder.
+    pub fn default_files(&self, folder: &Path) -> Vec<PathBuf> {
+        default_files(folder, &|file| self.files.contains(file))
+    }
+
+    /// The text of a file; empty behind a link that leaves the tree.
+    pub fn text(&self, file: &Path) -> String {
+        let path = Some(real(&self.top.join(file))).filter(|path| path.starts_with(&self.top));
+        path.map(|path| text_or_empty(&path, TEXT_BYTES_MAX)).unwrap_or_default()
+    }
+
+    /// The values of a YAML file.
+    pub fn yaml(&self, file: &Path) -> Yaml {
+        Yaml::read(&self.text(file))
+    }
+
+    /// A variable in the `.env` of a folder, unless it is encrypted.
+    pub fn variable(&self, folder: &Path, name: &str) -> Option<String> {
+        let all = assignments(&self.text(&folder.join(".env")));
+        let value = all.into_iter().rfind(|variable| variable.key == name)?.value;
+        Some(value).filter(|value| !value.is_empty() && !is_encrypted(value))
+    }
+
+    /// The project that the files of a stack name. Variables are not expanded.
+    pub fn declared_project(&self, files: &[PathBuf]) -> Option<String> {
+        let in_file = |file: &PathBuf| self.yaml(file).value(&["name"]).map(str::to_owned);
+        self.variable(folder_of(files.first()?), "COMPOSE_PROJECT_NAME")
+            .or_else(|| files.iter().rev().find_map(in_file))
+    }
+
+    /// The project that compose chooses for the stack in a folder.
+    pub fn project(&self, folder: &Path, files: &[PathBuf]) -> String {
+        let by_folder = || normalised_project(name_of(&self.top.join(folder)));
+        self.declared_project(files).unwrap_or_else(by_folder)
+    }
+
+    /// The files under the `include` of a compose file.
+    pub fn included_by(&self, file: &Path) -> Vec<PathBuf> {
+        let yaml = self.yaml(file);
+        let paths = [yaml.values(&["include"]), yaml.values(&["include", "path"])].concat();
+        paths.iter().map(|path| normal(&folder_of(file).join(path))).collect()
+    }
+
+    /// The other tracked files that the words of a file may mean.
+    pub fn named_by(&self, file: &Path) -> BTreeSet<PathBuf> {
+        let mut named = BTreeSet::new();
+        for line in self.text(file).lines() {
+            let code = line.split('#').next().unwrap_or_default();
+            let words = code.split(|c: char| c.is_whitespace() || "'\",[]{}".contains(c));
+            let paths = words.map(|word| normal(&folder_of(file).join(word)));
+            named.extend(paths.filter(|path| path != file && self.files.contains(path)));
+        }
+        named
+    }
+}
+
+/// The compose file and the override that compose reads in a folder if it is given no file.
+pub fn default_files(folder: &Path, exists: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
+    let names = compose_files_among(|name| exists(&folder.join(name)));
+    names.iter().map(|name| folder.join(name)).collect()
+}
+
+/// The last part of a path; empty for the root.
+pub fn name_of(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+/// The words of a file's or folder's name, in lower case.
+pub fn words_of(path: &Path) -> Vec<String> {
+    let words = name_of(path).split(['.', '-', '_', ' ']).filter(|word| !word.is_empty());
+    words.map(str::to_lowercase).collect()
+}
+
+/// Returns true if one of these `words` is in the name of a file or folder.
+pub fn is_called(path: &Path, words: &[&str]) -> bool {
+    words_of(path).iter().any(|word| words.contains(&word.as_str()))
+}
+
+/// The folder above a path; empty for the root and what is in it.
+pub fn folder_of(path: &Path) -> &Path {
+    path.parent().unwrap_or(Path::new(""))
+}
+
+/// Returns true for a path in a hidden folder, such as `.devcontainer`, and for a hidden file.
+pub fn is_hidden(path: &Path) -> bool {
+    path.ancestors().any(|part| name_of(part).starts_with('.'))
+}
+
+/// Returns true for the name of a YAML file.
+pub fn is_yaml(file: &Path) -> bool {
+    file.extension().is_some_and(|ending| ending == "yml" || ending == "yaml")
+}
+
+/// A folder for a message.
+pub fn shown(folder: &Path) -> String {
+    folder.to_str().filter(|text| !text.is_empty()).unwrap_or("the top folder").to_owned()
+}
+
+/// Joins paths for a message.
+pub fn listed<'p>(paths: impl IntoIterator<Item = &'p PathBuf>) -> String {
+    paths.into_iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>().join(", ")
+}
