@@ -161,7 +161,7 @@ impl Config {
 }
 
 /// The name of a folder, with `-` for whatever the name of a service cannot have.
-fn name_of(folder: &str) -> String {
+pub(crate) fn name_of(folder: &str) -> String {
     let name = folder.rsplit('/').next().unwrap_or(folder);
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "-");
     name.trim_start_matches(['.', '_', '-']).to_owned()

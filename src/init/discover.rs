@@ -59,8 +59,9 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
         }
         let variants = survey.variants(folder);
         let is_unused = |file: &&PathBuf| draft.files().all(|used| used != *file);
-        let may_be_meant =
-            is_open || variants.iter().all(is_unused) && variants.iter().any(|it| is_called(it, PRODUCTION));
+        let may_be_meant = is_open
+            || variants.iter().all(is_unused)
+                && variants.iter().any(|it| is_called(it, PRODUCTION));
         if let Some(why) = left_out {
             draft.notes.push(format!("left out {}: {why}", shown(folder)));
             explained.insert(folder);
@@ -105,7 +106,8 @@ fn add(
         project.as_ref().and_then(|name| compose_project(name).ok()).unwrap_or_default(),
         normalised_project(repository),
     ];
-    service.name = draft.unused_name(names.iter().find(|it| !it.is_empty()).map_or("stack", |it| it));
+    service.name =
+        draft.unused_name(names.iter().find(|it| !it.is_empty()).map_or("stack", |it| it));
     if !draft.selection.names(tree, &folder) {
         old_tool::examine(tree, &mut service, &mut draft.notes).map_or(Ok(()), Err)?;
     }
@@ -123,7 +125,9 @@ fn add(
     env_files.retain(|file| **file != folder.join(".env") && !sops::is_sealed(tree, file));
     if !env_files.is_empty() {
         let (name, files) = (&service.name, listed(env_files));
-        draft.notes.push(format!("{name}: doco-cd also read {files}; put those variables in its env_file"));
+        draft.notes.push(format!(
+            "{name}: doco-cd also read {files}; put those variables in its env_file"
+        ));
     }
     draft.services.push(service);
     Ok(())
@@ -156,7 +160,8 @@ fn offer(choices: &BTreeMap<&Path, Vec<&PathBuf>>, draft: &mut Draft) -> Result<
 impl<'t> Survey<'t> {
     fn new(tree: &'t Tree, selection: &Selection) -> Self {
         let deployments = doco_cd::deployments(tree);
-        let deployed = deployments.iter().flat_map(|it| &it.files).filter_map(|it| tree.files.get(it));
+        let deployed =
+            deployments.iter().flat_map(|it| &it.files).filter_map(|it| tree.files.get(it));
         let mut files: Vec<&PathBuf> = tree.compose_files().into_iter().chain(deployed).collect();
         files.retain(|file| selection.covers(file));
         files.extend(selection.named_files(tree));
@@ -182,10 +187,12 @@ impl<'t> Survey<'t> {
         let mut stacks = Vec::new();
         for deployment in self.deployments.iter().filter(|it| it.folder == folder) {
             let listed = Some(&deployment.files).filter(|files| !files.is_empty());
-            stacks.extend(chosen.as_ref().or(listed).or(usual.as_ref()).map(|files| DraftService {
-                compose_project_name: Some(deployment.project.clone()),
-                profiles: deployment.profiles.iter().cloned().collect(),
-                ..DraftService::of(files.clone())
+            stacks.extend(chosen.as_ref().or(listed).or(usual.as_ref()).map(|files| {
+                DraftService {
+                    compose_project_name: Some(deployment.project.clone()),
+                    profiles: deployment.profiles.iter().cloned().collect(),
+                    ..DraftService::of(files.clone())
+                }
             }));
         }
         if !stacks.is_empty() {
@@ -203,8 +210,12 @@ impl<'t> Survey<'t> {
             });
             match (why, whole) {
                 (Some(why), _) => return Found::LeftOut(why),
-                (None, Some(whole)) if folder.starts_with(folder_of(whole)) => return Found::Stacks(stacks),
-                (None, Some(whole)) => return Found::LeftOut(format!("it is a part of {}", whole.display())),
+                (None, Some(whole)) if folder.starts_with(folder_of(whole)) => {
+                    return Found::Stacks(stacks);
+                }
+                (None, Some(whole)) => {
+                    return Found::LeftOut(format!("it is a part of {}", whole.display()));
+                }
                 (None, None) => {}
             }
         }

@@ -25,9 +25,12 @@ pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
     let folders: Vec<&PathBuf> = by_project.values().flatten().collect();
     let groups: BTreeSet<&Path> = folders.iter().flat_map(|it| it.ancestors().skip(1)).collect();
     let short = hostname.split('.').next().unwrap_or_default();
-    let is_ours = |group: &Path| [hostname, short].iter().any(|it| it.eq_ignore_ascii_case(name_of(group)));
+    let is_ours =
+        |group: &Path| [hostname, short].iter().any(|it| it.eq_ignore_ascii_case(name_of(group)));
     let mut shelves: BTreeSet<&Path> = BTreeSet::new();
-    for group in groups.iter().filter(|it| is_ours(it) || OF_HOSTS.contains(&name_of(folder_of(it)))) {
+    for group in
+        groups.iter().filter(|it| is_ours(it) || OF_HOSTS.contains(&name_of(folder_of(it))))
+    {
         shelves.extend(group.parent());
     }
     for ((project, _), namesakes) in by_project.iter().filter(|(_, all)| all.len() > 1) {
@@ -39,7 +42,9 @@ pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
         ));
     }
     let mut hosts = groups.clone();
-    hosts.retain(|it| it.parent().is_some_and(|it| shelves.contains(it)) && !FOR_ALL.contains(&name_of(it)));
+    hosts.retain(|it| {
+        it.parent().is_some_and(|it| shelves.contains(it)) && !FOR_ALL.contains(&name_of(it))
+    });
     if hosts.len() < 2 {
         return;
     }

@@ -30,8 +30,16 @@ const KINDS: [Kind; 3] = [
         noun: "an archive",
         names: &["archive", "archives", "graveyard", "trash"],
         endings: &[
-            "old", "bak", "archived", "deprecated", "disabled", "inactive", "obsolete", "retired",
-            "unused", "decommissioned",
+            "old",
+            "bak",
+            "archived",
+            "deprecated",
+            "disabled",
+            "inactive",
+            "obsolete",
+            "retired",
+            "unused",
+            "decommissioned",
         ],
         beginnings: &["old", "archived", "deprecated", "disabled"],
     },
@@ -66,10 +74,12 @@ pub fn switched_off<'t>(tree: &Tree, files: &[&'t PathBuf]) -> BTreeMap<&'t Path
     let mut off = BTreeMap::new();
     for whole in files {
         let (home, text) = (folder_of(whole), tree.text(whole));
-        let commented: Vec<PathBuf> = text.lines().filter_map(|it| commented_part(home, it)).collect();
+        let commented: Vec<PathBuf> =
+            text.lines().filter_map(|it| commented_part(home, it)).collect();
         let parts = tree.included_by(whole);
         let folders = parts.iter().map(|part| folder_of(part));
-        let folders: Vec<&Path> = folders.filter(|it| it.starts_with(home) && *it != home).collect();
+        let folders: Vec<&Path> =
+            folders.filter(|it| it.starts_with(home) && *it != home).collect();
         for file in files.iter().filter(|file| *file != whole && !parts.contains(file)) {
             let own = folder_of(file);
             let is_beside = own != home && folders.iter().any(|it| it.parent() == own.parent());
@@ -93,14 +103,28 @@ mod tests {
     #[test]
     fn only_names_that_say_so_switch_a_folder_off() {
         for folder in [
-            "archive/x", "apps/_draft", "Templates/a/b", "apps/wiki.old", "apps/00-template",
-            "old-stacks/db", "x/examples", "apps/wiki_disabled", "tests/smoke",
+            "archive/x",
+            "apps/_draft",
+            "Templates/a/b",
+            "apps/wiki.old",
+            "apps/00-template",
+            "old-stacks/db",
+            "x/examples",
+            "apps/wiki_disabled",
+            "tests/smoke",
         ] {
             assert!(super::by_name(folder.as_ref()).is_some(), "{folder}");
         }
         for folder in [
-            "", "attic/db", "apps/archivebox", "mail-archive", "example.org/web", "backups",
-            "speed-test", "gold", "2048",
+            "",
+            "attic/db",
+            "apps/archivebox",
+            "mail-archive",
+            "example.org/web",
+            "backups",
+            "speed-test",
+            "gold",
+            "2048",
         ] {
             assert_eq!(super::by_name(folder.as_ref()), None, "{folder}");
         }

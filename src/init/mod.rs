@@ -49,7 +49,8 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
     let mut all = running::stacks(engine.all_compose_containers()?);
     let around = git::open(cwd, GIT_DEADLINE, clients.exec.as_ref()).ok();
     let has_stacks = around.is_some_and(|git| {
-        count_in(&all, git.top()) > 0 || Tree::of(&git).is_ok_and(|it| !it.compose_files().is_empty())
+        count_in(&all, git.top()) > 0
+            || Tree::of(&git).is_ok_and(|it| !it.compose_files().is_empty())
     });
     let busiest =
         all.iter().filter_map(|one| one.tree.clone()).max_by_key(|top| count_in(&all, top));

@@ -9,9 +9,8 @@ use super::yaml::Yaml;
 use crate::doctor::UPDATERS;
 
 /// Tools that deploy only what they are told to, and may stay as a part of a stack.
-const CONSOLES: &[&str] = &[
-    "portainer", "portainer-ce", "portainer-ee", "komodo", "komodo-core", "dockge", "dockhand",
-];
+const CONSOLES: &[&str] =
+    &["portainer", "portainer-ce", "portainer-ee", "komodo", "komodo-core", "dockge", "dockhand"];
 /// Parts of the names of containers that only serve such a tool.
 const HELPERS: &[&str] = &["socket-proxy", "socketproxy", "apprise"];
 /// The words that follow `GIT` in the variable which tells a tool what to deploy.

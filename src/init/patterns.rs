@@ -16,7 +16,8 @@ const OF_AN_APPLICATION: &[&str] = &["compose", "deploy", "deployment", "docker"
 
 /// Adds the patterns of a draft, and marks the services that they can stand for.
 pub fn add(tree: &Tree, draft: &mut Draft) {
-    let folders: BTreeSet<&Path> = tree.compose_files().into_iter().map(|it| folder_of(it)).collect();
+    let folders: BTreeSet<&Path> =
+        tree.compose_files().into_iter().map(|it| folder_of(it)).collect();
     let mains: Vec<PathBuf> =
         folders.iter().filter_map(|it| tree.default_files(it).into_iter().next()).collect();
     let usual: Vec<bool> = draft.services.iter().map(|it| is_usual(tree, draft, it)).collect();
@@ -37,9 +38,10 @@ pub fn add(tree: &Tree, draft: &mut Draft) {
         if patterns.iter().any(|pattern| pattern.matches(service.folder())) {
             continue;
         }
-        let mut candidates = wide.into_iter().chain([(*group, 1)]).map(|(base, depth)| {
-            Pattern::new(base, depth, &service.hosts, &mains)
-        });
+        let mut candidates = wide
+            .into_iter()
+            .chain([(*group, 1)])
+            .map(|(base, depth)| Pattern::new(base, depth, &service.hosts, &mains));
         patterns.extend(candidates.find(|pattern| fits(pattern, draft)));
     }
     draft.patterns = patterns;

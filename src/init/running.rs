@@ -203,7 +203,8 @@ pub fn add_services(
         draft.notes.extend(notes.iter().map(|note| format!("{}: {note}", service.name)));
         let joined = joined_containers(&model["services"]);
         joining.extend((!joined.is_empty()).then(|| service.name.clone()));
-        let is_joined = |it: &&RunningStack| it.containers.iter().any(|c| joined.contains(&&*c.name));
+        let is_joined =
+            |it: &&RunningStack| it.containers.iter().any(|c| joined.contains(&&*c.name));
         parents.extend(stacks.iter().filter(is_joined).map(|parent| &parent.project));
         draft.services.push(service);
     }

@@ -63,7 +63,8 @@ impl Yaml {
 
     /// The keys of the mapping at this path.
     pub fn keys(&self, path: &[&str]) -> Vec<&str> {
-        let below = self.0.iter().filter(|(keys, _)| keys.get(..path.len()).is_some_and(|it| it == path));
+        let below =
+            self.0.iter().filter(|(keys, _)| keys.get(..path.len()).is_some_and(|it| it == path));
         let mut keys: Vec<&str> =
             below.filter_map(|(keys, _)| Some(keys.get(path.len())?.as_str())).collect();
         keys.dedup();
@@ -73,7 +74,8 @@ impl Yaml {
     /// Adds the values of a collection in brackets.
     fn add_flow<'t>(&mut self, mut path: Vec<&'t str>, text: &'t str) {
         let (mut depths, mut from) = (Vec::new(), 0);
-        for (at, c) in unquoted(text).filter(|(at, c)| "{[,]}".contains(*c) || ends_key(text, *at)) {
+        for (at, c) in unquoted(text).filter(|(at, c)| "{[,]}".contains(*c) || ends_key(text, *at))
+        {
             let word = scalar(&text[from..at]);
             from = at + 1;
             match c {
@@ -91,7 +93,8 @@ impl Yaml {
     }
 
     fn add(&mut self, path: &[&str], value: &str) {
-        if path.iter().take(PATH_BYTES_MAX).map(|key| key.len() + 1).sum::<usize>() < PATH_BYTES_MAX {
+        if path.iter().take(PATH_BYTES_MAX).map(|key| key.len() + 1).sum::<usize>() < PATH_BYTES_MAX
+        {
             self.0.push((path.iter().map(|key| (*key).to_owned()).collect(), value.to_owned()));
         }
     }

@@ -156,13 +156,19 @@ fn a_pattern_takes_neither_a_folder_that_was_only_pushed_nor_the_order_of_joined
         ["a", "b", "z", "new"].map(|it| sandbox.fill(&format!("apps/SANDBOX-{it}/compose.yaml")));
     sandbox.commit(&[(&at_a, &client), (&at_b, &b), (&at_z, &z)], "Three stacks");
     sandbox.host_pull();
-    shell(&sandbox, "for it in z b a; do (cd SANDBOX/apps/SANDBOX-$it; docker compose up -d); done");
+    shell(
+        &sandbox,
+        "for it in z b a; do (cd SANDBOX/apps/SANDBOX-$it; docker compose up -d); done",
+    );
     sandbox.commit(&[(&pushed, ONE)], "A fourth");
     let (config, said) = init(&sandbox);
     let [first, second, pattern] = &config["services"].as_array().expect("services")[..] else {
         panic!("{config:#}\n{said}");
     };
-    assert_eq!([&first["compose_files"], &second["compose_files"]], [&json!([at_z]), &json!([at_a])]);
+    assert_eq!(
+        [&first["compose_files"], &second["compose_files"]],
+        [&json!([at_z]), &json!([at_a])]
+    );
     assert_eq!(*pattern, json!({ "discover": "apps/*", "exclude": [sandbox.fill("SANDBOX-new")] }));
 }
 

@@ -48,7 +48,10 @@ fn containers_of_another_clone_get_valid_advice_and_are_healed_with_their_data()
     sandbox.commit(&[("compose.yaml", &both), ("extra.yaml", "services: {}\n")], "A stack");
     sandbox.host_pull();
     let overrides = |files: &str| {
-        shell(&sandbox, &format!("cd tool; docker compose -p SANDBOX {files} up -d --force-recreate"));
+        shell(
+            &sandbox,
+            &format!("cd tool; docker compose -p SANDBOX {files} up -d --force-recreate"),
+        );
         let report = sandbox.renew(["doctor", "--json"]).json();
         let mut checks = report["checks"].as_array().expect("checks").iter();
         checks.find(|check| check["name"] == "overrides").map(|it| it["resolution"].to_string())

@@ -162,7 +162,11 @@ fn sixty_stacks_with_sops_take_ten_lines_and_what_must_not_run_is_left_out() {
     assert_eq!(drafted.config["defaults"]["decrypt_command"][0], "sops");
     assert_eq!(drafted.config["defaults"]["encrypted_env"], ".env.sops");
     assert!(drafted.lines <= 10, "{} lines", drafted.lines);
-    assert!(drafted.valid.contains("app59") && !drafted.valid.contains("agent"), "{}", drafted.valid);
+    assert!(
+        drafted.valid.contains("app59") && !drafted.valid.contains("agent"),
+        "{}",
+        drafted.valid
+    );
     let archived = json!([{ "name": "x", "compose_files": ["archive/x/compose.yaml"] }]);
     init(&world, &["--only", "archive/x"]).has(archived, &[]);
 }
@@ -202,7 +206,11 @@ fn the_folders_of_hosts_keep_their_project_names_and_one_can_be_picked() {
             { "discover": "common/*" },
             { "discover": "shed/*", "hosts": ["shed"] },
         ]),
-        &["attic/db, cellar/db are all project db", "different hosts", "--dir clone --only cellar`"],
+        &[
+            "attic/db, cellar/db are all project db",
+            "different hosts",
+            "--dir clone --only cellar`",
+        ],
     );
     init(&world, &["--only", "./cellar/"]).has(json!([{ "discover": "cellar/*" }]), &[]);
     assert!(try_init(&world, &["--only", "celar"], 1).contains("did you mean cellar?"));
@@ -237,9 +245,7 @@ fn a_choice_of_files_is_offered_and_doco_cd_makes_it_too() {
         ("apps/wiki/compose.yaml", APP),
         ("apps/shop/compose.yaml", APP),
     ]);
-    let named = |name, file, project| {
-        json!({ "name": name, "compose_files": [file], "compose_project_name": project })
-    };
+    let named = |name, file, project| json!({ "name": name, "compose_files": [file], "compose_project_name": project });
     init(&world, &[]).has(
         json!([
             named("portal", "compose.prod.yml", "portal"),

@@ -273,9 +273,7 @@ fn add_files_elsewhere(
         let Some(past) = memory.service(&key) else { continue };
         let other = past.elsewhere.as_ref().filter(|other| !desired.directories.contains(*other));
         let Some(other) = other.filter(|_| observed.present(&key).is_empty()) else { continue };
-        let moves = |(target, had): (&String, &String)| {
-            matches!(service.mounts.declared.get(target), Some(MountSource::Bind(path)) if path != had)
-        };
+        let moves = |(target, had): (&String, &String)| matches!(service.mounts.declared.get(target), Some(MountSource::Bind(path)) if path != had);
         if !past.binds_elsewhere.iter().any(moves) {
             continue;
         }
