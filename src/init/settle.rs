@@ -84,7 +84,8 @@ fn plan(clients: &Clients<'_>, draft: &Draft) -> Result<Report, Problem> {
     if draft.services.is_empty() {
         return Ok(Report::default());
     }
-    let report = reconcile::plan(clients, &PassRequest::for_all(&draft.load()?.config));
+    let config = reconcile::with_incoming_folders(clients, draft.load()?.config);
+    let report = reconcile::plan(clients, &PassRequest::for_all(&config));
     if clients.cancel.is_set() { Err(Problem::interrupted()) } else { Ok(report) }
 }
 

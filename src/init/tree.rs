@@ -7,7 +7,7 @@ use super::yaml::Yaml;
 use crate::config::default_files::compose_files_among;
 use crate::config::value::name::normalised_project;
 use crate::docker::dotenv::assignments;
-use crate::git::{self, Git};
+use crate::git::{self, EntryKind, Git};
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
 use crate::sys::fs::{real, text_or_empty};
@@ -29,7 +29,10 @@ impl Tree {
     pub fn of(git: &Git<'_>) -> Result<Tree, Problem> {
         let mut files = BTreeSet::new();
         if let Some(head) = git.commit("HEAD")? {
-            files.extend(git::tree::list(git, &head.tree)?.entries().map(|it| it.path.into()));
+            let listing = git::tree::list(git, &head.tree)?;
+            let kinds = [EntryKind::File, EntryKind::Program, EntryKind::Link];
+            let entries = listing.entries().filter(|entry| kinds.contains(&entry.kind));
+            files.extend(entries.map(|entry| entry.path.into()));
         }
         Ok(Tree { top: git.top().to_path_buf(), files })
     }

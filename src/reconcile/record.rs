@@ -2,6 +2,7 @@
 //! A compose service that is neither settled nor acted on keeps its old record.
 
 pub mod attempt;
+mod elsewhere;
 pub mod explanation;
 pub mod history;
 pub mod publish;
@@ -15,7 +16,7 @@ use crate::decide::plan::{
     Action, Definition, Desired, DesiredService, FilesAction, Lifetime, Reason, Renamed,
     ServiceKey, Step,
 };
-use crate::reconcile::observe::{Observation, elsewhere, networks};
+use crate::reconcile::observe::{Observation, networks};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::{Verdict, Verdicts};
