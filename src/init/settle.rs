@@ -2,6 +2,7 @@
 
 use super::draft::Draft;
 use super::entry::{DraftService, OBSERVE};
+use super::sops;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::{self, Clients, PassRequest, Report};
@@ -11,7 +12,13 @@ use crate::reconcile::{self, Clients, PassRequest, Report};
 /// # Errors
 /// Fails if no plan can be made for a reason that is not a stack's own.
 pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
-    let first = plan(clients, draft)?;
+    let mut first = plan(clients, draft)?;
+    let mut errors = first.services.iter().filter_map(|report| report.error.as_ref());
+    if let Some(problem) = errors.find(|problem| problem.cause == Cause::DecryptCommand)
+        && sops::postpone(problem, draft)
+    {
+        first = plan(clients, draft)?;
+    }
     draft.note_all(first.problems);
     let (mut has_work, mut undecrypted) = (false, None);
     for report in first.services {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::draft::Draft;
 use super::tree::{Tree, folder_of, is_called, is_yaml, listed, name_of};
 use crate::docker::dotenv::assignments;
+use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
 
 /// sops takes the format from the ending of a file, and these files have any.
@@ -47,6 +48,21 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
             some_of(&unread)
         ));
     }
+}
+
+/// Takes back a `decrypt_command` that has a `problem`, unless stacks need it to find their `.env`.
+/// Without it, running containers are taken over with the values that they have. Returns true if so.
+pub fn postpone(problem: &Problem, draft: &mut Draft) -> bool {
+    let is_needed = draft.defaults.contains_key("encrypted_env")
+        || draft.services.iter().any(|service| service.encrypted_env.is_some());
+    if !is_needed && let Some(command) = draft.defaults.remove("decrypt_command") {
+        draft.notes.push(format!(
+            "decrypt_command is left out for now: {}. Containers with encrypted values are healed, \
+             but not changed, until `defaults` has `\"decrypt_command\": {command}`",
+            problem.message
+        ));
+    }
+    !is_needed
 }
 
 /// Returns true for an env file with encrypted values.
