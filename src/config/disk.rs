@@ -5,9 +5,11 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::lookup::tree_top;
+use super::stack::may_be_folder;
 use crate::config::risks::{self, MOUNT_LESS, Sensitive};
 use crate::config::value::{ValueError, name};
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service};
+use crate::problem::Cause;
 use crate::sys::fs;
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
@@ -36,14 +38,10 @@ pub struct Checked {
 /// Checks the files of a configuration, in the order of its text. `file` is the configuration as
 /// the caller named it.
 pub fn check(loaded: &Loaded, file: &Path) -> Checked {
-    let mut found = Findings { file, errors: Vec::new(), warnings: Vec::new() };
     let config = &loaded.config;
+    let mut found = Findings { config, file, errors: Vec::new(), warnings: Vec::new() };
     let outlines = read_outlines(config);
-    let mut projects: Vec<Vec<String>> = Vec::new();
-    for service in &config.services {
-        let stacks = service.stacks.iter();
-        projects.push(stacks.map(|files| project_of(config, service, files, &outlines)).collect());
-    }
+    let projects = projects_in(config, &outlines);
     if config.repo.dir.is_dir() {
         check_files(loaded, &mut found);
         check_mounts(loaded, &outlines, &mut found);
@@ -53,13 +51,28 @@ pub fn check(loaded: &Loaded, file: &Path) -> Checked {
         let message = format!("{} is not a directory on this machine", config.repo.dir.display());
         let hint = "the compose files were not looked at";
         let warning = Diagnostic::of_file(file, ValueError::new(message, hint));
+        let warning = warning.because(&Cause::RepoMissing);
         found.warnings.push(Diagnostic { path: "repo.dir".to_owned(), ..warning });
     }
     for (field, risk) in risks::list(config) {
         let warning = Diagnostic::of_file(file, ValueError::new(&risk.message, &risk.resolution));
-        found.warnings.push(Diagnostic { path: field.to_owned(), ..warning });
+        found.warnings.push(Diagnostic { path: field.to_owned(), ..warning.because(&risk.cause) });
     }
     Checked { errors: found.errors, warnings: found.warnings, projects }
+}
+
+/// For each service, the compose project of each stack, as far as the files show it.
+pub(crate) fn projects(config: &Config) -> Vec<Vec<String>> {
+    projects_in(config, &read_outlines(config))
+}
+
+fn projects_in(config: &Config, outlines: &Outlines) -> Vec<Vec<String>> {
+    let mut projects = Vec::new();
+    for service in &config.services {
+        let stacks = service.stacks.iter();
+        projects.push(stacks.map(|files| project_of(config, service, files, outlines)).collect());
+    }
+    projects
 }
 
 /// The parts of a compose file that can be told without compose.
@@ -84,14 +97,25 @@ fn read_outlines(config: &Config) -> Outlines<'_> {
 }
 
 struct Findings<'a> {
+    config: &'a Config,
     file: &'a Path,
     errors: Vec<Diagnostic>,
     warnings: Vec<Diagnostic>,
 }
 
 impl Findings<'_> {
-    fn warn(&mut self, place: &Place, problem: ValueError) {
-        self.warnings.push(Diagnostic::of_place(self.file, place, problem));
+    fn at(&self, place: &Place, problem: ValueError) -> Diagnostic {
+        let service = &self.config.services[place.service].name;
+        let service = (!place.is_default()).then(|| service.to_string());
+        Diagnostic { service, ..Diagnostic::of_place(self.file, place, problem) }
+    }
+
+    fn fail(&mut self, place: &Place, problem: ValueError) {
+        self.errors.push(self.at(place, problem));
+    }
+
+    fn warn(&mut self, place: &Place, cause: &Cause, problem: ValueError) {
+        self.warnings.push(self.at(place, problem).because(cause));
     }
 }
 
@@ -106,11 +130,19 @@ fn check_files(loaded: &Loaded, found: &mut Findings) {
         };
         named.insert(file);
         let path = dir.join(file);
+        let is_stack = matches!(place.subject, PlaceKind::ComposeFile(_));
         let problem = match path.canonicalize() {
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => {
                 "does not exist".to_owned()
             }
             Err(cause) => format!("cannot be looked at: {cause}"),
+            Ok(target) if target.is_dir() && is_stack && may_be_folder(file) => {
+                let message = format!("{} is a folder without a compose file", path.display());
+                let hint = "compose looks for compose.yaml, compose.yml, docker-compose.yml and \
+                            docker-compose.yaml; list any other file by its name";
+                found.fail(place, ValueError::new(message, hint));
+                continue;
+            }
             Ok(target) if !target.is_file() => "is not a file".to_owned(),
             Ok(target) if !target.starts_with(&top) => {
                 format!("leads out of the repository, to {}", target.display())
@@ -119,7 +151,7 @@ fn check_files(loaded: &Loaded, found: &mut Findings) {
         };
         let message = format!("{} {problem}", path.display());
         let hint = "paths are relative to repo.dir, and nothing may leave its git working tree";
-        found.errors.push(Diagnostic::of_place(found.file, place, ValueError::new(message, hint)));
+        found.fail(place, ValueError::new(message, hint));
     }
     found.errors.dedup();
     check_unlisted(loaded, &named, found);
@@ -131,7 +163,9 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
     let mut seen: HashSet<PathBuf> = HashSet::new();
     for place in &loaded.places {
         let PlaceKind::ComposeFile(file) = &place.subject else { continue };
-        if !seen.insert(file.parent().unwrap_or(Path::new("")).to_path_buf()) {
+        if dir.join(file).is_dir()
+            || !seen.insert(file.parent().unwrap_or(Path::new("")).to_path_buf())
+        {
             continue;
         }
         let env = file.with_file_name(".env");
@@ -142,7 +176,7 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
             let message = format!("{} says COMPOSE_FILE={files}, which is not used", env.display());
             let hint = "list these files here to use them: compose reads that variable only when it \
                         is given no files";
-            found.warn(place, ValueError::new(message, hint));
+            found.warn(place, &Cause::OverrideUnlisted, ValueError::new(message, hint));
         }
         for name in OVERRIDES {
             let beside = file.with_file_name(name);
@@ -150,7 +184,7 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
                 let message = format!("{} lies beside it and is not listed", beside.display());
                 let hint = "list it after this file to use it: compose merges it by itself only \
                             when it is given no files";
-                found.warn(place, ValueError::new(message, hint));
+                found.warn(place, &Cause::OverrideUnlisted, ValueError::new(message, hint));
             }
         }
     }
@@ -181,7 +215,7 @@ fn check_mounts(loaded: &Loaded, outlines: &Outlines, found: &mut Findings) {
             let hint = format!(
                 "{MOUNT_LESS}: read-only it shows secrets, writable it is refused until `renew accept`"
             );
-            found.warn(place, ValueError::new(message, hint));
+            found.warn(place, &Cause::ExposesRepository, ValueError::new(message, hint));
         }
     }
 }
@@ -204,7 +238,7 @@ fn check_shared_projects(loaded: &Loaded, projects: &[Vec<String>], found: &mut 
                 let message = format!("shares the compose project {project:?} with \"{name}\"");
                 let hint = "stacks of one project must have no compose service in common; set \
                             compose_project_name to keep them apart";
-                found.warn(place, ValueError::new(message, hint));
+                found.warn(place, &Cause::SharedProject, ValueError::new(message, hint));
             }
         }
     }

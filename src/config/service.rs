@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::discover::{Member, NAME};
+use super::acknowledge;
+use super::discover::Member;
 use super::lease::{self, Lease};
 use super::place::PlaceKind;
 use super::value::choice::Mode;
 use super::value::privilege::Ask;
 use crate::config::policy::{self, EffectivePolicy};
-use crate::config::read::Reader;
+use crate::config::read::{Found, Reader};
 use crate::config::stack::{self, Mark};
 use crate::config::value::choice::Whole;
 use crate::config::value::glob::HostGlob;
@@ -19,14 +20,18 @@ use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
 use crate::config::value::{ValueError, path, plain};
 use crate::decide::schedule::Schedule;
+use crate::problem::Cause;
 
 /// One service of this host.
 #[derive(Debug, Clone)]
 pub struct Service {
     /// Its unique name.
     pub name: ServiceName,
-    /// Its stacks in order; each is its compose files in order, relative to `repo.dir`.
+    /// Its stacks in order; each is its compose files in order, relative to `repo.dir`. Loading
+    /// replaces a folder with its files in the working tree; a run takes those of its target.
     pub stacks: Vec<Vec<PathBuf>>,
+    /// The entries of `compose_files`, with their folders.
+    pub(super) written_files: Vec<stack::Entry>,
     /// The hosts on which it exists; all if empty. See [`Service::runs_on`].
     pub hosts: Vec<HostGlob>,
     /// Compose profiles to enable.
@@ -69,6 +74,8 @@ pub struct Service {
     pub keep_releases: usize,
     /// Deadlines.
     pub timeouts: Timeouts,
+    /// The warnings that are not shown for it, beside those of the whole configuration.
+    pub acknowledge: Vec<Cause>,
     /// The folder that it was made of, if an entry with `discover` found it.
     pub discovered: Option<Member>,
 }
@@ -166,7 +173,7 @@ pub fn read(
             None
         }
     };
-    let stacks = stack::read(reader, index, marks);
+    let (written_files, stacks) = stack::read(reader, index, marks);
     for key in ["exclude", "on_removed"] {
         if let Some(found) = reader.find(key).filter(|found| found.path.starts_with(reader.path()))
         {
@@ -176,7 +183,7 @@ pub fn read(
         }
     }
     let settings = read_settings(reader, index, config_dir, marks);
-    Some(Service { stacks, ..settings?.named(name?) })
+    Some(Service { stacks, written_files, ..settings?.named(name?) })
 }
 
 /// Reads all of a service but its name and stacks.
@@ -200,9 +207,9 @@ pub(super) fn read_settings(
         }
     }
     if let Some(found) = reader.find("contained.allow") {
-        for (at, node) in found.node.items().iter().enumerate() {
+        for Found { node, path } in found.items() {
             let Some(Ok(ask)) = node.text().map(Ask::parse) else { continue };
-            let (subject, path) = (PlaceKind::Allowed(ask), format!("{}[{at}]", found.path));
+            let subject = PlaceKind::Allowed(ask);
             marks.push(Mark { service: index, subject, path, offset: node.offset });
         }
     }
@@ -220,6 +227,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
     let service = Service {
         name: ServiceName::default(),
         stacks: Vec::new(),
+        written_files: Vec::new(),
         hosts: hosts(reader),
         profiles: reader.set("profiles", name::profile).unwrap_or_default(),
         schedule_text: reader.text("schedule", |text| Ok(text.to_owned())),
@@ -250,14 +258,17 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
             up: reader.duration("timeouts.up"),
             script: reader.duration("timeouts.script"),
         },
+        acknowledge: acknowledge::read(reader),
         discovered: None,
     };
+    let entry = reader.path().to_owned();
+    reader.sink.silence(&entry, &service.acknowledge);
     usable.then_some(service)
 }
 
 /// Checks the name of a project, in which the name of the service may stand.
 fn parse_project(text: &str) -> Result<String, ValueError> {
-    name::compose_project(&text.replace(NAME, "name")).map(|_| text.to_owned())
+    name::compose_project(&text.replace(name::NAME, "name")).map(|_| text.to_owned())
 }
 
 /// Reads `env_file` and `env_command`. One of them in a service replaces the other in `defaults`.
@@ -285,7 +296,8 @@ fn read_schedule(reader: &mut Reader) -> Option<Schedule> {
     };
     let schedule = reader.optional("schedule", parse_schedule)?;
     for warning in schedule.warnings() {
-        reader.sink.warning(found.node.offset, found.path.clone(), warning);
+        let (offset, path) = (found.node.offset, found.path.clone());
+        reader.sink.warning_of(&Cause::AmbiguousSchedule, offset, path, warning.into());
     }
     Some(schedule)
 }
@@ -316,11 +328,11 @@ fn hosts(reader: &mut Reader) -> Vec<HostGlob> {
 }
 
 fn read_health(reader: &mut Reader) -> Health {
-    let peer_urls = reader.set("health.peer_urls", HttpUrl::parse).unwrap_or_default();
+    let peer_urls = reader.set("health.peer_urls", HttpUrl::parse_peer).unwrap_or_default();
     let preset = u64::from(!peer_urls.is_empty());
     let required = reader.count("health.peers_required").unwrap_or(preset);
     Health {
-        local_url: reader.optional("health.local_url", HttpUrl::parse),
+        local_url: reader.optional("health.local_url", HttpUrl::parse_endpoint),
         peers_required: usize::try_from(required).unwrap_or(usize::MAX),
         timeout: reader.duration("health.timeout"),
         peer_urls,

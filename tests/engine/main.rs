@@ -17,6 +17,7 @@ mod support;
 mod api;
 mod change {
     pub mod files;
+    pub mod folders;
     pub mod oneshot;
     pub mod order;
 }
@@ -50,6 +51,8 @@ mod folders {
     pub mod repository;
 }
 mod git {
+    pub mod cached_models;
+    pub mod commit_cost;
     pub mod repository;
     pub mod signatures;
 }
@@ -76,6 +79,7 @@ mod push {
     pub mod main_path;
 }
 mod reporting {
+    pub mod many_stacks;
     pub mod status_after_failure;
 }
 mod rollback {

@@ -8,10 +8,12 @@ pub mod git;
 pub mod glob;
 pub mod lease;
 pub mod name;
+pub(crate) mod number;
 pub mod path;
 pub mod privilege;
 pub mod size;
 pub mod url;
+pub(crate) mod warning;
 pub mod window;
 
 /// The error in a configuration value.

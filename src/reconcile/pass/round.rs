@@ -19,6 +19,7 @@ use crate::reconcile::clients::engine_snapshot::LatestEngineSnapshot;
 use crate::reconcile::clients::freshness::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
+use crate::reconcile::resolve::reuse;
 use crate::reconcile::run::Run;
 use crate::reconcile::source::fetch::Fetched;
 use crate::reconcile::source::path_owners::Ownership;
@@ -84,6 +85,8 @@ struct RepositorySnapshot {
     choice: TargetChoice,
     ownership: Ownership,
     directories: Arc<BTreeSet<String>>,
+    /// The footprints of the cached models that hold for the target.
+    unchanged: Arc<BTreeSet<String>>,
 }
 
 impl Round {
@@ -118,6 +121,7 @@ impl Round {
             Worktree::read_only(clients, config, &state, &git, &snapshot.choice, ownership);
         let cx = Context::new(worktree, &compose);
         cx.directories.get_or_init(|| Arc::clone(&snapshot.directories));
+        cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&snapshot.unchanged));
         let mut report = cx.report(snapshot.fetch_error.clone());
         // A run that has no work does not wait.
         report.services.extend(Run::default().take_turn(&cx, service).ok().flatten());
@@ -158,6 +162,7 @@ impl Round {
             choice,
             ownership: cx.worktree.ownership().clone(),
             directories: cx.directories(),
+            unchanged: reuse::unchanged(&cx.resolver, None),
         }));
     }
 
