@@ -1,12 +1,14 @@
 //! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
 //! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
+pub mod decrypt;
 pub mod encrypted;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
 mod footprint;
 pub(crate) mod inputs;
+pub mod plain_files;
 pub mod profiles;
 pub mod reuse;
 pub mod secrets;
@@ -83,9 +85,9 @@ pub struct ResolverMemory {
     /// The files of the commit, if they were needed before the export.
     listing: OnceCell<Arc<Listing>>,
     version: OnceCell<String>,
+    /// The results of `env_command` by service, and of `decrypt_command` by service and file.
     /// Cache of [`reuse::unchanged`].
     pub unchanged: OnceCell<Arc<BTreeSet<String>>>,
-    /// The results of `env_command`, by service.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
 }
 
@@ -251,6 +253,8 @@ impl<'a> Resolver<'a> {
             unset: self.unset_uses(spec, &detour, view, &all_texts, &unset)?,
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
             encrypted: encrypted::by_service(view, &all_texts),
+            decrypted: BTreeSet::new(),
+            decryption: String::new(),
             env_sha256: env.sha256().map(str::to_owned),
             // Last, because the other fields look up paths.
             footprint: footprint::take(self.git, export, tree, spec, &mounted.all),

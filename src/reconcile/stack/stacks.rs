@@ -16,8 +16,10 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::difference;
 use crate::reconcile::resolve::Resolver;
+use crate::reconcile::resolve::decrypt::settings_hash;
 use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::Env;
+use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::reuse::is_current;
 use crate::reconcile::resolve::spec::StackSpec;
 use crate::reconcile::source::worktree::UsedPaths;
@@ -70,6 +72,8 @@ impl Stacks {
         let target = TargetFiles::find(service, resolver, state);
         let obstacle = fallen_back.clone().or(target.problem.clone());
         let now = clients.clock.now();
+        for (index, files) in service.stacks.iter().enumerate() {
+            let spec = StackSpec::new(service, files, resolver.git().base());
         for (index, files) in target.stacks.iter().enumerate() {
             let spec = spec_of(service, files, resolver);
             let cached = state.cached(service.name.as_str(), index);
@@ -79,11 +83,13 @@ impl Stacks {
             let valid = cached.filter(|cached| {
                 obstacle.is_none()
                     && cached.spec == spec.key_text()
+                    && cached.decryption == settings_hash(service)
                     && (service.contained.is_none() || cached.reached.is_some())
                     && is_current(resolver, cached, &spec, &env, now)
             });
             let run_compose = || {
-                let resolved = resolver.resolve(&spec, &env, now)?;
+                let plain = PlainFiles::lay_out(service, &spec, &env, resolver, clients)?;
+                let resolved = plain.conclude(resolver.resolve(&spec, &env, now))?;
                 match &service.contained {
                     Some(_) => resolver.with_reached(resolved, &spec, &env),
                     None => Ok(resolved),
