@@ -106,6 +106,8 @@ fn files_in_this_clone(container: &Container, folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for (index, file) in container.compose_files().iter().enumerate() {
         match made_in.and_then(|made_in| counterpart(file, made_in, folder)) {
+            // `renew compose` passes a decrypted stack in memory.
+            _ if file.starts_with("/proc") => {}
             Some(here) if here.is_file() => files.push(real(&here)),
             // The main file has another name here, and is no override.
             Some(_) if index == 0 => {}
