@@ -95,6 +95,7 @@ mod secrets {
 }
 mod takeover {
     pub mod first_run;
+    pub mod old_tool;
     pub mod upgrade;
 }
 
