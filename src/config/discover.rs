@@ -23,7 +23,7 @@ pub use catalogue::Member;
 pub(crate) use catalogue::{Catalogue, Departure, Extent, Moved, StackFolder};
 pub(crate) use entry::Entry;
 pub(super) use entry::{fill_in_names, read};
-pub(crate) use offline::{in_working_tree, with_working_tree};
+pub(crate) use offline::with_working_tree;
 pub(crate) use unclaimed::unclaimed;
 
 /// The entries of a configuration that find their stacks by folder.

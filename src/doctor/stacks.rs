@@ -105,10 +105,6 @@ fn files_in_this_clone(container: &Container, folder: &Path) -> Vec<PathBuf> {
     let made_in = made_in.filter(|made_in| real(made_in) != real(folder));
     let mut files = Vec::new();
     for (index, file) in container.compose_files().iter().enumerate() {
-        // `renew compose` passes a decrypted stack in memory.
-        if file.starts_with("/proc") {
-            continue;
-        }
         match made_in.and_then(|made_in| counterpart(file, made_in, folder)) {
             // `renew compose` passes a decrypted stack in memory.
             _ if file.starts_with("/proc") => {}

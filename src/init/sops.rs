@@ -10,8 +10,7 @@ use crate::docker::dotenv::assignments;
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
 
-/// sops takes the format from the ending of a file, and these files have any.
-const COMMAND: [&str; 6] = ["sops", "-d", "--input-type", "dotenv", "--output-type", "dotenv"];
+const COMMAND: [&str; 2] = ["sops", "-d"];
 /// Words in the name of a file whose values are not for a server.
 const NOT_FOR_USE: &[&str] = &["dev", "development", "example", "local", "staging", "test"];
 /// A note names no more files than this.

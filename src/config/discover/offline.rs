@@ -10,7 +10,7 @@ use crate::config::{Config, Loaded, PlaceKind, places};
 use crate::sys::env;
 
 /// Returns a copy in which the matches of the working tree are services.
-pub(crate) fn in_working_tree(config: &Config) -> Config {
+fn in_working_tree(config: &Config) -> Config {
     config.with_folders(&working_tree::catalogue(&config.repo.dir, &config.discovery.entries))
 }
 

@@ -73,15 +73,8 @@ impl Stacks {
         let target = TargetFiles::find(service, resolver, state);
         let obstacle = fallen_back.clone().or(target.problem.clone());
         let now = clients.clock.now();
-<<<<<<< HEAD
         for (index, files) in target.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, base);
-=======
-        for (index, files) in service.stacks.iter().enumerate() {
-            let spec = StackSpec::new(service, files, resolver.git().base());
-        for (index, files) in target.stacks.iter().enumerate() {
-            let spec = spec_of(service, files, resolver);
->>>>>>> init
             let cached = state.cached(service.name.as_str(), index);
             if let Some(cached) = &cached {
                 resolver.reuse_version(cached);
