@@ -2,7 +2,7 @@
 //! last resolved model replaces it. That model may never have run, so it is not deployed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::containment::Contained;
 use super::folders::TargetFiles;
