@@ -33,12 +33,7 @@ pub fn measure(table: &mut Table) {
     table.ratio("  the README, times the bump by hand", few.readme, few.by_hand, Some(1.5));
     let Some(many) = costs(table, 400) else { return };
     let beyond = many.bump.saturating_sub(many.settled);
-    table.ratio(
-        "  the bump less a settled sync, times by hand among 60",
-        beyond,
-        few.by_hand,
-        Some(4.0),
-    );
+    table.ratio("  the bump less settled, times by hand among 60", beyond, few.by_hand, Some(4.0));
 }
 
 fn costs(table: &mut Table, stacks: usize) -> Option<Costs> {

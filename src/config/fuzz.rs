@@ -11,6 +11,7 @@ use super::disk::expanded;
 use super::json::{self, Node, Value};
 use super::last_good::likely_state_dirs;
 use super::value::choice::FilesAction;
+use super::value::folder_pattern::FolderPattern;
 use super::value::{duration, git, glob::HostGlob, name, path, size, url::HttpUrl, window};
 use super::{Diagnostic, Loaded, parse};
 use crate::decide::schedule::Schedule;
@@ -50,6 +51,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "config/risks.rs",
             "config/value/choice.rs",
             "config/value/duration.rs",
+            "config/value/folder_pattern.rs",
             "config/value/glob.rs",
             "config/value/name.rs",
             "config/value/number.rs",
@@ -189,6 +191,8 @@ fn setting(input: &[u8]) -> Option<u64> {
     assert!(on_host.as_deref().is_none_or(is_normal), "{on_host:?} is not normal");
     let glob = HostGlob::parse(&text).ok();
     assert!(glob.as_ref().is_none_or(|glob| glob.matches(&text)), "a pattern matches itself");
+    let folders = FolderPattern::parse(&text).ok();
+    assert!(folders.is_none_or(|it| !it.selects("a/b", std::slice::from_ref(&it), "host")));
     let names = [
         name::ServiceName::parse(&text).map(|name| name.to_string()),
         name::compose_service(&text),

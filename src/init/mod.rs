@@ -6,6 +6,8 @@ mod discover;
 mod doco_cd;
 mod draft;
 mod entry;
+#[cfg(test)]
+pub(crate) mod fuzz;
 mod hosts;
 mod inactive;
 mod old_tool;

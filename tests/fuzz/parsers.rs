@@ -27,6 +27,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
         reconcile::fuzz::PARSERS,
         health::fuzz::PARSERS,
         crate::doctor::fuzz::PARSERS,
+        crate::init::fuzz::PARSERS,
         lease::fuzz::PARSERS,
         crate::update::fuzz::PARSERS,
         SHOWN,
@@ -66,6 +67,7 @@ const OTHERS: &[(&str, &[&str])] = &[
         &[
             "docker/registry/mod.rs",
             "reconcile/apply/from_worktree.rs",
+            "reconcile/resolve/decrypt.rs",
             "reconcile/resolve/env_file.rs",
             "reconcile/resolve/export/filtered.rs",
             "reconcile/resolve/export/lay_out.rs",
@@ -101,6 +103,7 @@ const OTHERS: &[(&str, &[&str])] = &[
         "reads what renew itself says",
         &[
             "cli/notices.rs",
+            "config/discover/catalogue.rs",
             "config/field_type.rs",
             "control/client.rs",
             "decide/supervisor.rs",

@@ -580,7 +580,7 @@ fn every_field_of_the_table_is_read() {
         // Put a value of the wrong type into each field: a field that is read must report it.
         let mut keys: Vec<&str> = field.path.split('.').collect();
         let mut value = "{\"x-wrong\": null}".to_owned();
-        if keys[0] == "services[]" && !["name", "compose_files"].contains(&keys[1]) {
+        if keys[0] == "services[]" && !["name", "compose_files", "discover"].contains(&keys[1]) {
             keys[0] = "defaults";
         }
         for key in keys.iter().rev() {

@@ -1,4 +1,4 @@
-use_services() { configure ".services = $(block "$1" | jq .services)"; }
+use_services() { configure ".services = $(jq .services)"; }
 wiki_runs() { [ -n "$(docker ps -q --filter name=wiki-db)" ]; }
 
 cd ~/stacks
@@ -8,7 +8,7 @@ cp -r apps/shop apps/wiki
 push
 renew --config /etc/renew/renew.json init /srv/forge/ops/stacks.git --dir /srv/stacks
 configure '.defaults.verify.soak = "0s"'
-use_services cookbook/add-remove-or-rename-a-stack.1
+block cookbook/add-remove-or-rename-a-stack.1 | use_services
 renew sync
 write_data wiki
 
@@ -31,7 +31,7 @@ has_data wiki
 mkdir -p "hosts/$(hostname)"
 ln -s ../../apps/shop ../../apps/notes "hosts/$(hostname)"
 push
-use_services cookbook/a-folder-for-each-host.1
+block cookbook/a-folder-for-each-host.1 | use_services
 renew sync
 shows notes renew status --check
 has_data wiki

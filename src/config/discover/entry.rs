@@ -1,6 +1,7 @@
 //! One entry with `discover`: its reading from the document, and the service that it makes of a
 //! folder.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::catalogue::Member;
@@ -14,7 +15,7 @@ use crate::config::value::folder_pattern::FolderPattern;
 use crate::config::value::name::{NAME, ServiceName, normalised_project};
 
 /// An entry of `services` that has `discover`.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct Entry {
     /// The folders that it looks at.
     pub pattern: FolderPattern,
@@ -26,6 +27,14 @@ pub(crate) struct Entry {
     pub(super) position: (String, usize),
     /// The values that later checks report on, for each of its services.
     pub(super) marks: Vec<Mark>,
+}
+
+/// Shows the settings, without the places where the file has them.
+impl fmt::Debug for Entry {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Entry { pattern, template, exclude, on_removed, position: _, marks: _ } = self;
+        out.debug_tuple("Entry").field(&(pattern, template, exclude, on_removed)).finish()
+    }
 }
 
 /// Reads an entry that has `discover`.

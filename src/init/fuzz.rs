@@ -1,0 +1,20 @@
+//! The reading of YAML without compose, for `tests/fuzz`: anybody who can push writes the files.
+
+use super::yaml::Yaml;
+use crate::fuzz::{Parser, seen, text};
+
+pub(crate) const PARSERS: &[Parser] = &[Parser {
+    name: "plain-yaml",
+    sources: &["init/yaml.rs"],
+    words: &["name: ", "include:\n", "  - ", "[", "{", "|\n", "&a ", " # ", "\"", "'"],
+    pace_us: 30,
+    read: plain_yaml,
+}];
+
+/// Every value is part of one line.
+fn plain_yaml(input: &[u8]) -> Option<u64> {
+    let yaml = Yaml::read(&text(input));
+    let values = [yaml.values(&["name"]), yaml.values(&["include"])].concat();
+    assert!(values.iter().all(|value| !value.contains('\n')), "{values:?}");
+    seen(&values)
+}
