@@ -41,10 +41,7 @@ impl Config {
 
     /// The same, with the files by which a service finds the state that it had under another name.
     pub(crate) fn identifying_files(&self) -> BTreeMap<String, BTreeSet<String>> {
-        self.files_by_service(|service| {
-            let moved = service.discovered.as_ref()?.continues()?;
-            Some(Path::new(&moved.folder).join(&moved.file))
-        })
+        self.files_by_service(|it| Some(it.discovered.as_ref()?.continues()?.recorded_file()))
     }
 
     fn files_by_service(

@@ -152,14 +152,20 @@ impl Git<'_> {
         Ok(!self.check(&args)?.stdout.is_empty())
     }
 
-    /// Returns the new path of each file that git sees as moved between two commits or trees. There
-    /// are none if git cannot compare them.
-    pub(crate) fn renamed(&self, first: &str, second: &str) -> BTreeMap<PathBuf, PathBuf> {
+    /// Returns the new path of each file that git sees as moved between two commits or trees.
+    ///
+    /// # Errors
+    /// Fails if git cannot compare them.
+    pub(crate) fn renamed(
+        &self,
+        first: &str,
+        second: &str,
+    ) -> Result<BTreeMap<PathBuf, PathBuf>, Problem> {
         let args =
             ["diff-tree", "-r", "-z", "-M", "--diff-filter=R", "--name-status", first, second];
-        let text = self.check(&args).map(|done| done.text()).unwrap_or_default();
+        let text = self.check(&args)?.text();
         let fields: Vec<&str> = text.split('\0').collect();
-        fields.chunks_exact(3).map(|record| (record[1].into(), record[2].into())).collect()
+        Ok(fields.chunks_exact(3).map(|record| (record[1].into(), record[2].into())).collect())
     }
 
     /// Returns the symbolic links of a listing, each with its content.

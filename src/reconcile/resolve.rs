@@ -85,9 +85,9 @@ pub struct ResolverMemory {
     /// The files of the commit, if they were needed before the export.
     listing: OnceCell<Arc<Listing>>,
     version: OnceCell<String>,
-    /// The results of `env_command` by service, and of `decrypt_command` by service and file.
     /// Cache of [`reuse::unchanged`].
     pub unchanged: OnceCell<Arc<BTreeSet<String>>>,
+    /// The results of `env_command` by service, and of `decrypt_command` by service and file.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
 }
 

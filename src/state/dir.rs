@@ -151,6 +151,12 @@ impl StateDir {
         self.models().join(format!("{service}.{stack}.json"))
     }
 
+    /// Removes the applied models of a service, as far as that is possible.
+    pub(crate) fn remove_applied_models(&self, service: &str) {
+        let paths = (0..STACKS_MAX).map(|stack| self.model(service, stack));
+        paths.take_while(|path| Files::OWN.remove(path).is_ok()).for_each(drop);
+    }
+
     /// The folder of applied models. Containers created from them have its path in their labels.
     pub fn models(&self) -> PathBuf {
         self.root.join("models")

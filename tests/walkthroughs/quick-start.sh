@@ -12,7 +12,7 @@ printed 'Hello again'
 step quick-start/push-a-mistake.2
 renew status --check
 step quick-start/add-a-stack.1
-eventually docker exec another-sleeper-1 true
+eventually docker exec another-sleeper-1 /bin/sh -c :
 step quick-start/remove-the-example.1
 same "$(docker ps -aq)" ''
 

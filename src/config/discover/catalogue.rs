@@ -52,6 +52,16 @@ pub(crate) struct Moved {
     /// True if data was tied to that folder or to its project. The service then goes on under the
     /// new name, and the data guard judges the change.
     pub had_data: bool,
+    /// The compose file that the record names, if the stack moved on before it ran in `folder`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recorded_as: Option<PathBuf>,
+}
+
+impl Moved {
+    /// The compose file by which the record of the stack is found.
+    pub fn recorded_file(&self) -> PathBuf {
+        self.recorded_as.clone().unwrap_or_else(|| Path::new(&self.folder).join(&self.file))
+    }
 }
 
 /// The origin of a service that `discover` has found.
@@ -76,6 +86,9 @@ pub(crate) struct Departure {
     pub extent: Extent,
     /// True if the target still has the folder, so that the file may only be misnamed.
     pub folder_remains: bool,
+    /// True if a folder that does not continue it may be the same stack.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_have_moved: bool,
 }
 
 /// The number of stacks that leave together.
@@ -102,6 +115,7 @@ impl Departure {
         match self.extent {
             Extent::All => Some("the pattern matches no folder any more"),
             Extent::Many => Some("more than three stacks leave at once"),
+            Extent::Few if self.may_have_moved => Some("it may only have been renamed"),
             Extent::Few => self.folder_remains.then_some("only its compose file is gone"),
         }
     }

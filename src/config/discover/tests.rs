@@ -64,7 +64,12 @@ fn only_a_departed_member_that_its_entry_still_selects_leaves() {
     members.values_mut().for_each(|member| member.departure = Some(Departure::default()));
     let departed = Catalogue { members, ..catalogue("apps/a") };
     let mut continued = departed.clone();
-    let moved = Moved { folder: "apps/z".into(), file: "compose.yaml".into(), had_data: true };
+    let moved = Moved {
+        folder: "apps/z".into(),
+        file: "compose.yaml".into(),
+        had_data: true,
+        recorded_as: None,
+    };
     continued.folders.get_mut("apps/a").unwrap().moved = Some(moved);
     for (entry, catalogue, expected) in [
         (&down, &departed, "-z a"),

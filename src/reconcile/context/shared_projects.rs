@@ -10,7 +10,7 @@ use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::renamed_projects::renamed;
-use crate::state::ServiceLock;
+use crate::state::{ServiceLock, StateDir, known_services, left_running};
 use crate::sys::env;
 
 /// Compose service names by project.
@@ -97,7 +97,30 @@ impl Context<'_> {
                 || self.declared_by(other, lock).is_ok()
                 || self.may_succeed(other, service)
         });
-        self.declared_by_all(others, lock)
+        let mut declared = self.declared_by_all(others, lock)?;
+        if self.config.discovers() && !service.is_leaving() {
+            for key in self.of_departed_stacks() {
+                declared.entry(key.project).or_default().insert(key.service);
+            }
+        }
+        Ok(declared)
+    }
+
+    /// The compose services of stacks that have left git or the configuration. `on_removed` decides
+    /// about these, so they are no orphans of a stack that shares their project.
+    fn of_departed_stacks(&self) -> Vec<ServiceKey> {
+        // The state of a preview has a renamed service under its new name already.
+        let (config, state) = (self.config, &StateDir::at(&self.config.state_dir));
+        let former = known_services::former(state, &config.path, &config.identifying_files());
+        let leaving = config.here().filter(|it| it.is_leaving()).map(|it| it.name.as_str());
+        let mut keys = Vec::new();
+        for name in former.removed.iter().map(String::as_str).chain(leaving) {
+            keys.extend(state.record(name).unwrap_or_default().services().map(|(key, _)| key));
+        }
+        for (project, names) in left_running::load(state).into_values().flat_map(|it| it.projects) {
+            keys.extend(names.iter().map(|name| ServiceKey::new(&project, name)));
+        }
+        keys
     }
 
     /// Returns true if `other` was moved from the folder of `service`, or ran one of its projects.

@@ -9,8 +9,8 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
-use crate::state::Record;
 use crate::state::left_running::{self, LeftRunning};
+use crate::state::{Record, ServiceRecord};
 
 /// Finds the containers of a removed service that are not `declared` by another, and warns if any
 /// of them runs.
@@ -25,11 +25,22 @@ pub(super) fn find(
 ) -> Result<Option<LeftRunning>, Problem> {
     let (mut projects, mut mounted) = (BTreeMap::new(), BTreeSet::new());
     let (mut parts, mut commands, mut runs) = (Vec::new(), Vec::new(), false);
+    // A first start that failed has left only an attempt.
+    let mut known: BTreeMap<&String, BTreeMap<&String, &ServiceRecord>> = BTreeMap::new();
+    for (project, attempts) in &record.attempts {
+        known
+            .entry(project)
+            .or_default()
+            .extend(attempts.iter().map(|(name, it)| (name, &it.goal)));
+    }
     for (project, past) in &record.projects {
+        known.entry(project).or_default().extend(&past.services);
+    }
+    for (project, past) in known {
         let others = declared.get(project);
         let all = cx.clients.engine()?.containers(project)?;
         let is_left = |container: &&Container| {
-            past.services.contains_key(&container.compose_service)
+            past.contains_key(&container.compose_service)
                 && others.is_none_or(|others| !others.contains(&container.compose_service))
         };
         let left: Vec<&Container> = all.iter().filter(is_left).collect();
@@ -38,7 +49,7 @@ pub(super) fn find(
         }
         runs |= left.iter().any(|it| !matches!(it.state, State::Exited | State::Created));
         let services: BTreeSet<String> = left.iter().map(|it| it.compose_service.clone()).collect();
-        mounted.extend(services.iter().flat_map(|it| past.services[it].files.keys().cloned()));
+        mounted.extend(services.iter().flat_map(|it| past[it].files.keys().cloned()));
         parts.push(format!("{} of project {project}", Vec::from_iter(services.clone()).join(", ")));
         projects.insert(project.clone(), services);
         // `down` would also remove the containers of other services in the project.
@@ -68,7 +79,7 @@ pub(super) fn find(
 /// Says why a service is gone.
 fn cause(cx: &Context<'_>, name: &str, record: &Record) -> String {
     let is_yaml = |path: &&String| path.ends_with(".yml") || path.ends_with(".yaml");
-    let renamed = cx.git.renamed(&record.commit, &cx.target.id);
+    let renamed = cx.git.renamed(&record.commit, &cx.target.id).unwrap_or_default();
     let mut files = record.paths.iter().filter(is_yaml);
     match files.find_map(|file| Some((file, renamed.get(Path::new(file))?))) {
         Some((from, to)) => format!("{name} is gone, since {from} moved to {}", to.display()),

@@ -114,6 +114,8 @@ fn retire(cx: &Context<'_>, service: &Service) -> Result<(), Problem> {
     for project in record.projects.keys().filter(|_| !service.is_observed()) {
         networks::remove_unused(cx.clients, project)?;
     }
+    // It holds the values of the env files, and no container names it any more.
+    cx.state.remove_applied_models(name);
     forget_service(cx, name)?;
     let Some(repository) = &cx.worktree.repository else { return Ok(()) };
     let (lock, stored) = (repository.lock()?, cx.config.stored_folders());
@@ -175,7 +177,7 @@ fn awaiting_takeover(
 
 /// The compose services of this host, unless `record` has none that they could be.
 fn declared_for(cx: &Context<'_>, record: &Record) -> Result<NamesByProject, Problem> {
-    if record.services().next().is_none() && record.left.is_empty() {
+    if record.services().next().is_none() && record.left.is_empty() && record.attempts.is_empty() {
         return Ok(NamesByProject::new());
     }
     cx.declared_here().map_err(|why| {

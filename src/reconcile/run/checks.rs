@@ -89,7 +89,10 @@ impl Checks {
         report.add_error(plan.unavailable.values().chain(impossible.values()).next().cloned());
         let refused = refuses(&plan.actions, &target.stacks, &target.desired, observation);
         let moving = target.moving();
-        let may_move = report.error.is_none() && !refused && moving != Moving::Nothing;
+        // The files of a stack that leaves go with its containers, not before them.
+        let lingers = target.desired.leaving.is_some()
+            && plan.actions.iter().any(|action| action.reason == Reason::Deferred);
+        let may_move = report.error.is_none() && !refused && !lingers && moving != Moving::Nothing;
         // Such a file alone keeps no other from moving.
         if may_move && !scope.is_rollback {
             report.add_error(denied::first(scope, plan));

@@ -6,19 +6,26 @@ use std::path::Path;
 use super::target::TargetChoice;
 use crate::config::Config;
 use crate::config::default_files::compose_files_among;
-use crate::config::discover::{Catalogue, Departure, Extent, Member, Moved, StackFolder};
+use crate::config::discover::{Catalogue, Departure, Extent, Member, Moved, StackFolder, name_of};
 use crate::docker::engine::Container;
 use crate::git::{self, EntryKind, Git, Listing};
-use crate::problem::Problem;
+use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::{Data, written_by};
-use crate::state::StateDir;
+use crate::state::{Record, StateDir};
 use crate::sys::fs::real;
 use crate::sys::lock::Lock;
 use crate::sys::path::normal;
 
 /// The length of the name that the engine gives an anonymous volume.
 const ANONYMOUS_NAME_CHARS: usize = 64;
+
+/// Whether git could tell which folders were renamed.
+#[derive(Clone, Copy, PartialEq)]
+enum Moves {
+    Known,
+    Unknown,
+}
 
 /// The facts from which the folders of a target are found.
 pub struct Folders<'a> {
@@ -82,20 +89,30 @@ impl Folders<'_> {
             }
         };
         let before = std::mem::replace(&mut catalogue.folders, self.stack_folders(listing)?);
+        let present: BTreeSet<String> = catalogue.folders.keys().cloned().collect();
         for (folder, stack) in &mut catalogue.folders {
             match before.get(folder) {
                 Some(known) => (stack.since, stack.moved) = (known.since, known.moved.clone()),
                 None => stack.since = since,
             }
+            // A new stack in the old folder is another stack.
+            stack.moved.take_if(|moved| present.contains(&moved.folder));
         }
-        // What a submodule holds is unknown while it cannot be fetched.
+        // What a submodule holds is unknown while it cannot be fetched, and a link may lead there.
         let is_unknown = |folder: &String| {
-            let path = git.base().join(folder);
-            path.ancestors().any(|above| kind_of(listing, above) == Some(EntryKind::Submodule))
+            let is_below = |kind| is_below(listing, &git.base().join(folder), kind);
+            !present.contains(folder)
+                && (is_below(EntryKind::Submodule)
+                    || !listing.is_whole() && is_below(EntryKind::Link))
         };
         catalogue.folders.extend(before.clone().into_iter().filter(|(it, _)| is_unknown(it)));
-        self.note_moves(&mut catalogue, &before);
-        self.note_departures(&mut catalogue, listing);
+        let moves = match self.note_moves(&mut catalogue, &before) {
+            Ok(()) => Moves::Known,
+            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+            // The earlier tree may be gone for good, as after a new clone.
+            Err(_) => Moves::Unknown,
+        };
+        self.note_departures(&mut catalogue, listing, moves);
         tree.clone_into(&mut catalogue.tree);
         Ok(catalogue)
     }
@@ -150,30 +167,44 @@ impl Folders<'_> {
     }
 
     /// Enters into each new folder the member whose compose file git sees moved there.
-    fn note_moves(&self, catalogue: &mut Catalogue, before: &BTreeMap<String, StackFolder>) {
+    fn note_moves(
+        &self,
+        catalogue: &mut Catalogue,
+        before: &BTreeMap<String, StackFolder>,
+    ) -> Result<(), Problem> {
         let Catalogue { tree, folders, members, .. } = catalogue;
         let mut gone = members.clone();
         gone.retain(|_, it| it.departure.is_none() && !folders.contains_key(&it.folder));
         if gone.is_empty() || folders.keys().all(|folder| before.contains_key(folder)) {
-            return;
+            return Ok(());
         }
-        let renamed = self.git.renamed(tree, &self.choice.target.tree);
+        let (renamed, base) = (self.git.renamed(tree, &self.choice.target.tree)?, self.git.base());
         for (name, member) in gone {
-            let Some(file) = member.files.first() else { continue };
-            let to = renamed.get(&self.git.base().join(&member.folder).join(file));
+            let Some(file) = member.files.first().cloned() else { continue };
+            let from = base.join(&member.folder).join(&file);
+            // Of a linked folder, git sees only the link move.
+            let to = from
+                .ancestors()
+                .find_map(|above| Some(renamed.get(above)?.join(from.strip_prefix(above).ok()?)));
             let to = to.and_then(|to| self.below_dir(to.parent()?));
             let new = to.filter(|to| !before.contains_key(to));
-            if let Some(stack) = new.and_then(|new| folders.get_mut(&new)) {
-                // Where that cannot be told, the data guard gets to judge.
-                let had_data = self.has_data(&name).unwrap_or(true);
-                stack.moved = Some(Moved { folder: member.folder, file: file.clone(), had_data });
-            }
+            let Some(stack) = new.and_then(|new| folders.get_mut(&new)) else { continue };
+            let record = StateDir::at(&self.config.state_dir).record(&name).ok();
+            let earlier = member.continues().map(Moved::recorded_file);
+            let recorded_as = earlier.filter(|file| {
+                record
+                    .as_ref()
+                    .is_some_and(|it| it.paths.contains(&*base.join(file).to_string_lossy()))
+            });
+            // Where that cannot be told, the data guard gets to judge.
+            let had_data = record.is_none_or(|record| self.has_data(&record).unwrap_or(true));
+            stack.moved = Some(Moved { folder: member.folder, file, had_data, recorded_as });
         }
+        Ok(())
     }
 
     /// Returns true if a service may have data that its folder or its project leads to.
-    fn has_data(&self, name: &str) -> Result<bool, Problem> {
-        let record = StateDir::at(&self.config.state_dir).record(name)?;
+    fn has_data(&self, record: &Record) -> Result<bool, Problem> {
         let mut has_data = false;
         for project in record.projects.keys() {
             let containers = self.clients.engine()?.containers(project)?;
@@ -183,11 +214,19 @@ impl Folders<'_> {
     }
 
     /// Marks the members whose compose file is gone, with the number that leave together.
-    fn note_departures(&self, catalogue: &mut Catalogue, listing: &Listing) {
+    fn note_departures(&self, catalogue: &mut Catalogue, listing: &Listing, moves: Moves) {
         let Catalogue { folders, members, .. } = catalogue;
         let (mut in_use, mut continued) = (BTreeSet::new(), BTreeSet::new());
-        for member in self.config.matches(&Catalogue::of_folders(folders.clone())).members.values()
-        {
+        let matched = self.config.matches(&Catalogue::of_folders(folders.clone())).members;
+        // These went to a folder that is selected, but gets no service, as after a clash of names.
+        let stranded: BTreeSet<&String> = (folders.iter())
+            .filter(|(folder, _)| {
+                self.config.entry_of(folder).is_some()
+                    && matched.get(&name_of(folder)).is_none_or(|it| it.folder != **folder)
+            })
+            .filter_map(|(_, stack)| Some(&stack.moved.as_ref()?.folder))
+            .collect();
+        for member in matched.values() {
             in_use.extend(self.config.entry_of(&member.folder));
             let name_stays = |moved: &&Moved| {
                 Path::new(&moved.folder).file_name() == Path::new(&member.folder).file_name()
@@ -205,26 +244,36 @@ impl Folders<'_> {
                 _ => Extent::Few,
             };
             // Consent for some of many is none for the rest.
-            let extent = extent.max(member.departure.unwrap_or_default().extent);
+            let earlier = member.departure.unwrap_or_default();
+            let extent = extent.max(earlier.extent);
             let path = self.git.base().join(&member.folder);
-            let folder_remains = kind_of(listing, &path).is_some()
-                || path.ancestors().any(|above| kind_of(listing, above) == Some(EntryKind::Link));
-            member.departure = is_gone(member).then_some(Departure { extent, folder_remains });
+            let folder_remains =
+                kind_of(listing, &path).is_some() || is_below(listing, &path, EntryKind::Link);
+            let may_have_moved = earlier.may_have_moved
+                || moves == Moves::Unknown && member.departure.is_none()
+                || stranded.contains(&member.folder);
+            member.departure =
+                is_gone(member).then_some(Departure { extent, folder_remains, may_have_moved });
         }
     }
 }
 
-/// Returns true if a container writes below the folder that it was made in, or to a volume that goes
-/// with its project.
+/// Returns true if a container writes below the folder that it was made in, to a volume that goes
+/// with its project, or to a place that an `.env` in that folder may name: git does not move that.
 fn writes_own_data(container: &Container) -> bool {
     let folder = real(Path::new(container.working_dir.as_deref().unwrap_or("/")));
     written_by(container).iter().any(|data| match data {
+        _ if folder.join(".env").exists() => true,
         Data::Path(path) => path.starts_with(&folder),
         Data::Volume(name) => {
-            name.starts_with(&format!("{}_", container.project))
-                || name.len() == ANONYMOUS_NAME_CHARS
+            name.contains(&container.project) || name.len() == ANONYMOUS_NAME_CHARS
         }
     })
+}
+
+/// Returns true if `path` is an entry of this kind, or lies below one.
+fn is_below(listing: &Listing, path: &Path, kind: EntryKind) -> bool {
+    path.ancestors().any(|above| kind_of(listing, above) == Some(kind))
 }
 
 fn kind_of(listing: &Listing, path: &Path) -> Option<EntryKind> {

@@ -184,6 +184,72 @@ fn a_rename_goes_through_if_no_data_stays_behind() {
 }
 
 #[test]
+fn a_rename_is_followed_through_a_link_and_a_broken_step() {
+    let Some(sandbox) = running(&[("blog", ""), ("polls", VOLUME)]) else { return };
+    let author = sandbox.root().join("author");
+    sandbox.git(&author, &["mv", "apps/polls", "polls"]);
+    std::os::unix::fs::symlink("../polls", author.join("apps/polls")).expect("a link");
+    sandbox.push_after("add apps/polls");
+    sandbox.renew(["sync"]).expect(0);
+    let before = sandbox.ids();
+    sandbox.push_after("mv apps/polls apps/ballots");
+    sandbox.plan_then_sync(3).result("ballots", "refused");
+    sandbox.only_changed(&before, &[]);
+
+    let Some(sandbox) = running(&[("blog", ""), ("polls", VOLUME)]) else { return };
+    let before = sandbox.ids();
+    let rename = |from: &str, to: &str, more: &str| {
+        sandbox.git(&sandbox.root().join("author"), &["mv", from, to]);
+        let text = stack("polls", &format!("{VOLUME}{more}"));
+        sandbox.commit(&[(&format!("{to}/compose.yaml"), &text)], "Rename");
+    };
+    rename("apps/polls", "apps/votes", "typo: 1\n");
+    sandbox.renew(["sync"]).expect(1);
+    rename("apps/votes", "apps/ballots", "");
+    sandbox.plan_then_sync(3).result("ballots", "refused");
+    sandbox.only_changed(&before, &[]);
+}
+
+#[test]
+fn a_rename_to_a_name_that_is_taken_removes_nothing() {
+    let Some(sandbox) = running(&[("blog", ""), ("polls", VOLUME)]) else { return };
+    let before = sandbox.ids();
+    sandbox.push_after("mv apps/polls apps/renew-self");
+    sandbox.renew(["sync", "--json"]).shows(&["folder_name", "only have been renamed"]);
+    sandbox.only_changed(&before, &[]);
+}
+
+#[test]
+fn a_stack_that_leaves_is_no_orphan_of_another_in_its_project() {
+    for on_removed in ["keep", "down"] {
+        let shared = json!({
+            "on_removed": on_removed, "compose_project_name": "SANDBOX", "remove_orphans": true,
+        });
+        let Some(sandbox) = discovering(&shared) else { return };
+        sandbox.push_stacks(&[("blog", ""), ("wiki", "")]);
+        sandbox.renew(["sync"]).expect(0);
+        let before = sandbox.ids();
+        sandbox.push_after("mv apps/wiki/compose.yaml apps/wiki/compose.ymal");
+        for _ in 0..2 {
+            sandbox.renew(["sync"]);
+            sandbox.only_changed(&before, &[]);
+        }
+    }
+}
+
+#[test]
+fn a_reverted_folder_that_never_ran_well_is_listed_as_left_running() {
+    let Some(sandbox) = discovering(&json!({})) else { return };
+    let crashes = "    entrypoint: [/bin/sh, -c, exit 3]\n    restart: unless-stopped\n";
+    sandbox.push_stacks(&[("blog", ""), ("wiki", crashes)]);
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.push_after("rm -r apps/wiki");
+    sandbox.renew(["sync"]).expect(0);
+    let warnings = sandbox.status_warnings();
+    assert!(warnings.contains(&sandbox.fill("docker compose -p SANDBOX-wiki down")), "{warnings}");
+}
+
+#[test]
 fn a_removal_is_finished_after_any_kill() {
     at_each_point(&|point| {
         let Some(sandbox) = discovering(&json!({ "on_removed": "down" })) else { return false };
@@ -201,6 +267,7 @@ fn a_removal_is_finished_after_any_kill() {
         assert_eq!(sandbox.count_networks_and_volumes(), (1, 1), "{log}");
         let status = sandbox.renew(["status", "--json"]).expect(0);
         assert!(!status.stdout.contains("wiki"), "{log}\n{status}");
+        assert!(!sandbox.state().join("models/wiki.0.json").exists(), "{log}");
         killed.reached
     });
 }

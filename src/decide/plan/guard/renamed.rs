@@ -29,7 +29,10 @@ pub fn renamed_project(
     let is_whole =
         desired.stacks.iter().all(|stack| stack.project != *from || stack.services.is_empty());
     let keep = match is_whole {
-        true => format!("`compose_project_name: {from}` keeps all as it is"),
+        true => format!(
+            "`name: {from}` in the compose file, or `compose_project_name: {from}` in an entry of \
+             its own, keeps the project"
+        ),
         false => format!("in the compose file of project {from} it stays as it is"),
     };
     let change = match is_whole {

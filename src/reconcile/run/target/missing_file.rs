@@ -11,7 +11,7 @@ pub(super) fn explain(scope: RunScope<'_>, record: &Record, mut problem: Problem
         return problem;
     }
     let git = scope.cx.git;
-    let renamed = git.renamed(&record.commit, &scope.cx.target.id);
+    let renamed = git.renamed(&record.commit, &scope.cx.target.id).unwrap_or_default();
     let mut files = scope.service.stacks.iter().flatten();
     match files.find_map(|file| renamed.get(&git.base().join(file))) {
         Some(to) => problem.message.push_str(&format!(": it moved to {}", to.display())),
