@@ -113,11 +113,12 @@ fn a_proxy_with_an_old_address_is_restarted_after_any_kill() {
 #[test]
 fn a_container_that_waited_for_its_database_stays_after_any_kill() {
     let prepare = |sandbox: &Sandbox| {
-        set_timeout(sandbox, "26s");
+        set_timeout(sandbox, "51s");
         push(sandbox, &[&late_database(1, 0).concat()]);
         sync(sandbox, 0, "changed");
-        // The engine restarts it some 16 and 30 seconds after the first crash.
-        push(sandbox, &[&late_database(2, 20).concat()]);
+        // The engine's ninth start comes after 26 s of back-off, its tenth after 51 s. Neither falls
+        // between the database and the timeout, even if each start takes two seconds.
+        push(sandbox, &[&late_database(2, 46).concat()]);
     };
     let n_last_tries = AtomicUsize::new(0);
     // Only a start by renew resets the count. After a kill the engine may come first.
