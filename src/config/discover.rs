@@ -1,7 +1,7 @@
 //! Stacks by folder. An entry with `discover` is a pattern and a service without a name; with the
 //! folders of a [`Catalogue`] it gives ordinary services, which follow the written ones.
 
-mod catalogue;
+pub(super) mod catalogue;
 mod entry;
 mod offline;
 #[cfg(test)]

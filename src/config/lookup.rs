@@ -95,6 +95,9 @@ impl Config {
         let message =
             format!("there is no service `{}` in {}", name.escape_debug(), self.path.display());
         let resolution = match nearest(name, names.iter().copied()) {
+            Some(near) if self.discovers() => {
+                format!("did you mean `{near}`? A pushed folder is known after the next run")
+            }
             Some(near) => format!("did you mean `{near}`?"),
             None if self.discovers() => {
                 "`renew status` lists them; a pushed folder is known after the next run".to_owned()

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::acknowledge;
-use super::discover::Member;
+use super::discover::catalogue::Member;
 use super::lease::{self, Lease};
 use super::place::PlaceKind;
 use super::value::choice::Mode;

@@ -119,7 +119,9 @@ fn split(text: &str, at: usize) -> Result<[(usize, &str); 5], ScheduleError> {
             at + text.len(),
             format!("a schedule has five fields, found {count}"),
         )
-        .hint("minute, hour, day of month, month, day of week: for example `*/3 * * * *`"),
+        .hint(
+            "minute, hour, day of month, month, day of week, as in `*/3 * * * *`; or `@every 5m`",
+        ),
         _ => ScheduleError::new(
             words.get(5).map_or(at, |(start, _)| *start),
             format!("a schedule has five fields, no seconds and no year, found {count}"),
