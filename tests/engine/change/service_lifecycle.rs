@@ -66,10 +66,12 @@ fn a_removed_service_is_reported_once_and_its_containers_stay() {
     }
     sandbox.settled();
     let status = sandbox.renew(["status", "--json"]).expect(0).stdout;
-    assert!(!status.contains("service_removed"), "{status}");
+    assert!(status.contains(&of_b) && status.contains(&of_c), "{status}");
     // When the services return, their containers are taken over as they are.
     sandbox.config(all());
     sandbox.renew(["sync"]).expect(0);
+    let status = sandbox.renew(["status", "--json"]).expect(0).stdout;
+    assert!(!status.contains("service_removed"), "{status}");
     sandbox.only_changed(&before, &[]);
     // Containers that now belong to another service are not reported as abandoned.
     let both = json!({ "name": "d", "compose_files": ["a.yaml", "b.yaml"] });
