@@ -116,7 +116,7 @@ fn without_cache(sandbox: &Sandbox) -> Vec<Value> {
 
 /// Compares all stacks at the pushed commit, then lets the working tree follow. Returns the number
 /// of models from an earlier commit, or `None` if a stack does not resolve.
-fn compare(sandbox: &Sandbox, story: &str) -> Option<usize> {
+fn compare(sandbox: &Sandbox, steps_so_far: &str) -> Option<usize> {
     let (cached, fresh) = (resolved(sandbox), without_cache(sandbox));
     sandbox.host_pull();
     let mut reused = Some(0);
@@ -125,7 +125,7 @@ fn compare(sandbox: &Sandbox, story: &str) -> Option<usize> {
         for key in ["seal", "made_at", "footprint"] {
             (cached[key], fresh[key]) = (Value::Null, Value::Null);
         }
-        assert!(cached == fresh, "{name} after {story}\ncached {cached:#}\nfresh {fresh:#}");
+        assert!(cached == fresh, "{name} after {steps_so_far}\ncached {cached:#}\nfresh {fresh:#}");
         if cached["error"].is_string() {
             reused = None;
             continue;
@@ -135,7 +135,7 @@ fn compare(sandbox: &Sandbox, story: &str) -> Option<usize> {
         let by_hand: Value = serde_json::from_str(&by_hand).expect("a model");
         for key in ["image", "environment"] {
             let [ours, theirs] = [&cached["model"], &by_hand].map(|it| &it["services"][name][key]);
-            assert_eq!(ours, theirs, "{key} of {name} after {story}");
+            assert_eq!(ours, theirs, "{key} of {name} after {steps_so_far}");
         }
     }
     reused
@@ -164,8 +164,8 @@ fn history(seed: u64, rounds: usize) {
         forms.push(form);
     }
     push(&sandbox, &author);
-    let mut story = format!("SEED={seed}, from {forms:?}");
-    compare(&sandbox, &story).expect("stacks that resolve");
+    let mut steps_so_far = format!("SEED={seed}, from {forms:?}");
+    compare(&sandbox, &steps_so_far).expect("stacks that resolve");
     let (mut left, mut reused) = (Vec::new(), 0);
     for step in 1..=rounds * PATHS.len() {
         if left.is_empty() {
@@ -175,20 +175,24 @@ fn history(seed: u64, rounds: usize) {
         let (path, mut choices) = (PATHS[n].0, PATHS[n].1.to_vec());
         choices.retain(|form| *form != forms[n] || form.contains('№'));
         let form = random.of(&choices);
-        story += &format!("\n{step}: {path} = {form:?}");
+        steps_so_far += &format!("\n{step}: {path} = {form:?}");
         put(&sandbox, path, form, step);
         push(&sandbox, &author);
-        match compare(&sandbox, &story) {
+        match compare(&sandbox, &steps_so_far) {
             Some(count) => (forms[n], reused) = (form, reused + count),
             None => {
-                assert_eq!(form, BROKEN, "a stack does not resolve after {story}");
+                assert_eq!(form, BROKEN, "a stack does not resolve after {steps_so_far}");
                 sandbox.git(&author, &["revert", "--no-commit", "HEAD"]);
                 push(&sandbox, &author);
-                compare(&sandbox, &format!("{story}, reverted")).expect("stacks that resolve");
+                compare(&sandbox, &format!("{steps_so_far}, reverted"))
+                    .expect("stacks that resolve");
             }
         }
     }
-    assert!(reused > rounds * PATHS.len(), "only {reused} models outlasted a commit: {story}");
+    assert!(
+        reused > rounds * PATHS.len(),
+        "only {reused} models outlasted a commit: {steps_so_far}"
+    );
 }
 
 #[test]
