@@ -9,6 +9,7 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
+use crate::reconcile::resolve::export::selection::is_yaml;
 use crate::state::left_running::{self, LeftRunning};
 use crate::state::{Record, ServiceRecord};
 
@@ -78,9 +79,8 @@ pub(super) fn find(
 
 /// Says why a service is gone.
 fn cause(cx: &Context<'_>, name: &str, record: &Record) -> String {
-    let is_yaml = |path: &&String| path.ends_with(".yml") || path.ends_with(".yaml");
     let renamed = cx.git.renamed(&record.commit, &cx.target.id).unwrap_or_default();
-    let mut files = record.paths.iter().filter(is_yaml);
+    let mut files = record.paths.iter().filter(|path| is_yaml(path));
     match files.find_map(|file| Some((file, renamed.get(Path::new(file))?))) {
         Some((from, to)) => format!("{name} is gone, since {from} moved to {}", to.display()),
         None if cx.config.discovers() => format!("no entry or folder gives {name} any more"),
