@@ -31,7 +31,7 @@ pub struct Service {
     /// replaces a folder with its files in the working tree; a run takes those of its target.
     pub stacks: Vec<Vec<PathBuf>>,
     /// The entries of `compose_files`, with their folders.
-    pub(super) written_files: Vec<stack::Entry>,
+    pub written_files: Vec<stack::Entry>,
     /// The hosts on which it exists; all if empty. See [`Service::runs_on`].
     pub hosts: Vec<HostGlob>,
     /// Compose profiles to enable.

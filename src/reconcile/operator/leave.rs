@@ -131,8 +131,7 @@ fn hand_back(
     service: &Service,
 ) -> Vec<Handback> {
     // The printed commands decrypt no files, and a lost key must not keep anybody from leaving.
-    let mut plain = service.clone();
-    plain.decrypt_command.clear();
+    let plain = Service { decrypt_command: Vec::new(), ..service.clone() };
     let by_hand = ByHand::new(clients, config, &plain).inspect_err(|why| log::warn!("{why}")).ok();
     let state = StateDir::at(&config.state_dir);
     let variable = Some(Path::new(ENV_VARIABLE)).filter(|_| !service.env_command.is_empty());
