@@ -4,7 +4,7 @@
 const MAIN: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 /// The same for the override file, whose name need not fit that of the main file.
-const OVERRIDE: [&str; 4] = [
+pub(super) const OVERRIDE: [&str; 4] = [
     "compose.override.yml",
     "compose.override.yaml",
     "docker-compose.override.yml",

@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
+use super::default_files;
 use super::lookup::tree_top;
 use super::stack::may_be_folder;
 use crate::config::risks::{self, MOUNT_LESS, Sensitive};
@@ -13,12 +14,7 @@ use crate::problem::Cause;
 use crate::sys::fs;
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
-pub const OVERRIDES: &[&str] = &[
-    "compose.override.yml",
-    "compose.override.yaml",
-    "docker-compose.override.yml",
-    "docker-compose.override.yaml",
-];
+pub const OVERRIDES: &[&str] = &default_files::OVERRIDE;
 /// A compose file larger than this is not searched for its project name.
 const COMPOSE_BYTES_MAX: u64 = 1 << 20;
 /// Limit for a project name with its variables expanded.

@@ -1,14 +1,14 @@
 //! Reads commits and files from the object store. Never touches the working tree.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry};
 use crate::problem::Problem;
-
-/// `PATH_MAX`: no file system takes a longer link.
-const LINK_BYTES_MAX: u64 = 4096;
+use crate::sys::fs::PATH_BYTES_MAX;
 
 /// The mode and content of a path in a commit or in the index.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -168,20 +168,19 @@ impl Git<'_> {
         Ok(fields.chunks_exact(3).map(|record| (record[1].into(), record[2].into())).collect())
     }
 
-    /// Returns the symbolic links of a listing, each with its content.
+    /// Returns the symbolic links of a listing, each with its target.
     ///
     /// # Errors
     /// Fails if git cannot read them.
-    pub(crate) fn links(&self, listing: &Listing) -> Result<Vec<(String, String)>, Problem> {
+    pub(crate) fn links(&self, listing: &Listing) -> Result<BTreeMap<String, PathBuf>, Problem> {
         let links = listing.entries().filter(|entry| entry.kind == EntryKind::Link);
-        let links: Vec<TreeEntry<'_>> = links.filter(|link| link.size <= LINK_BYTES_MAX).collect();
-        let (mut paths, mut found) = (links.iter().map(|link| link.path), Vec::new());
-        if !links.is_empty() {
-            self.read_objects(links.iter().map(|link| link.oid), |_, content| {
-                let content = String::from_utf8_lossy(content).into_owned();
-                found.extend(paths.next().map(|path| (path.to_owned(), content)));
-            })?;
-        }
+        // No file system takes a longer link.
+        let links: Vec<_> = links.filter(|link| link.size <= PATH_BYTES_MAX as u64).collect();
+        let mut found = BTreeMap::new();
+        self.contents::<Problem>(&links, |link, target| {
+            found.insert(link.path.to_owned(), OsStr::from_bytes(target).into());
+            Ok(())
+        })?;
         Ok(found)
     }
 

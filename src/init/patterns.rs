@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
 use super::entry::{DraftService, Pattern, service_name};
-use super::tree::{Tree, folder_of, is_hidden, is_yaml, name_of};
+use super::tree::{Tree, folder_of, is_hidden, name_of};
+use crate::sys::path::is_yaml;
 
 /// From this number on, sibling folders of stacks get one pattern for all.
 const GROUPS_MIN: usize = 4;

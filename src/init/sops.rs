@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
-use super::tree::{Tree, folder_of, is_called, is_yaml, listed, name_of};
+use super::tree::{Tree, folder_of, is_called, listed, name_of};
 use crate::docker::dotenv::assignments;
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
+use crate::sys::path::is_yaml;
 
 const COMMAND: [&str; 2] = ["sops", "-d"];
 /// Words in the name of a file whose values are not for a server.

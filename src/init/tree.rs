@@ -11,7 +11,7 @@ use crate::git::{self, EntryKind, Git};
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
 use crate::sys::fs::{real, text_or_empty};
-use crate::sys::path::normal;
+use crate::sys::path::{is_yaml, normal};
 
 /// Larger compose files and scripts are not searched.
 pub const TEXT_BYTES_MAX: u64 = 1 << 20;
@@ -131,11 +131,6 @@ pub fn folder_of(path: &Path) -> &Path {
 /// Returns true for a path in a hidden folder, such as `.devcontainer`, and for a hidden file.
 pub fn is_hidden(path: &Path) -> bool {
     path.ancestors().any(|part| name_of(part).starts_with('.'))
-}
-
-/// Returns true for the name of a YAML file.
-pub fn is_yaml(file: &Path) -> bool {
-    file.extension().is_some_and(|ending| ending == "yml" || ending == "yaml")
 }
 
 /// A folder for a message.

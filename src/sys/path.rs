@@ -27,6 +27,12 @@ pub fn normal(path: &Path) -> PathBuf {
     clean
 }
 
+/// Returns true for the name of a YAML file.
+pub(crate) fn is_yaml(path: impl AsRef<Path>) -> bool {
+    let path = path.as_ref().as_os_str().as_encoded_bytes();
+    path.ends_with(b".yml") || path.ends_with(b".yaml")
+}
+
 /// Follows an absolute path as the kernel does, and returns its end. `target_of` sees every entry on
 /// the way, and returns its target if it is a link. Entries need not exist.
 ///

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::glob::wildcard;
 use super::{ValueError, path};
+use crate::sys::path::is_yaml;
 
 const HOST: &str = "{host}";
 
@@ -30,7 +31,7 @@ impl FolderPattern {
                 "it may have \"*\", \"?\" and \"{host}\"",
             );
         }
-        if text.ends_with(".yml") || text.ends_with(".yaml") {
+        if is_yaml(text) {
             return refuse("names files", "name their folders, like \"apps/*\"");
         }
         if Path::new(text) == Path::new(".") {

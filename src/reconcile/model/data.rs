@@ -94,6 +94,11 @@ pub fn mounted_by(container: &Container) -> Vec<Data> {
     container.mounts.iter().filter_map(mounted).collect()
 }
 
+/// Returns true for the name of an anonymous volume: 32 random bytes in hex.
+pub fn is_anonymous(volume: &str) -> bool {
+    volume.len() == 64 && volume.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 fn written(mount: &ContainerMount) -> Option<Data> {
     mount.writable.then(|| mounted(mount)).flatten()
 }

@@ -13,6 +13,7 @@ use crate::docker::engine;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::data::is_anonymous;
 use crate::reconcile::model::mounts::clean;
 use crate::state::Record;
 use crate::sys::fs::real;
@@ -27,7 +28,7 @@ pub fn observed(
     let mut found = Vec::new();
     for mount in mounts.iter().filter(|mount| mount.writable) {
         let source = match mount.kind.as_str() {
-            "volume" if is_id(&mount.name) => MountSource::Anonymous(mount.name.clone()),
+            "volume" if is_anonymous(&mount.name) => MountSource::Anonymous(mount.name.clone()),
             "volume" => MountSource::Volume(mount.name.clone()),
             "bind" => {
                 let path = real(Path::new(&mount.source));
@@ -41,11 +42,6 @@ pub fn observed(
         found.push(Mount { target: clean(&mount.destination), source });
     }
     found
-}
-
-/// Returns true for the name of an anonymous volume: 32 random bytes in hex.
-fn is_id(name: &str) -> bool {
-    name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 fn holds_no_data(path: &Path, top: &Path, files: &BTreeMap<String, String>) -> bool {
@@ -112,7 +108,7 @@ mod tests {
     use std::os::unix::fs::symlink;
     use std::path::Path;
 
-    use super::{is_id, observed, real};
+    use super::{is_anonymous, observed, real};
     use crate::decide::plan::MountSource;
     use crate::docker::engine;
     use crate::reconcile::model::mounts::clean;
@@ -175,6 +171,6 @@ mod tests {
         assert_eq!(real(&top.join("b")), top.join("a"));
         assert_eq!(real(Path::new("/no-such/thing")), Path::new("/no-such/thing"));
         assert_eq!(clean("data/"), "/data");
-        assert!(!is_id("data") && is_id(&"a".repeat(64)));
+        assert!(!is_anonymous("data") && is_anonymous(&"a".repeat(64)));
     }
 }

@@ -10,7 +10,6 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::model::{Model, variables};
 use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
-use crate::reconcile::resolve::export::selection::is_yaml;
 use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::spec::{StackSpec, scope_in_tree};
 use crate::reconcile::resolve::{Resolver, Revision};
@@ -21,6 +20,7 @@ use crate::sys;
 use crate::sys::exec::attached::MemoryFile;
 use crate::sys::files::Files;
 use crate::sys::fs::{read_bounded, real};
+use crate::sys::path::is_yaml;
 
 /// The stacks of a service, ready for compose.
 pub struct ByHand {

@@ -9,9 +9,9 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
-use crate::reconcile::resolve::export::selection::is_yaml;
 use crate::state::left_running::{self, LeftRunning};
 use crate::state::{Record, ServiceRecord};
+use crate::sys::path::is_yaml;
 
 /// Finds the containers of a removed service that are not `declared` by another, and warns if any
 /// of them runs.

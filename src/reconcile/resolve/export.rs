@@ -25,11 +25,11 @@ use crate::sys::files::Files;
 use crate::sys::fs::text_or_empty;
 use crate::sys::open_watch::OpenWatch;
 use crate::sys::overlap::overlap;
-use crate::sys::path::follow_links;
+use crate::sys::path::{follow_links, is_yaml};
 use crate::sys::temp::TempDir;
 use filtered::Filters;
 use links::Links;
-use selection::{file_name, is_yaml, is_yaml_or_env};
+use selection::{file_name, is_yaml_or_env};
 use surroundings::Surroundings;
 use trail::Trail;
 

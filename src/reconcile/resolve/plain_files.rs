@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use super::Resolver;
 use super::decrypt::{decrypt, settings_hash};
 use super::env_file::{BYTES_MAX, Env};
-use super::export::selection::is_yaml;
 use super::export::{Export, needed};
 use super::spec::StackSpec;
 use crate::config::Service;
@@ -19,7 +18,7 @@ use crate::reconcile::clients::Clients;
 use crate::state::Resolved;
 use crate::sys::files::Files;
 use crate::sys::fs::{replace, text_or_empty};
-use crate::sys::path::normal;
+use crate::sys::path::{is_yaml, normal};
 use crate::sys::temp::TempDir;
 
 /// The decrypted files of one stack. The export has the ciphertext again when this is dropped.
@@ -65,7 +64,7 @@ impl<'a> PlainFiles<'a> {
             };
             let n_swaps = plain.swaps.len();
             named.iter().try_for_each(|path| plain.open(export, path))?;
-            let may_include = named.iter().any(|path| is_yaml(&path.to_string_lossy()));
+            let may_include = named.iter().any(is_yaml);
             if plain.swaps.len() == n_swaps || !may_include {
                 break;
             }

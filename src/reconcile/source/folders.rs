@@ -11,14 +11,11 @@ use crate::docker::engine::Container;
 use crate::git::{self, EntryKind, Git, Listing};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::model::data::{Data, written_by};
+use crate::reconcile::model::data::{Data, is_anonymous, written_by};
 use crate::state::{Record, StateDir};
 use crate::sys::fs::real;
 use crate::sys::lock::Lock;
 use crate::sys::path::normal;
-
-/// The length of the name that the engine gives an anonymous volume.
-const ANONYMOUS_NAME_CHARS: usize = 64;
 
 /// Whether git could tell which folders were renamed.
 #[derive(Clone, Copy, PartialEq)]
@@ -143,7 +140,8 @@ impl Folders<'_> {
             }
         }
         // A folder for each host is often made of links to shared stacks.
-        let links = if self.config.discovers() { self.git.links(listing)? } else { Vec::new() };
+        let links =
+            if self.config.discovers() { self.git.links(listing)? } else { BTreeMap::new() };
         let mut linked = Vec::new();
         for (link, target) in &links {
             let target = normal(&Path::new(link).with_file_name(target));
@@ -265,9 +263,7 @@ fn writes_own_data(container: &Container) -> bool {
     written_by(container).iter().any(|data| match data {
         _ if folder.join(".env").exists() => true,
         Data::Path(path) => path.starts_with(&folder),
-        Data::Volume(name) => {
-            name.contains(&container.project) || name.len() == ANONYMOUS_NAME_CHARS
-        }
+        Data::Volume(name) => name.contains(&container.project) || is_anonymous(name),
     })
 }
 

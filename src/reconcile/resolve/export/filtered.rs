@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::selection::{FILE_BYTES_MAX, file_name, is_exportable, is_yaml, is_yaml_or_env};
+use super::selection::{FILE_BYTES_MAX, file_name, is_exportable, is_yaml_or_env};
 use crate::git::{self, Git, Listing, TreeEntry};
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::read_bounded;
+use crate::sys::path::is_yaml;
 
 /// The number of files in memory at a time, each of at most [`FILE_BYTES_MAX`].
 const FILES_AT_ONCE: usize = 16;
@@ -51,7 +52,7 @@ impl Filters {
             return Ok(());
         }
         self.in_use.set(true);
-        let yaml = self.concatenate(is_yaml);
+        let yaml = self.concatenate(|path| is_yaml(path));
         let yaml = String::from_utf8_lossy(&yaml);
         let mut inputs = files.to_vec();
         inputs.retain(|entry| is_yaml_or_env(entry.path) || yaml.contains(file_name(entry.path)));

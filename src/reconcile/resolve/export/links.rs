@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
-use crate::git::{EntryKind, Git, Listing};
+use crate::git::{Git, Listing};
 use crate::problem::{Cause, Problem};
 use crate::sys::beneath::Beneath;
 use crate::sys::files::Files;
@@ -57,12 +56,8 @@ impl Links {
     /// # Errors
     /// Fails if git cannot read them.
     pub fn read(&mut self, git: &Git<'_>, listing: &Listing) -> Result<(), Problem> {
-        let links = listing.entries().filter(|entry| entry.kind == EntryKind::Link);
-        let links: Vec<_> = links.filter(|link| link.size <= PATH_BYTES_MAX as u64).collect();
-        git.contents(&links, |entry, text| {
-            self.add(entry.path, Path::new(OsStr::from_bytes(text)));
-            Ok(())
-        })
+        git.links(listing)?.iter().for_each(|(link, target)| self.add(link, target));
+        Ok(())
     }
 
     /// Adds a link and its target.

@@ -7,6 +7,7 @@ use std::path::Path;
 use crate::config::{Service, default_files};
 use crate::git::{EntryKind, TreeEntry};
 use crate::sys::fs::text_or_empty;
+use crate::sys::path::is_yaml;
 
 /// The characters between names in a compose file, an env file or a script.
 const SEPARATORS: &[char] = &[
@@ -109,11 +110,6 @@ pub(super) fn is_exportable(entry: &TreeEntry<'_>) -> bool {
 /// Returns true if a file is named like a compose file or an env file.
 pub fn is_yaml_or_env(path: &str) -> bool {
     is_yaml(path) || file_name(path).contains("env")
-}
-
-/// Returns true if a file is named like a compose file.
-pub fn is_yaml(path: &str) -> bool {
-    path.ends_with(".yml") || path.ends_with(".yaml")
 }
 
 /// The part of `path` after its last slash.

@@ -10,11 +10,10 @@ use super::referenced_files;
 use crate::docker::dotenv::assignments;
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
-use crate::reconcile::resolve::export::selection::is_yaml;
 use crate::reconcile::resolve::export::{Export, Opened};
 use crate::reconcile::resolve::spec::StackSpec;
 use crate::sys::fs::{Stamp, read_bounded, text_or_empty};
-use crate::sys::path::normal;
+use crate::sys::path::{is_yaml, normal};
 
 /// The files that a stack names for compose to read, as paths of the host.
 #[derive(Default)]
@@ -123,7 +122,7 @@ impl Resolver<'_> {
         opened: &Opened,
         named: &BTreeSet<PathBuf>,
     ) -> Vec<(PathBuf, String)> {
-        let untracked = opened.untracked.iter().filter(|path| !is_yaml(&path.to_string_lossy()));
+        let untracked = opened.untracked.iter().filter(|path| !is_yaml(path));
         let mut paths: BTreeSet<PathBuf> = named.iter().chain(untracked).cloned().collect();
         paths.insert(self.git.top().join(spec.folder()).join(".env"));
         let mut texts = Vec::new();
