@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
 use super::tree::{Tree, folder_of, is_called, listed, name_of};
-use crate::docker::dotenv::assignments;
 use crate::problem::Problem;
-use crate::problem::foreign::decrypt::is_encrypted;
+use crate::problem::foreign::decrypt::{SopsFormat, sops_format};
 use crate::sys::path::is_yaml;
 
 const COMMAND: [&str; 2] = ["sops", "-d"];
@@ -65,9 +64,14 @@ pub fn postpone(problem: &Problem, draft: &mut Draft) -> bool {
     !is_needed
 }
 
-/// Returns true for an env file with encrypted values.
+/// Returns true for an env file that has the marks of sops.
 pub fn is_sealed(tree: &Tree, file: &Path) -> bool {
-    !is_yaml(file) && assignments(&tree.text(file)).iter().any(|one| is_encrypted(&one.value))
+    match sops_format(&tree.text(file)) {
+        Some(SopsFormat::Dotenv) => true,
+        // Any other document is more likely mounted than read by compose.
+        Some(SopsFormat::Document) => name_of(file).contains("env") && !is_yaml(file),
+        None => false,
+    }
 }
 
 /// Lets one of the `unread` files stand for the `.env` of each stack: the most common name by

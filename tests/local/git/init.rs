@@ -172,6 +172,17 @@ fn sixty_stacks_with_sops_take_ten_lines_and_what_must_not_run_is_left_out() {
 }
 
 #[test]
+fn a_file_counts_as_encrypted_if_a_sync_would_decrypt_it() {
+    let as_one_value = "{\n\t\"data\": \"ENC[AES256_GCM,data:eA==,type:str]\",\n\t\"sops\": {}\n}";
+    let pasted = SEALED.lines().next().unwrap();
+    for (file, text, is_sealed) in [("a/.env.sops", as_one_value, true), ("a/.env", pasted, false)]
+    {
+        let drafted = init(&repository(&["a"], &[(file, text)]), &[]);
+        assert_eq!(drafted.said.contains("encrypted with sops: a/"), is_sealed, "{}", drafted.said);
+    }
+}
+
+#[test]
 fn the_parts_of_an_include_are_no_stacks_whether_on_or_off() {
     let whole = "include:\n  - parts/db/compose.yaml\n  - path: ./parts/tower/compose.yaml\n  \
                  # - extra/chat/compose.yaml\n";
