@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use super::tree::Tree;
-use super::yaml::Yaml;
 use crate::config::value::name::normalised_project;
 use crate::sys::path::normal;
+use crate::text::yaml::Yaml;
 
 const FILES: [&str; 2] = [".doco-cd.yaml", ".doco-cd.yml"];
 

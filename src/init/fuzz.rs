@@ -1,7 +1,7 @@
 //! The reading of YAML without compose, for `tests/fuzz`: anybody who can push writes the files.
 
-use super::yaml::Yaml;
 use crate::fuzz::{Parser, seen, text};
+use crate::text::yaml::Yaml;
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "plain-yaml",

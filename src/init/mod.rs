@@ -17,7 +17,6 @@ mod selection;
 mod settle;
 mod sops;
 mod tree;
-mod yaml;
 
 use std::collections::BTreeSet;
 use std::path::Path;

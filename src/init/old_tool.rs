@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use super::entry::{DraftService, OBSERVE};
 use super::tree::{Tree, name_of};
-use super::yaml::Yaml;
 use crate::doctor::UPDATERS;
+use crate::text::yaml::Yaml;
 
 /// Tools that deploy only what they are told to, and may stay as a part of a stack.
 const CONSOLES: &[&str] =

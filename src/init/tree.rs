@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::yaml::Yaml;
 use crate::config::default_files::compose_files_among;
 use crate::config::value::name::normalised_project;
 use crate::docker::dotenv::assignments;
@@ -12,6 +11,7 @@ use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
 use crate::sys::fs::{real, text_or_empty};
 use crate::sys::path::{is_yaml, normal};
+use crate::text::yaml::Yaml;
 
 /// Larger compose files and scripts are not searched.
 pub const TEXT_BYTES_MAX: u64 = 1 << 20;

@@ -4,3 +4,4 @@ pub(crate) mod normalize;
 pub(crate) mod sanitize;
 pub(crate) mod suggest;
 pub(crate) mod url;
+pub(crate) mod yaml;
