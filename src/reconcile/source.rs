@@ -4,6 +4,7 @@ pub mod clean_tree;
 pub mod fetch;
 pub mod folders;
 pub mod open;
+mod outlines;
 pub mod path_owners;
 pub mod pushed;
 pub mod repository;

@@ -172,7 +172,7 @@ impl Context<'_> {
         let found = match stacks {
             Ok(mut stacks) => {
                 let record = self.state.record(name).unwrap_or_default();
-                stacks.renamed = renamed(&stacks.list, &record);
+                stacks.renamed = renamed(other, &stacks.list, &record);
                 names(&stacks)
             }
             Err(problem) => Err(format!("{name} does not resolve ({})", problem.cause)),

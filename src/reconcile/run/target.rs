@@ -70,7 +70,7 @@ impl Target {
         let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients);
         let mut stacks = stacks.map_err(explain)?;
         stacks.fallen_back = stacks.fallen_back.map(explain);
-        let stacks = stacks.with_renamed(record, cx.clients, scope.top())?;
+        let stacks = stacks.with_renamed(service, record, cx.clients, scope.top())?;
         let (changes, clock_problem) = match (stacks.deferred_until(), &stacks.fallen_back) {
             (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
             (Some(event), _) => (Changes::Deferred(event.to_owned()), None),

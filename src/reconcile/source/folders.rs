@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use super::outlines::Outlines;
 use super::target::TargetChoice;
 use crate::config::Config;
 use crate::config::default_files::compose_files_among;
@@ -103,11 +104,9 @@ impl Folders<'_> {
                     || !listing.is_whole() && is_below(EntryKind::Link))
         };
         catalogue.folders.extend(before.clone().into_iter().filter(|(it, _)| is_unknown(it)));
-        let moves = match self.note_moves(&mut catalogue, &before) {
-            Ok(()) => Moves::Known,
-            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-            // The earlier tree may be gone for good, as after a new clone.
-            Err(_) => Moves::Unknown,
+        let moves = match self.note_moves(&mut catalogue, &before, listing) {
+            Err(problem) if problem.trouble != Trouble::Interrupted => Moves::Unknown,
+            moves => moves?,
         };
         self.note_departures(&mut catalogue, listing, moves);
         tree.clone_into(&mut catalogue.tree);
@@ -164,41 +163,67 @@ impl Folders<'_> {
         Some(path.strip_prefix(self.git.base()).ok()?.to_str()?.to_owned())
     }
 
-    /// Enters into each new folder the member whose compose file git sees moved there.
+    /// Enters into each new folder the member that has moved there: the one whose compose file git
+    /// sees moved, else one with data that it resembles.
     fn note_moves(
         &self,
         catalogue: &mut Catalogue,
         before: &BTreeMap<String, StackFolder>,
-    ) -> Result<(), Problem> {
+        listing: &Listing,
+    ) -> Result<Moves, Problem> {
         let Catalogue { tree, folders, members, .. } = catalogue;
         let mut gone = members.clone();
         gone.retain(|_, it| it.departure.is_none() && !folders.contains_key(&it.folder));
-        if gone.is_empty() || folders.keys().all(|folder| before.contains_key(folder)) {
-            return Ok(());
+        let mut new = folders.clone();
+        new.retain(|folder, _| !before.contains_key(folder));
+        if gone.is_empty() || new.is_empty() {
+            return Ok(Moves::Known);
         }
-        let (renamed, base) = (self.git.renamed(tree, &self.choice.target.tree)?, self.git.base());
+        let (renamed, moves) = match self.git.renamed(tree, &self.choice.target.tree) {
+            Ok(renamed) => (renamed, Moves::Known),
+            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+            // The earlier tree may be gone for good, as after a new clone.
+            Err(_) => (BTreeMap::new(), Moves::Unknown),
+        };
+        let mut unexplained = Vec::new();
         for (name, member) in gone {
-            let Some(file) = member.files.first().cloned() else { continue };
-            let from = base.join(&member.folder).join(&file);
+            let record = StateDir::at(&self.config.state_dir).record(&name).ok();
+            let Some(moved) = self.origin(&member, record.as_ref()) else { continue };
+            let from = self.git.base().join(&moved.folder).join(&moved.file);
             // Of a linked folder, git sees only the link move.
             let to = from
                 .ancestors()
                 .find_map(|above| Some(renamed.get(above)?.join(from.strip_prefix(above).ok()?)));
             let to = to.and_then(|to| self.below_dir(to.parent()?));
-            let new = to.filter(|to| !before.contains_key(to));
-            let Some(stack) = new.and_then(|new| folders.get_mut(&new)) else { continue };
-            let record = StateDir::at(&self.config.state_dir).record(&name).ok();
-            let earlier = member.continues().map(Moved::recorded_file);
-            let recorded_as = earlier.filter(|file| {
-                record
-                    .as_ref()
-                    .is_some_and(|it| it.paths.contains(&*base.join(file).to_string_lossy()))
-            });
-            // Where that cannot be told, the data guard gets to judge.
-            let had_data = record.is_none_or(|record| self.has_data(&record).unwrap_or(true));
-            stack.moved = Some(Moved { folder: member.folder, file, had_data, recorded_as });
+            match to.filter(|to| new.remove(to).is_some()).and_then(|to| folders.get_mut(&to)) {
+                Some(stack) => stack.moved = Some(moved),
+                None if moved.had_data => unexplained.extend(record.map(|record| (record, moved))),
+                None => {}
+            }
         }
-        Ok(())
+        new.retain(|folder, _| !unexplained.is_empty() && self.config.entry_of(folder).is_some());
+        let mut outlines = Outlines::read(self.git, listing, &new)?;
+        for (record, moved) in unexplained {
+            if let Some(stack) =
+                outlines.take_most_like(&record).and_then(|it| folders.get_mut(&it))
+            {
+                stack.moved = Some(moved);
+            }
+        }
+        Ok(moves)
+    }
+
+    /// Describes a member as the earlier place of a stack.
+    fn origin(&self, member: &Member, record: Option<&Record>) -> Option<Moved> {
+        let earlier = member.continues().map(Moved::recorded_file);
+        let recorded_as = earlier.filter(|file| {
+            record
+                .is_some_and(|it| it.paths.contains(&*self.git.base().join(file).to_string_lossy()))
+        });
+        // Where that cannot be told, the data guard gets to judge.
+        let had_data = record.is_none_or(|record| self.has_data(record).unwrap_or(true));
+        let (folder, file) = (member.folder.clone(), member.files.first()?.clone());
+        Some(Moved { folder, file, had_data, recorded_as })
     }
 
     /// Returns true if a service may have data that its folder or its project leads to.

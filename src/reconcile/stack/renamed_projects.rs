@@ -7,6 +7,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::{Stack, Stacks};
+use crate::config::Service;
 use crate::decide::plan::{Renamed, ServiceKey};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
@@ -14,7 +15,9 @@ use crate::reconcile::clients::Clients;
 use crate::state::{Record, Resolved};
 
 /// Finds the recorded compose services that their project no longer declares and another one does.
-pub fn renamed(stacks: &[Stack], record: &Record) -> Vec<Renamed> {
+pub fn renamed(service: &Service, stacks: &[Stack], record: &Record) -> Vec<Renamed> {
+    let has_moved = service.discovered.as_ref().is_some_and(|member| member.continues().is_some());
+    let heir = stacks.first().filter(|_| has_moved && !service.is_leaving()).map(Stack::project);
     let mut all: Vec<Renamed> = Vec::new();
     for (from, past) in &record.projects {
         let mut gone: BTreeSet<String> = past.services.keys().cloned().collect();
@@ -28,8 +31,8 @@ pub fn renamed(stacks: &[Stack], record: &Record) -> Vec<Renamed> {
             }
         }
         if !stacks.iter().any(|stack| stack.project() == from) {
-            // If the compose services were renamed too, the compose files identify the successor.
-            let first = to.keys().next().copied();
+            // If the compose services were renamed too, the folder or the files identify the successor.
+            let first = to.keys().next().copied().or(heir);
             if let Some(successor) = first.or_else(|| successor_by_files(stacks, record)) {
                 to.entry(successor).or_default().extend(gone);
             }
@@ -80,11 +83,12 @@ impl Stacks {
     /// Fails if the engine does not answer.
     pub fn with_renamed(
         mut self,
+        service: &Service,
         record: &Record,
         clients: &Clients<'_>,
         top: &Path,
     ) -> Result<Stacks, Problem> {
-        for renamed in renamed(&self.list, record) {
+        for renamed in renamed(service, &self.list, record) {
             let containers = clients.engine()?.containers(&renamed.from)?;
             let remaining = containers.iter().find(|container| {
                 renamed.services.contains(&container.compose_service)

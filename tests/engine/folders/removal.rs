@@ -164,6 +164,36 @@ fn a_rename_that_would_leave_data_behind_waits_under_either_setting() {
 }
 
 #[test]
+fn a_folder_that_is_renamed_and_rewritten_at_once_waits_too() {
+    let notes = "# A text of its own, so that git sees no likeness.\n".repeat(20);
+    let other_volume = VOLUME.replace("data", "files");
+    for (on_removed, name, volume, code) in [
+        ("keep", "polls", &*other_volume, 3),
+        ("down", "votes", VOLUME, 3),
+        ("down", "wiki", &other_volume, 0),
+    ] {
+        let Some(sandbox) = discovering(&json!({ "on_removed": on_removed })) else { return };
+        sandbox.push_stacks(&[("polls", VOLUME)]);
+        sandbox.renew(["sync"]).expect(0);
+        let before = sandbox.ids();
+        sandbox.git(&sandbox.root().join("author"), &["rm", "-r", "apps/polls"]);
+        let text = stack(name, &format!("{volume}{notes}"));
+        sandbox.commit(&[("apps/ballots/compose.yaml", &text)], "Start afresh");
+        sandbox.renew(["sync"]).expect(code);
+        if code == 3 {
+            sandbox.plan_then_sync(3).result("ballots", "refused");
+            sandbox.only_changed(&before, &[]);
+            sandbox.renew(["accept", "ballots"]).expect(0).shows(&["project_renamed"]);
+            sandbox.renew(["sync"]).expect(0);
+        }
+        assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), [name]);
+        let container = sandbox.fill(&format!("/SANDBOX-ballots-{name}-1"));
+        assert_eq!(sandbox.container(name)["Name"], container);
+        sandbox.settled();
+    }
+}
+
+#[test]
 fn a_rename_goes_through_if_no_data_stays_behind() {
     let named = "    container_name: SANDBOX-only\n";
     let Some(sandbox) = running(&[("polls", named)]) else { return };
