@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use super::discover::name_of;
 use super::value::warning;
 use super::{Config, Lease, SELF_LEASE, Service};
 use crate::problem::{Cause, Problem};
@@ -42,6 +43,15 @@ impl Config {
     /// The same, with the files by which a service finds the state that it had under another name.
     pub(crate) fn identifying_files(&self) -> BTreeMap<String, BTreeSet<String>> {
         self.files_by_service(|it| Some(it.discovered.as_ref()?.continues()?.recorded_file()))
+    }
+
+    /// The services that continue the stack of another folder, each with the name of that one.
+    pub(crate) fn heirs(&self) -> BTreeMap<String, String> {
+        let heirs = self.services.iter().filter_map(|service| {
+            let earlier = service.discovered.as_ref()?.continues()?;
+            Some((service.name.to_string(), name_of(&earlier.folder)))
+        });
+        heirs.collect()
     }
 
     fn files_by_service(

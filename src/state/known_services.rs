@@ -44,6 +44,17 @@ pub struct FormerServices {
 /// Compares the `entries` of the configuration at `path` with its stored names. A new service with
 /// the compose files of a removed one counts as renamed. An unreadable file names none.
 pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) -> FormerServices {
+    former_with_heirs(state, path, entries, &BTreeMap::new())
+}
+
+/// The same, where the `heirs` are known to continue a service, each with its name. An heir takes
+/// that state even if an earlier service of its own name has left some behind.
+pub(crate) fn former_with_heirs(
+    state: &StateDir,
+    path: &Path,
+    entries: &ComposeFilesByService,
+    heirs: &BTreeMap<String, String>,
+) -> FormerServices {
     let mut configs = File::load_or_default(&state.root().join(NAME)).configs;
     let known = configs.remove(path).unwrap_or_default();
     let mut former = FormerServices::default();
@@ -56,10 +67,10 @@ pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) ->
         return former;
     }
     for (new, files) in entries {
-        if known.contains(new) || state.record_path(new).exists() {
-            continue;
-        }
-        if let Some(old) = former.removed.iter().find(|old| uses_all(state, old, files)).cloned() {
+        let is_unused = !known.contains(new) && !state.record_path(new).exists();
+        let mut earlier =
+            former.removed.iter().filter(|old| is_unused || heirs.get(new) == Some(old));
+        if let Some(old) = earlier.find(|old| uses_all(state, old, files)).cloned() {
             former.removed.remove(&old);
             former.renamed.insert(new.clone(), old);
         }

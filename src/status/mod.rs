@@ -119,7 +119,12 @@ impl HostStatus {
             list.push(attention);
             status.leases.push(slot);
         }
-        let former = known_services::former(&state, &config.path, &config.identifying_files());
+        let former = known_services::former_with_heirs(
+            &state,
+            &config.path,
+            &config.identifying_files(),
+            &config.heirs(),
+        );
         for name in &former.removed {
             if let Ok(record) = state.record(name) {
                 status.needs_human.extend(needs_human::of_removed(name, &record));

@@ -111,7 +111,12 @@ impl Context<'_> {
     fn of_departed_stacks(&self) -> Vec<ServiceKey> {
         // The state of a preview has a renamed service under its new name already.
         let (config, state) = (self.config, &StateDir::at(&self.config.state_dir));
-        let former = known_services::former(state, &config.path, &config.identifying_files());
+        let former = known_services::former_with_heirs(
+            state,
+            &config.path,
+            &config.identifying_files(),
+            &config.heirs(),
+        );
         let leaving = config.here().filter(|it| it.is_leaving()).map(|it| it.name.as_str());
         let mut keys = Vec::new();
         for name in former.removed.iter().map(String::as_str).chain(leaving) {

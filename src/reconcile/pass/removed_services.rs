@@ -16,7 +16,12 @@ use crate::state::{FormerServices, Record, StateDir, known_services};
 
 /// Returns the services that were removed from the configuration or renamed.
 pub fn former(config: &Config, state: &StateDir) -> FormerServices {
-    known_services::former(state, &config.path, &config.identifying_files())
+    known_services::former_with_heirs(
+        state,
+        &config.path,
+        &config.identifying_files(),
+        &config.heirs(),
+    )
 }
 
 /// Opens the state directory for a preview. A renamed service reads the state of its old name.
@@ -70,11 +75,13 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
         log::debug!("{problem}");
     }
     let (config, state) = (cx.config, &cx.state);
-    let files = config.identifying_files();
-    let FormerServices { renamed, removed } = known_services::former(state, &config.path, &files);
+    let FormerServices { renamed, removed } = former(config, state);
     // A rename is still open if a run had the lock of the old name. A later pass must find it again.
-    let mut names: BTreeSet<String> =
-        files.into_keys().map(|name| renamed.get(&name).cloned().unwrap_or(name)).collect();
+    let mut names: BTreeSet<String> = config
+        .here()
+        .map(|it| it.name.to_string())
+        .map(|name| renamed.get(&name).cloned().unwrap_or(name))
+        .collect();
     for name in removed {
         let slot = cx.clients.slot(config, state, &name);
         if let Err(problem) = state.lock(&name).and_then(|_lock| slot.release()) {

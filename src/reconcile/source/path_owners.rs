@@ -71,7 +71,12 @@ impl Ownership {
     pub fn read(config: &Config, git: &Git<'_>, state: &StateDir) -> Ownership {
         let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
         all.kept.extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
-        let former = known_services::former(state, &config.path, &config.identifying_files());
+        let former = known_services::former_with_heirs(
+            state,
+            &config.path,
+            &config.identifying_files(),
+            &config.heirs(),
+        );
         for name in former.removed.iter().filter(|name| config.service(name).is_none()) {
             let record = state.record(name).unwrap_or_default();
             all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));

@@ -250,6 +250,27 @@ fn a_rename_to_a_name_that_is_taken_removes_nothing() {
 }
 
 #[test]
+fn a_rename_to_a_name_that_has_left_state_behind_waits() {
+    for name in ["old", "polls"] {
+        let Some(sandbox) = running(&[("polls", VOLUME)]) else { return };
+        let unlike = stack(name, &"# Another stack.\n".repeat(20));
+        sandbox.commit(&[("apps/ballots/compose.yaml", &unlike), ("apps/ballots/x", "")], "Add");
+        sandbox.renew(["sync"]).expect(0);
+        let before = sandbox.ids();
+        sandbox.push_after("rm apps/ballots/compose.yaml");
+        sandbox.renew(["sync"]).expect(3);
+        sandbox.push_after("mv apps/polls/compose.yaml apps/ballots");
+        for _ in 0..2 {
+            sandbox.renew(["sync", "--json"]).expect(3).shows(&["project_renamed"]);
+            sandbox.only_changed(&before, &[]);
+        }
+        sandbox.renew(["accept", "ballots"]).expect(0);
+        sandbox.renew(["sync"]).expect(0);
+        assert_eq!(sandbox.container("polls")["Name"], sandbox.fill("/SANDBOX-ballots-polls-1"));
+    }
+}
+
+#[test]
 fn a_stack_that_leaves_is_no_orphan_of_another_in_its_project() {
     for on_removed in ["keep", "down"] {
         let shared = json!({
