@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::config::Config;
+use crate::config::discover::Moved;
 use crate::docker::compose::Compose;
 use crate::git::{Commit, Git};
 use crate::problem::Problem;
@@ -134,7 +135,8 @@ impl<'a> Context<'a> {
             let stacks = self.config.services.iter().flat_map(|service| &service.stacks);
             let folders = stacks.filter_map(|files| Some(place.join(files.first()?.parent()?)));
             let members = self.config.services.iter().flat_map(|service| &service.discovered);
-            let earlier = members.flat_map(|member| &member.moved).map(|it| place.join(&it.folder));
+            let earlier = members.flat_map(|member| &member.moved).flat_map(Moved::folders);
+            let earlier = earlier.map(|folder| place.join(folder));
             let real = folders.chain(earlier).chain([place.clone()]).map(|dir| sys::fs::real(&dir));
             Arc::new(real.map(|dir| dir.to_string_lossy().into_owned()).collect())
         }))

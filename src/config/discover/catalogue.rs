@@ -1,7 +1,7 @@
 //! The stack folders of the last target, and the services that were made of them. A pass stores it,
 //! so that every command knows the services without git.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -55,9 +55,17 @@ pub(crate) struct Moved {
     /// The compose file that the record names, if the stack moved on before it ran in `folder`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded_as: Option<PathBuf>,
+    /// The folders before that one. A container that no move has recreated still names one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub before: BTreeSet<String>,
 }
 
 impl Moved {
+    /// All earlier folders of the stack.
+    pub fn folders(&self) -> impl Iterator<Item = &String> {
+        self.before.iter().chain([&self.folder])
+    }
+
     /// The compose file by which the record of the stack is found.
     pub fn recorded_file(&self) -> PathBuf {
         self.recorded_as.clone().unwrap_or_else(|| Path::new(&self.folder).join(&self.file))

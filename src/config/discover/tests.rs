@@ -69,6 +69,7 @@ fn only_a_departed_member_that_its_entry_still_selects_leaves() {
         file: "compose.yaml".into(),
         had_data: true,
         recorded_as: None,
+        before: [].into(),
     };
     continued.folders.get_mut("apps/a").unwrap().moved = Some(moved);
     for (entry, catalogue, expected) in [

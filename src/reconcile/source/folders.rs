@@ -223,7 +223,8 @@ impl Folders<'_> {
         // Where that cannot be told, the data guard gets to judge.
         let had_data = record.is_none_or(|record| self.has_data(record).unwrap_or(true));
         let (folder, file) = (member.folder.clone(), member.files.first()?.clone());
-        Some(Moved { folder, file, had_data, recorded_as })
+        let before = member.moved.iter().flat_map(Moved::folders).cloned().collect();
+        Some(Moved { folder, file, had_data, recorded_as, before })
     }
 
     /// Returns true if a service may have data that its folder or its project leads to.

@@ -214,6 +214,22 @@ fn a_rename_goes_through_if_no_data_stays_behind() {
 }
 
 #[test]
+fn a_stack_with_a_name_of_its_own_is_taken_down_after_several_renames() {
+    for data in [VOLUME, ""] {
+        let pinned = format!("{data}name: SANDBOX-pinned\n");
+        let Some(sandbox) = discovering(&json!({})) else { return };
+        sandbox.config(json!([{ "discover": "apps/*", "on_removed": "down" }]));
+        sandbox.push_stacks(&[("blog", "name: SANDBOX-blog\n"), ("wiki", &pinned)]);
+        sandbox.renew(["sync"]).expect(0);
+        for change in ["mv apps/wiki apps/notes", "mv apps/notes apps/docs", "rm -r apps/docs"] {
+            sandbox.push_after(change);
+            sandbox.renew(["sync"]).expect(0);
+        }
+        assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["blog"]);
+    }
+}
+
+#[test]
 fn a_rename_is_followed_through_a_link_and_a_broken_step() {
     let Some(sandbox) = running(&[("blog", ""), ("polls", VOLUME)]) else { return };
     let author = sandbox.root().join("author");
