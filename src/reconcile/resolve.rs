@@ -25,6 +25,7 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 
 use crate::config::Service;
+use crate::config::discover::StackFolder;
 use crate::docker::compose::{Compose, Scope, TempFile};
 use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
@@ -87,6 +88,8 @@ pub struct ResolverMemory {
     version: OnceCell<String>,
     /// Cache of [`reuse::unchanged`].
     pub unchanged: OnceCell<Arc<BTreeSet<String>>>,
+    /// The stack folders of the commit, if the configuration was loaded with other ones.
+    pub(crate) newer_folders: BTreeMap<String, StackFolder>,
     /// The results of `env_command` by service, and of `decrypt_command` by service and file.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
 }

@@ -201,10 +201,12 @@ impl Pass {
                 (Worktree::new(clients, config, &state, &git, Some(repository), &fallback), false)
             }
         };
-        let cx = Context::new(worktree, &compose);
+        let mut cx = Context::new(worktree, &compose);
         reuse::unchanged(&cx.resolver, Some(&lock));
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
-        let has_folders = cx.folders().store(&lock)?;
+        let newer = cx.folders().store(&lock)?;
+        let has_folders = newer.is_none();
+        cx.resolver.memory.newer_folders = newer.unwrap_or_default().folders;
         match &request.round {
             Some(round) if config_moved || !has_folders || !barred.is_empty() => round.withdraw(),
             Some(round) => round.publish(&cx, &compose, &fetched),

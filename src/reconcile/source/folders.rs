@@ -38,13 +38,13 @@ pub struct Folders<'a> {
 }
 
 impl Folders<'_> {
-    /// Stores the catalogue of the target. Returns false if the configuration lacks its services.
+    /// Stores the catalogue of the target, and returns it if the configuration lacks its services.
     ///
     /// # Errors
     /// Fails if git cannot list the target.
-    pub fn store(&self, lock: &Lock) -> Result<bool, Problem> {
+    pub fn store(&self, lock: &Lock) -> Result<Option<Catalogue>, Problem> {
         if !self.config.discovers() && self.choice.listing.is_none() {
-            return Ok(true);
+            return Ok(None);
         }
         let stored = self.config.stored_folders().load();
         let new = self.after(stored.clone())?;
@@ -53,7 +53,7 @@ impl Folders<'_> {
         {
             log::warn!("cannot store the stack folders of the target: {cause}");
         }
-        Ok(self.config.has_services_of(&new))
+        Ok(Some(new).filter(|new| !self.config.has_services_of(new)))
     }
 
     /// Returns the catalogue that a sync would store.
@@ -130,11 +130,12 @@ impl Folders<'_> {
             if compose_files_among(|default| default == name).is_empty() {
                 continue;
             }
+            let kind = |name: &str| kind_of(listing, &Path::new(folder).join(name));
             let files = compose_files_among(|name| {
-                let kind = kind_of(listing, &Path::new(folder).join(name));
-                matches!(kind, Some(EntryKind::File | EntryKind::Program | EntryKind::Link))
+                kind(name).is_some_and(|it| !matches!(it, EntryKind::Folder | EntryKind::Submodule))
             });
-            if !files.is_empty() {
+            // A stack that a sparse checkout has only in part is found, and then refused.
+            if files.iter().any(|name| kind(name) != Some(EntryKind::LeftOut)) {
                 found.insert(Path::new(folder).to_owned(), files);
             }
         }

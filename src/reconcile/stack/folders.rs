@@ -1,5 +1,5 @@
 //! The compose files of a service at the target commit, which differ from the configuration where
-//! `compose_files` names a folder.
+//! `compose_files` names a folder, or the target is newer than the list of discovered folders.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::Service;
 use crate::config::default_files::compose_files_among;
+use crate::config::discover::Member;
 use crate::problem::Problem;
 use crate::reconcile::resolve::Resolver;
 use crate::state::folder_files::FolderFiles;
@@ -28,6 +29,12 @@ pub(super) struct TargetFiles {
 impl TargetFiles {
     /// Finds the files. Starts no git if the stored answers are those of the target.
     pub fn find(service: &Service, resolver: &Resolver<'_>, state: &StateDir) -> TargetFiles {
+        if let Some(Member { folder, .. }) = &service.discovered
+            && let Some(newer) = resolver.memory.newer_folders.get(folder)
+        {
+            let files = newer.files.iter().map(|name| Path::new(folder).join(name)).collect();
+            return TargetFiles { stacks: vec![files], ..TargetFiles::default() };
+        }
         if !service.may_have_folders() {
             return TargetFiles { stacks: service.stacks.clone(), ..TargetFiles::default() };
         }

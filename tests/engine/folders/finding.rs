@@ -43,6 +43,31 @@ fn a_folder_for_each_host_may_hold_links_and_overrides() {
 }
 
 #[test]
+fn an_override_file_is_never_left_out_in_silence() {
+    let Some(sandbox) = discovering(&json!({})) else { return };
+    sandbox.push_stacks(&[("blog", ""), ("wiki", "")]);
+    sandbox.renew(["sync"]).expect(0);
+    let push_override = |name: &str| {
+        let more = format!("services:\n  {name}:\n    environment: [LEVEL=2]\n");
+        sandbox.commit(&[(&format!("apps/{name}/compose.override.yaml"), &more)], "Override");
+    };
+    // The list of folders cannot be stored, where the file system has that attribute.
+    let folders = sandbox.state().join("folders.json").display().to_string();
+    if sandbox.renew_by_shell(&format!("chattr +i {folders}"), []).code == 0 {
+        push_override("blog");
+        let output = sandbox.renew(["sync"]);
+        sandbox.renew_by_shell(&format!("chattr -i {folders}"), []).expect(0);
+        output.expect(0);
+        assert!(sandbox.has_env("blog", "LEVEL=2"));
+    }
+
+    let patterns = ["sparse-checkout", "set", "--no-cone", "/*", "!/apps/wiki/*.override.yaml"];
+    sandbox.git(&sandbox.host, &patterns);
+    push_override("wiki");
+    sandbox.renew(["sync", "--json"]).expect(1).shows(&["outside_sparse_checkout"]);
+}
+
+#[test]
 fn a_refused_commit_neither_adds_nor_removes_a_stack() {
     let Some(sandbox) = discovering(&json!({ "on_removed": "down" })) else { return };
     sandbox.push_stacks(&[("a", ""), ("b", "")]);
