@@ -11,6 +11,9 @@ pub(super) const OVERRIDE: [&str; 4] = [
     "docker-compose.override.yaml",
 ];
 
+/// The usual name of an encrypted `.env`, which compose does not find.
+pub(crate) const SEALED_ENV: &str = ".env.sops";
+
 /// Returns the files that compose reads in a folder that `has` these names; none without a main
 /// file.
 pub(crate) fn compose_files_among(has: impl Fn(&str) -> bool) -> Vec<&'static str> {

@@ -28,6 +28,7 @@ mod release;
 mod rollback;
 pub mod scope;
 mod scripts;
+mod sealed_env;
 mod settled;
 mod shared_files;
 mod soak;

@@ -11,7 +11,7 @@ pub fn lacks_key(output: &str) -> bool {
 
 /// Returns true if the error output of sops says that the file lacks the format that it expected.
 pub(crate) fn expects_other_format(output: &str) -> bool {
-    output.contains("unmarshal")
+    output.contains("unmarshal") || output.contains("sops metadata not found")
 }
 
 /// The beginning of a value as sops stores it.

@@ -60,11 +60,21 @@ fn run(
     let run_on = |path: &Path| clients.exec.run(&job.clone().args([path]));
     let place = resolver.export()?.root().join(file);
     let mut result = run_on(&place);
-    // sops takes the format from the ending of the name, and so misreads an `.env.sops`.
     if result.as_ref().is_ok_and(|done| !done.ok() && expects_other_format(&done.complaint())) {
         let text = text_or_empty(&place, BYTES_MAX);
-        if sops_format(&text) == Some(SopsFormat::Dotenv) {
-            result = run_on(&TempFile::write(resolver.temp(), "sops.env", text.as_bytes())?.path);
+        match sops_format(&text) {
+            // sops takes the format from the ending of the name, and so misreads an `.env.sops`.
+            Some(SopsFormat::Dotenv) => {
+                let copy = TempFile::write(resolver.temp(), "sops.env", text.as_bytes())?;
+                result = run_on(&copy.path);
+            }
+            Some(SopsFormat::Document) => {}
+            None => {
+                return Err(printer.failure(
+                    "finds that the file is not encrypted with sops",
+                    "encrypt it, and replace the secrets that git has in plain text",
+                ));
+            }
         }
     }
     printer.variables(result)

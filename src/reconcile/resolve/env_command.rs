@@ -15,6 +15,11 @@ use crate::reconcile::clients::Clients;
 use crate::sys;
 use crate::sys::exec::{Done, ExecError, Exit, Job};
 
+/// The exit code of env(1) and of a shell that do not find a program.
+const NOT_FOUND: i32 = 127;
+/// The resolution for that.
+const INSTALL: &str = "install it, or give its path";
+
 /// Returns the secret variables of a service, from its `env_file` or `env_command`. The command
 /// runs once per resolver.
 ///
@@ -111,9 +116,7 @@ impl EnvPrinter<'_> {
             ExecError::NotFound(_) if self.real_program().contains(' ') => {
                 self.failure("is no program", "there is no shell: give each word its own string")
             }
-            ExecError::NotFound(_) => {
-                self.failure("is not installed", "install it, or give its path")
-            }
+            ExecError::NotFound(_) => self.failure("is not installed", INSTALL),
             ExecError::Deadline(_, limit, _) => {
                 let what = format!("did not finish within {} s (timeouts.script)", limit.as_secs());
                 self.failure(&what, by_hand)
@@ -144,13 +147,19 @@ impl EnvPrinter<'_> {
                 "printed values that are still encrypted".to_owned()
             }
             Exit::Code(0) => return Ok(done.stdout),
+            Exit::Code(NOT_FOUND) => {
+                let what =
+                    format!("or a program that it starts is not installed (code {NOT_FOUND})");
+                return Err(self.failure(&what, INSTALL));
+            }
             Exit::Code(code) => format!("exited with code {code}"),
             Exit::Signal(signal) => format!("was ended by signal {signal}"),
         };
         Err(self.failure(&what, by_hand))
     }
 
-    fn failure(&self, what: &str, resolution: &str) -> Problem {
+    /// A failure of the command, with what it did.
+    pub fn failure(&self, what: &str, resolution: &str) -> Problem {
         let message = format!("{} `{}` {what}", self.field.key(), self.real_program());
         Problem::setup(self.field.clone(), message, format!("{resolution}; {MEANWHILE}"))
     }

@@ -28,6 +28,8 @@ pub struct PlainFiles<'a> {
     clients: &'a Clients<'a>,
     /// The encrypted files that compose may read, each with the problem that kept it encrypted.
     encrypted: BTreeMap<String, Option<Problem>>,
+    /// The encrypted files that stand for an `.env`, by the path of that.
+    stand_ins: BTreeMap<PathBuf, String>,
     /// The files of the commit that the command names, such as a script.
     scripts: BTreeSet<String>,
     /// The replaced entries of the export, by their paths in the commit.
@@ -48,8 +50,9 @@ impl<'a> PlainFiles<'a> {
         resolver: &'a Resolver<'a>,
         clients: &'a Clients<'a>,
     ) -> Result<PlainFiles<'a>, Problem> {
-        let (encrypted, scripts, swaps) = Default::default();
-        let mut plain = PlainFiles { service, resolver, clients, encrypted, scripts, swaps };
+        let (encrypted, stand_ins, scripts, swaps) = Default::default();
+        let mut plain =
+            PlainFiles { service, resolver, clients, encrypted, stand_ins, scripts, swaps };
         if service.decrypt_command.is_empty() {
             return Ok(plain);
         }
@@ -86,6 +89,7 @@ impl<'a> PlainFiles<'a> {
     /// # Errors
     /// Compose needed a file that could not be decrypted, or `result` is an error.
     pub fn conclude(&self, result: Result<Resolved, Problem>) -> Result<Resolved, Problem> {
+        let result = result.map_err(|problem| self.with_real_names(problem));
         let mut failures = self.encrypted.iter().filter_map(|(file, failure)| match &result {
             Ok(resolved) => failure.as_ref().filter(|_| resolved.tracked.contains_key(file)),
             Err(problem) => failure.as_ref().filter(|_| problem.trouble != Trouble::Interrupted),
@@ -105,6 +109,15 @@ impl<'a> PlainFiles<'a> {
             resolved.tracked.extend(self.resolver.export()?.object_ids(&inputs));
         }
         Ok(resolved)
+    }
+
+    /// Where compose finds fault with an `.env`, names the file that stands for it.
+    fn with_real_names(&self, mut problem: Problem) -> Problem {
+        let named = |path: &Path| format!("{}:", self.resolver.git.top().join(path).display());
+        for (dotenv, file) in &self.stand_ins {
+            problem.message = problem.message.replace(&named(dotenv), &named(Path::new(file)));
+        }
+        problem
     }
 
     /// The paths in the repository that the compose files name, existing or not.
@@ -130,6 +143,7 @@ impl<'a> PlainFiles<'a> {
         for dotenv in start.into_iter().chain(export.links().inside(path).ok()) {
             if let Some(file) = self.stand_in_for(export, &dotenv)? {
                 self.decrypt(export, &file)?;
+                self.stand_ins.insert(dotenv.clone(), file.clone());
                 // Through a link, compose opens the file itself, which so counts as its input.
                 let target = export.root().join(&file);
                 return self.swap(export, &dotenv, &|place| Files::OWN.link(&target, place));

@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{lease, own_url, todo};
+use super::{lease, own_url, sealed_env, todo};
 use crate::decide::plan::{Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
@@ -23,15 +23,9 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
         return report;
     }
     report.error = target.stacks.fallen_back.clone().or_else(|| target.clock_problem.clone());
-    for (project, names) in target.stacks.unset_variables() {
-        if !scope.cx.config.acknowledges(Some(scope.service), &Cause::UnsetVariable) {
-            let message = format!("{project}: nothing sets {}", names.join(", "));
-            report.warn(Problem::setup(Cause::UnsetVariable, message, SET_VARIABLES));
-        }
-    }
-    for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
-        report.notes.push(problem.to_string());
-        report.warnings.push(problem);
+    // The values of an earlier model say nothing about a target that does not resolve.
+    if target.stacks.fallen_back.is_none() {
+        warn_of_values(scope, target, &mut report);
     }
     for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
         report.notes.push(format!("per_service has {name}, which is in no compose file"));
@@ -40,6 +34,21 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
         report.baseline = baseline(scope, target, record);
     }
     report
+}
+
+/// Warns of variables that nothing sets, and of values that are still encrypted.
+fn warn_of_values(scope: RunScope<'_>, target: &Target, report: &mut ServiceReport) {
+    for (project, names) in target.stacks.unset_variables() {
+        if !scope.cx.config.acknowledges(Some(scope.service), &Cause::UnsetVariable) {
+            let message = format!("{project}: nothing sets {}", names.join(", "));
+            let problem = Problem::setup(Cause::UnsetVariable, message, SET_VARIABLES);
+            report.warn(sealed_env::explain(scope, problem));
+        }
+    }
+    for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
+        report.notes.push(problem.to_string());
+        report.warnings.push(problem);
+    }
 }
 
 /// Runs `clean_script` if it is due, and completes the report.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::fallback::Fallback;
 use super::scope::RunScope;
 use super::shared_files::{self, HeldFiles};
-use super::waits;
+use super::{sealed_env, waits};
 use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, ServiceKey, Wait, Waits, plan, ties,
 };
@@ -66,7 +66,8 @@ impl Target {
     /// Fails if the engine does not answer, or a stack does not resolve and has no earlier release.
     pub(super) fn resolve(scope: RunScope<'_>, record: &mut Record) -> Result<Target, Problem> {
         let RunScope { cx, service, .. } = scope;
-        let explain = |problem| missing_file::explain(scope, record, problem);
+        let explain =
+            |problem| sealed_env::explain(scope, missing_file::explain(scope, record, problem));
         let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients);
         let mut stacks = stacks.map_err(explain)?;
         stacks.fallen_back = stacks.fallen_back.map(explain);

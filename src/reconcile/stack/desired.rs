@@ -30,6 +30,10 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
     for stack in &stacks.list {
         let mut declared = declared_stack(stack, service, top, changes);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
+        if stacks.fallen_back.is_some() {
+            // Nothing starts anew from an earlier model, and the target may set these.
+            declared.blanks.clear();
+        }
         for (name, compose_service) in &mut declared.services {
             if let Some(contained) = &stacks.contained {
                 compose_service.policy.beyond = contained.refused(stack, name);

@@ -221,6 +221,7 @@ fn a_failure_to_decrypt_changes_nothing_and_healing_goes_on() {
         (json!(["cat"]), "still encrypted"),
         (json!(["true"]), "printed no variable"),
         (json!(["no-such-program"]), "is not installed"),
+        (json!(["env", "A=1", "no-such-program"]), "is not installed"),
         (json!(["sh", "-c", "unseal $0; unseal $0 >&2; exit 4"]), "exited with code 4"),
     ] {
         app["decrypt_command"] = command;
@@ -233,6 +234,38 @@ fn a_failure_to_decrypt_changes_nothing_and_healing_goes_on() {
         sandbox.expire_backoff();
     }
     sandbox.only_changed(&before, &[]);
+}
+
+#[test]
+fn advice_names_the_encrypted_file_and_concerns_the_target() {
+    let Some(sandbox) = open(Tool::Age) else { return };
+    let compose = stack(&[("db", "environment: {DB_PASSWORD: '${PASSWORD}'}"), ("web", "")]);
+    sandbox.commit(&[("app/compose.yaml", &compose), ("app/.env.sops", FOREIGN)], "Seal");
+    sandbox.host_pull();
+    let mut plain = app(Tool::Age);
+    plain.as_object_mut().expect("a service").remove("encrypted_env");
+    sandbox.config(json!([plain]));
+    let hint = "app/.env.sops stands for `.env` only if encrypted_env";
+    sandbox.renew(["sync", "--json"]).expect(3).shows(&["renew accept", hint]);
+
+    sandbox.config(json!([app(Tool::Age)]));
+    for command in ["plan", "sync"] {
+        let said = sandbox.renew([command, "--json"]).shows(&["cannot decrypt"]).to_string();
+        assert!(!said.contains("renew accept") && !said.contains("nothing sets"), "{said}");
+    }
+    assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["web"]);
+
+    sandbox.commit(&[("app/.env.sops", &Tool::Age.seal(&sandbox, "A=1\nB='open\n"))], "A typo");
+    sandbox.renew(["sync", "--json"]).expect(1).shows(&["/app/.env.sops: "]);
+}
+
+#[test]
+fn a_file_that_sops_has_not_encrypted_is_called_so() {
+    let Some(sandbox) = open(Tool::Sops) else { return };
+    let compose = stack(&[("web", "env_file: .env")]);
+    sandbox.commit(&[("app/compose.yaml", &compose), ("app/.env.sops", "V=plain\n")], "Forgot");
+    let run = sandbox.plan_then_sync(1);
+    run.trouble().says("decrypt_command", &["app/.env.sops", "is not encrypted"], "encrypt it");
 }
 
 #[test]
