@@ -26,7 +26,7 @@ pub struct Diagnostic {
     pub message: String,
     /// Advice on fixing it.
     pub hint: Option<String>,
-    /// The name of the service that it concerns, if that is known.
+    /// The name of the service that it concerns, or the pattern of its entry, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
     /// The key of a warning.

@@ -189,13 +189,16 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
     }
 }
 
-/// Names the service of each finding within an entry of `services`, if that has a valid name.
+/// Names the service of each finding within an entry of `services`, if that has a valid name or
+/// pattern.
 fn name_services(findings: &mut [Diagnostic], root: &Node) {
     let entries = root.get("services").map(Node::items).unwrap_or_default();
     for finding in findings {
         let entry = finding.entry().and_then(|(index, _)| entries.get(index));
-        let name = entry.and_then(|entry| ServiceName::parse(entry.get("name")?.text()?).ok());
-        finding.service = name.map(|name| name.to_string());
+        let text = |key| entry?.get(key)?.text();
+        let name = text("name").filter(|name| ServiceName::parse(name).is_ok());
+        let pattern = text("discover").filter(|pattern| FolderPattern::parse(pattern).is_ok());
+        finding.service = name.or(pattern).map(str::to_owned);
     }
 }
 

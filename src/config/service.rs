@@ -22,6 +22,13 @@ use crate::config::value::{ValueError, path, plain};
 use crate::decide::schedule::Schedule;
 use crate::problem::Cause;
 
+/// The paths and commands in which `{name}` is filled in.
+#[rustfmt::skip] // A table.
+const WITH_NAME: [&str; 8] = [
+    "env_file", "env_command", "decrypt_command", "pre_script", "clean_script",
+    "lease.ca_file", "lease.cert_file", "lease.key_file",
+];
+
 /// One service of this host.
 #[derive(Debug, Clone)]
 pub struct Service {
@@ -235,6 +242,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
     let schedule = schedule.or_else(|| Schedule::parse(reader.preset("schedule")).ok())?;
     let policy = policy::read(reader, EffectivePolicy::default());
     let (env_file, env_command) = read_env(reader, config_dir);
+    check_placeholders(reader);
     let service = Service {
         name: ServiceName::default(),
         stacks: Vec::new(),
@@ -248,7 +256,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         policy,
         env_file,
         env_command,
-        decrypt_command: read_decrypt_command(reader),
+        decrypt_command: read_command(reader, "decrypt_command"),
         encrypted_env: reader.optional("encrypted_env", path::file_name),
         compose_project_name: reader.optional("compose_project_name", parse_project),
         image_check_every: reader.duration("image_check_every"),
@@ -287,31 +295,50 @@ fn parse_project(text: &str) -> Result<String, ValueError> {
 /// Reads `env_file` and `env_command`. One of them in a service replaces the other in `defaults`.
 fn read_env(reader: &mut Reader, config_dir: &Path) -> (Option<PathBuf>, Vec<String>) {
     let file = reader.optional("env_file", |text| path::on_host(config_dir, text));
-    let command = reader.list("env_command", |text| plain(text).map(str::to_owned));
-    let (Some(command), Some(found)) = (command, reader.find("env_command")) else {
-        return (file, Vec::new());
+    let command = read_command(reader, "env_command");
+    let Some(found) = reader.find("env_command").filter(|_| !command.is_empty()) else {
+        return (file, command);
     };
-    let is_own = found.path.starts_with(reader.path());
-    let is_file_own = reader.find("env_file").map(|file| file.path.starts_with(reader.path()));
-    if is_own && found.node.items().is_empty() {
-        let problem = ValueError::new("is empty", "name a program and its arguments");
-        reader.sink.error(found.node.offset, found.path, problem);
-    } else if is_own && is_file_own == Some(true) {
+    let is_file_own = reader.find("env_file").is_some_and(|it| it.path.starts_with(reader.path()));
+    if is_file_own && found.path.starts_with(reader.path()) {
         let problem = ValueError::new("cannot be combined with env_file", "remove one of the two");
         reader.sink.error(found.node.offset, found.path, problem);
     }
-    if is_file_own == Some(true) { (file, Vec::new()) } else { (None, command) }
+    if is_file_own { (file, Vec::new()) } else { (None, command) }
 }
 
-fn read_decrypt_command(reader: &mut Reader) -> Vec<String> {
-    let command = reader.list("decrypt_command", |text| plain(text).map(str::to_owned));
-    if let (Some(_), Some(found)) = (&command, reader.find("decrypt_command"))
-        && found.node.items().is_empty()
-    {
+/// Reads a program and its arguments; empty for none.
+fn read_command(reader: &mut Reader, key: &str) -> Vec<String> {
+    let words = reader.list(key, |text| plain(text).map(str::to_owned));
+    let (Some(words), Some(found)) = (words, reader.find(key)) else { return Vec::new() };
+    let Some(program) = found.items().next() else {
         let problem = ValueError::new("is empty", "name a program and its arguments");
         reader.sink.error(found.node.offset, found.path, problem);
+        return words;
+    };
+    // A path may have a space.
+    let parts = program.node.text().and_then(|text| text.split_once(' '));
+    if parts.is_some_and(|(first, rest)| !first.contains('/') || rest.starts_with('-')) {
+        let hint = "no shell splits it: give each word its own string, like [\"sops\", \"-d\"]";
+        let problem = ValueError::new("is taken as the name of one program", hint);
+        reader.sink.warning(program.node.offset, program.path, problem);
     }
-    command.unwrap_or_default()
+    words
+}
+
+/// Warns of a `{name}` in another letter case, which is not filled in. `${NAME}` is a shell's.
+fn check_placeholders(reader: &mut Reader) {
+    for key in WITH_NAME {
+        let Some(found) = reader.find(key) else { continue };
+        for Found { node, path } in found.items().chain([found.clone()]) {
+            let text = node.text().unwrap_or_default().replace(name::NAME, "").replace("${", "");
+            if text.to_ascii_lowercase().contains(name::NAME) {
+                let message = "has a placeholder that is not filled in";
+                let problem = ValueError::new(message, "write {name} in lower case");
+                reader.sink.warning(node.offset, path, problem);
+            }
+        }
+    }
 }
 
 /// Reports an `encrypted_env` that nothing decrypts. Either field may come from `defaults`.

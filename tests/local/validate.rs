@@ -419,3 +419,30 @@ fn warnings_are_acknowledged_for_all_services_or_for_one_and_errors_never() {
         assert!(code == 1 && out.contains(&expected), "{out}");
     }
 }
+
+#[test]
+fn what_loads_and_cannot_be_meant_gets_a_warning_under_the_pattern_of_its_entry() {
+    for (fields, file, expected) in [
+        ("", "apps/b/docker-compose.yml.yaml", "discover: compose does not find apps/b/docker-"),
+        ("", "apps/b/Compose.yaml", "discover: compose does not find apps/b/Compose.yaml"),
+        ("", "apps/b/compose.yam", "discover: compose does not find apps/b/compose.yam"),
+        ("", "apps/b/composer.json", ""),
+        ("", "apps/a/compose.dev.yml", ""),
+        (r#", "exclude": "b""#, "apps/b/compose.yam", ""),
+        (r#", "acknowledge": "no_effect""#, "apps/b/compose.yam", ""),
+        (r#", "env_file": "/etc/{Name}.env""#, "x", "env_file: has a placeholder"),
+        (r#", "env_command": ["cat", "{NAME}"]"#, "x", "env_command[1]: has a placeholder"),
+        (r#", "env_command": ["sh", "-c", "cat ${NAME} {name}"]"#, "x", ""),
+        (r#", "decrypt_command": ["sops -d"]"#, "x", "decrypt_command[0]: is taken as the name"),
+        (r#", "decrypt_command": ["/opt/my tools/open"]"#, "x", ""),
+    ] {
+        let config = format!(r#"{{"services": [{{"discover": "apps/*"{fields}}}]}}"#);
+        let sandbox = Sandbox::new(&config, &[("apps/a/compose.yaml", ""), (file, "")]);
+        let (code, out, _) = sandbox.run(false);
+        let is_as_expected = match expected {
+            "" => out.contains(" 0 warnings"),
+            _ => out.contains(" 1 warning,") && out.contains(&format!(": apps/*: {expected}")),
+        };
+        assert!(code == 0 && is_as_expected, "{fields} {file}: {out}");
+    }
+}

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use super::working_tree;
+use super::{Entry, working_tree};
 use crate::config::diagnostic::Sink;
 use crate::config::stack::Mark;
 use crate::config::value::ValueError;
-use crate::config::{Config, Loaded, PlaceKind, places};
+use crate::config::{Config, Diagnostic, Loaded, PlaceKind, places};
+use crate::problem::Cause;
 use crate::sys::env;
 
 /// Returns a copy in which the matches of the working tree are services.
@@ -14,14 +15,14 @@ fn in_working_tree(config: &Config) -> Config {
     config.with_folders(&working_tree::catalogue(&config.repo.dir, &config.discovery.entries))
 }
 
-/// The same with the positions of their values, and with warnings for a clash of names and for an
-/// entry that finds nothing. `file` is the configuration as the caller named it.
+/// The same with the positions of their values, and with warnings for a clash of names and for
+/// stacks that are not found. `file` is the configuration as the caller named it.
 pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path) -> Loaded {
     if !loaded.config.discovers() {
         return loaded;
     }
     loaded.config = in_working_tree(&loaded.config);
-    let (config, mut marks, mut sink) = (&loaded.config, Vec::new(), Sink::default());
+    let (config, mut marks) = (&loaded.config, Vec::new());
     let mut is_idle = vec![true; config.discovery.entries.len()];
     for (index, service) in config.services.iter().enumerate() {
         let Some(member) = &service.discovered else { continue };
@@ -41,18 +42,37 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path) -> Loaded {
         }));
     }
     for (entry, is_idle) in config.discovery.entries.iter().zip(is_idle) {
-        if is_idle && config.repo.dir.is_dir() && entry.template.runs_on(&[env::hostname()]) {
-            let message = format!("\"{}\" finds no stack for this host", entry.pattern);
-            let hint = "a match is a folder with a compose.yaml; \"apps/*\" are those in apps";
-            sink.warning(entry.position.1, &entry.position.0, ValueError::new(message, hint));
+        let mut sink = Sink::default();
+        for problem in doubts(config, entry, is_idle) {
+            sink.warning(entry.position.1, &entry.position.0, problem);
+        }
+        let (warnings, pattern) = (sink.finish(file, &loaded.text).1, entry.pattern.to_string());
+        if !config.acknowledges(Some(&entry.template), &Cause::NoEffect) {
+            loaded.warnings.extend(warnings.into_iter().map(|warning| warning.about(&pattern)));
         }
     }
     for clash in &config.discovery.clashes {
-        let (path, offset) = &config.discovery.entries[0].position;
         let problem = ValueError::new(&clash.message, &clash.resolution);
-        sink.warning_of(&clash.cause, *offset, path.clone(), problem);
+        loaded.warnings.push(Diagnostic::of_file(file, problem).because(&clash.cause));
     }
-    loaded.warnings.extend(sink.finish(file, &loaded.text).1);
     loaded.places.extend(places(marks, &loaded.text));
     loaded
+}
+
+/// Says which stacks an entry may be meant to find, and does not.
+fn doubts(config: &Config, entry: &Entry, is_idle: bool) -> Vec<ValueError> {
+    let (claimed, mut doubts) = (config.written_folders(), Vec::new());
+    for file in working_tree::misnamed(&config.repo.dir, entry) {
+        if Path::new(&file).parent().is_some_and(|folder| !claimed.contains(folder)) {
+            doubts.push(ValueError::new(
+                format!("compose does not find {file} by that name, so its folder is no stack"),
+                "call the file compose.yaml, write an entry for it, or add the folder to `exclude`",
+            ));
+        }
+    }
+    if is_idle && config.repo.dir.is_dir() && entry.template.runs_on(&[env::hostname()]) {
+        let hint = "a match is a folder with a compose.yaml; \"apps/*\" are those in apps";
+        doubts.push(ValueError::new("finds no stack for this host", hint));
+    }
+    doubts
 }

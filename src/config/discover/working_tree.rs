@@ -9,23 +9,43 @@ use crate::sys::env;
 
 /// Lists the stack folders below `root` that a pattern reaches.
 pub(super) fn catalogue(root: &Path, entries: &[Entry]) -> Catalogue {
-    let host = env::hostname();
     let mut found = Catalogue::default();
-    for pattern in entries.iter().map(|entry| &entry.pattern) {
-        let mut folders = vec![String::new()];
-        for _ in 0..pattern.depth() {
-            folders = folders.iter().flat_map(|folder| paths_in(root, folder)).collect();
-            folders.retain(|folder| pattern.fits_so_far(folder, &host));
-        }
-        for folder in folders {
-            let files = compose_files_among(|name| root.join(&folder).join(name).is_file());
-            if !files.is_empty() {
-                let files = files.into_iter().map(str::to_owned).collect();
-                found.folders.insert(folder, StackFolder { files, ..StackFolder::default() });
-            }
+    for folder in entries.iter().flat_map(|entry| reached(root, entry)) {
+        let files = compose_files_in(root, &folder);
+        if !files.is_empty() {
+            found.folders.insert(folder, StackFolder { files, ..StackFolder::default() });
         }
     }
     found
+}
+
+/// Lists a file that looks like a compose file for each folder that an entry selects, and in which
+/// compose finds none.
+pub(super) fn misnamed(root: &Path, entry: &Entry) -> Vec<String> {
+    let is_meant = |path: &String| {
+        let name = path.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
+        let ending = name.rsplit('.').next().unwrap_or_default();
+        name.contains("compose") && (ending.starts_with('y') || ending == "txt")
+    };
+    let (host, mut folders) = (env::hostname(), reached(root, entry));
+    folders.retain(|it| entry.selects(it, &host) && compose_files_in(root, it).is_empty());
+    folders.sort();
+    folders.iter().filter_map(|it| paths_in(root, it).into_iter().filter(is_meant).min()).collect()
+}
+
+/// The paths that fit the pattern of an entry.
+fn reached(root: &Path, Entry { pattern, .. }: &Entry) -> Vec<String> {
+    let (host, mut folders) = (env::hostname(), vec![String::new()]);
+    for _ in 0..pattern.depth() {
+        folders = folders.iter().flat_map(|folder| paths_in(root, folder)).collect();
+        folders.retain(|folder| pattern.fits_so_far(folder, &host));
+    }
+    folders
+}
+
+fn compose_files_in(root: &Path, folder: &str) -> Vec<String> {
+    let files = compose_files_among(|name| root.join(folder).join(name).is_file());
+    files.into_iter().map(str::to_owned).collect()
 }
 
 fn paths_in(root: &Path, folder: &str) -> Vec<String> {
