@@ -34,7 +34,8 @@ pub(crate) struct Catalogue {
 pub(crate) struct StackFolder {
     /// The names of its compose files.
     pub files: Vec<String>,
-    /// The time at which a commit brought it; `None` if it was there before renew.
+    /// The time at which a commit brought it; `None` if it was there before renew, or a written
+    /// entry has had it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<DateTime<Utc>>,
     /// The stack whose compose file was moved here.

@@ -11,6 +11,17 @@ use crate::problem::{Cause, Problem};
 /// The time for which such a folder is mentioned.
 const NEW_FOR: TimeDelta = TimeDelta::days(7);
 
+impl Catalogue {
+    /// Makes the folders that written entries have old: one that loses its entry is not new again.
+    pub(crate) fn note_claims(&mut self, config: &Config) {
+        let claimed = config.written_folders();
+        for (_, stack) in self.folders.iter_mut().filter(|(it, _)| claimed.contains(Path::new(it)))
+        {
+            stack.since = None;
+        }
+    }
+}
+
 /// Mentions the lately pushed stacks that no service has, in a configuration without `discover`.
 /// `is_used` says if a service reads a file, as through `include`.
 pub(crate) fn unclaimed(

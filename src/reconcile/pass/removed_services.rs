@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::left_running;
+use crate::config::discover::Catalogue;
 use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
@@ -105,9 +106,34 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
             Err(problem) => log::debug!("{} is kept for now: {problem}", service.name),
         }
     }
+    let before = known_services::stamp(state);
     if let Err(problem) = known_services::save(state, &config.path, names) {
         log::debug!("{problem}");
     }
+    // A new entry may have a folder that was new until now.
+    if known_services::stamp(state) != before
+        && !config.discovers()
+        && let Err(problem) = edit_folders(cx, |catalogue| catalogue.note_claims(config))
+    {
+        log::debug!("{problem}");
+    }
+}
+
+/// Changes the stored stack folders. Takes the lock of the repository only if `edit` has an effect.
+fn edit_folders(cx: &Context<'_>, edit: impl Fn(&mut Catalogue)) -> Result<(), Problem> {
+    let stored = cx.config.stored_folders();
+    let edited = || {
+        let old = stored.load()?;
+        let mut new = old.clone();
+        edit(&mut new);
+        (new != old).then_some(new)
+    };
+    let (Some(repository), Some(_)) = (&cx.worktree.repository, edited()) else { return Ok(()) };
+    let lock = repository.lock()?;
+    if let Some(Err(cause)) = edited().map(|new| stored.store(&new, &lock)) {
+        log::debug!("cannot store the stack folders: {cause}");
+    }
+    Ok(())
 }
 
 /// Ends a service whose run has found no container left to remove. Can be repeated after an
@@ -124,15 +150,9 @@ fn retire(cx: &Context<'_>, service: &Service) -> Result<(), Problem> {
     // It holds the values of the env files, and no container names it any more.
     cx.state.remove_applied_models(name);
     forget_service(cx, name)?;
-    let Some(repository) = &cx.worktree.repository else { return Ok(()) };
-    let (lock, stored) = (repository.lock()?, cx.config.stored_folders());
-    let mut catalogue = stored.load().unwrap_or_default();
-    if catalogue.members.remove(name).is_some_and(|member| member.departure.is_some())
-        && let Err(cause) = stored.store(&catalogue, &lock)
-    {
-        log::debug!("cannot store the stack folders: {cause}");
-    }
-    Ok(())
+    edit_folders(cx, |catalogue| {
+        catalogue.members.retain(|other, member| other != name || member.departure.is_none());
+    })
 }
 
 /// Logs the warnings of [`clean_up`] without changing anything.

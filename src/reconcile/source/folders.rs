@@ -109,6 +109,7 @@ impl Folders<'_> {
             moves => moves?,
         };
         self.note_departures(&mut catalogue, listing, moves);
+        catalogue.note_claims(config);
         tree.clone_into(&mut catalogue.tree);
         Ok(catalogue)
     }

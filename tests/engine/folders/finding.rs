@@ -124,6 +124,13 @@ fn without_discover_a_new_a_moved_and_a_deleted_stack_are_explained() {
     let warnings = sandbox.status_warnings();
     assert!(warnings.contains("apps/recipes") && !warnings.contains("idle"), "{warnings}");
 
+    sandbox.config(json!([written("polls"), written("wiki"), written("recipes")]));
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.config(json!([written("polls"), written("wiki")]));
+    sandbox.renew(["sync"]).expect(0);
+    let warnings = sandbox.status_warnings();
+    assert!(warnings.contains("service_removed") && !warnings.contains("new_stack"), "{warnings}");
+
     sandbox.push_after("mv apps/polls apps/ballots");
     sandbox.push_after("rm -r apps/wiki apps/recipes");
     let retire = sandbox.fill("docker compose -p SANDBOX-wiki down");
