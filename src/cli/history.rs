@@ -9,12 +9,13 @@ use super::screen::Screen;
 use super::table::Table;
 use super::untrusted_text::one_line;
 use super::{last_output, load, releases};
+use crate::config::value::name::ServiceName;
 use crate::config::{Config, ConfigFile};
 use crate::decide::plan::DetailKind;
 use crate::problem::Problem;
 use crate::reconcile::short;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
-use crate::state::{History, StateDir};
+use crate::state::{History, StateDir, known_services};
 use crate::status::KeptRelease;
 use crate::status::time::minute;
 
@@ -70,6 +71,14 @@ impl ServicePart {
             entries: history.entries.into(),
         })
     }
+
+    /// The history of a stack that was taken down, if there is one.
+    fn of_taken_down(state: &StateDir, name: &str) -> Option<ServicePart> {
+        let kept = known_services::kept_name(ServiceName::parse(name).ok()?.as_str());
+        let entries: Vec<HistoryEntry> = History::read(state, &kept).ok()?.entries.into();
+        let part = ServicePart { name: name.to_owned(), release: 0, releases: Vec::new(), entries };
+        (!part.entries.is_empty()).then_some(part)
+    }
 }
 
 fn run(file: Option<&ConfigFile>, names: &[String], json: bool) -> u8 {
@@ -94,11 +103,15 @@ fn read(
     names: &[String],
 ) -> Result<(Vec<ServicePart>, Vec<Problem>), Vec<Problem>> {
     let usable = load::load(file)?;
-    for name in names {
-        usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
-    }
     let state = usable.state().map_err(|problem| usable.errors_and(problem))?;
-    let (mut parts, mut problems) = (Vec::new(), usable.file_errors);
+    let mut parts = Vec::new();
+    for name in names {
+        if let Err(problem) = usable.config.service_here(name) {
+            let part = ServicePart::of_taken_down(&state, name);
+            parts.push(part.ok_or_else(|| usable.errors_and(problem))?);
+        }
+    }
+    let mut problems = usable.file_errors;
     for service in load::selected(&usable.config, names) {
         match ServicePart::read(&state, service.name.as_str()) {
             Ok(part) => parts.push(part),

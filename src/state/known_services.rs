@@ -116,6 +116,20 @@ pub fn forget(state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
     files_of(state, lock.service()).iter().try_for_each(|path| file::remove(path))
 }
 
+/// Sets the history of a service aside, so that it outlasts [`forget`].
+///
+/// # Errors
+/// Fails if the file cannot be renamed.
+pub(crate) fn keep_history(state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
+    let service = lock.service();
+    file::rename(&state.file_of("history", service), &state.file_of("history", &kept_name(service)))
+}
+
+/// The name under which that history is read. No service can have it.
+pub(crate) fn kept_name(service: &str) -> String {
+    format!("{service}~")
+}
+
 /// Returns true if the recorded release of `service` uses all of `files`.
 fn uses_all(state: &StateDir, service: &str, files: &BTreeSet<String>) -> bool {
     state.record(service).is_ok_and(|record| !files.is_empty() && files.is_subset(&record.paths))

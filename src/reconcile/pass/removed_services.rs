@@ -149,6 +149,7 @@ fn retire(cx: &Context<'_>, service: &Service) -> Result<(), Problem> {
     }
     // It holds the values of the env files, and no container names it any more.
     cx.state.remove_applied_models(name);
+    known_services::keep_history(&cx.state, &cx.state.lock(name)?)?;
     forget_service(cx, name)?;
     edit_folders(cx, |catalogue| {
         catalogue.members.retain(|other, member| other != name || member.departure.is_none());

@@ -28,6 +28,7 @@ fn a_folder_is_deployed_taken_down_and_brought_back_with_its_data() {
     assert!(last.contains("\"changed\"") && last.contains("has left git"), "{last}");
     let status = sandbox.renew(["status", "--json"]).expect(0);
     assert!(!status.stdout.contains("wiki"), "{status}");
+    sandbox.renew(["history", "wiki"]).expect(0).shows(&["start wiki", "remove wiki"]);
     sandbox.settled();
 
     sandbox.push_after("revert --no-commit HEAD");
