@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::config::Service;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
+use crate::decide::window::{self, Opening};
 use crate::problem::Problem;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
@@ -25,6 +26,8 @@ pub struct ServiceStatus {
     /// Its pause, if one is active.
     pub paused: Option<Pause>,
     schedule: String,
+    /// True if it has windows, and none is open.
+    pub(crate) is_outside_windows: bool,
     /// Its last run since the boot.
     pub last_run: Option<LastRun>,
     /// Its last run by each runner.
@@ -137,6 +140,7 @@ impl ServiceStatus {
             record: state.record(&name)?,
             paused: pause::active(state, &name, now)?,
             schedule: service.schedule_text.clone(),
+            is_outside_windows: window::opening(&service.windows, now, &Local) != Opening::Open,
             last_run: last_runs.last().copied(),
             last_runs,
             name,

@@ -183,7 +183,10 @@ fn pending(status: &HostStatus) -> Vec<String> {
             lines.push(format!("  {name}/{} ({}): {detail}", wait.compose_service, wait.reason));
         }
         let awaits_tool = record.left_down.iter().any(|entry| entry.stopped_by.is_some());
-        if !awaits_tool && waits.iter().any(|wait| wait.reason == Known(Reason::Deferred)) {
+        if service.is_outside_windows
+            && !awaits_tool
+            && waits.iter().any(|wait| wait.reason == Known(Reason::Deferred))
+        {
             lines.push(format!("    -> `renew sync {name} --now` does not wait for the window"));
         }
         if waits.iter().any(|wait| wait.reason == Known(Reason::Observed)) {

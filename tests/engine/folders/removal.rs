@@ -70,6 +70,7 @@ fn a_removal_obeys_window_pause_mode_and_gate() {
         sandbox.only_changed(&before, &[]);
         assert!(sandbox.host.join("apps/a/compose.yaml").exists(), "{key}");
         if key == "windows" {
+            sandbox.renew(["status"]).shows(&["sync a --now"]);
             sandbox.docker(["stop", &before["a"][0]]);
             sandbox.renew(["sync"]).expect(0);
             sandbox.runs(&["a", "b"]);
@@ -81,6 +82,16 @@ fn a_removal_obeys_window_pause_mode_and_gate() {
     sandbox.renew(["resume", "a"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["b"]);
+}
+
+#[test]
+fn a_removal_that_waits_for_another_stack_is_not_said_to_wait_for_a_window() {
+    let Some(sandbox) = running(&[("a", ""), ("b", "")]) else { return };
+    sandbox.git(&sandbox.root().join("author"), &["mv", "apps/a", "apps/c"]);
+    sandbox.commit(&[("apps/c/compose.override.yaml", "services: [")], "Move and break it");
+    sandbox.renew(["sync"]).expect(1);
+    let status = sandbox.renew(["status"]).shows(&["a/a (deferred)"]);
+    assert!(!status.stdout.contains("--now"), "{status}");
 }
 
 #[test]
