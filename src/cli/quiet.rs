@@ -36,8 +36,10 @@ pub enum SyncOutput {
 }
 
 /// Compares a report with the problems reported before, and stores those that are reported now.
+/// `names` are the services that the command line asked for.
 pub fn choose_output(
     report: &Report,
+    names: &[String],
     state: Option<&Path>,
     audience: Audience,
     now: DateTime<Utc>,
@@ -45,7 +47,7 @@ pub fn choose_output(
     let state =
         state.map(StateDir::at).filter(|state| state.root().exists() && state.check().is_ok());
     let before = state.as_ref().map(reported::load).unwrap_or_default();
-    let (output, after) = compare(report, &before, audience, now);
+    let (output, after) = compare(report, names, &before, audience, now);
     if let Some(state) = state.filter(|_| after != before)
         && let Err(problem) = reported::save(&state, after)
     {
@@ -56,16 +58,20 @@ pub fn choose_output(
 
 fn compare(
     report: &Report,
+    names: &[String],
     before: &ReportedProblems,
     audience: Audience,
     now: DateTime<Utc>,
 ) -> (SyncOutput, ReportedProblems) {
-    let found = current_problems(report, before, now);
+    let has_begun = report.commit.is_some() || report.problems.is_empty();
+    // A pass may not begin because of a wrong name. Only the same command line can resolve that.
+    let asked = names.join(" ");
+    let found = current_problems(report, if has_begun { "" } else { &asked }, before, now);
     let mut after = before.clone();
     let mut resolved = Vec::new();
-    let has_begun = report.commit.is_some() || report.problems.is_empty();
     for (key, entry) in before {
-        let checked = has_begun && key.starts_with('~')
+        let is_own = key.split_once(' ').is_none_or(|(_, names)| names == asked);
+        let checked = has_begun && key.starts_with('~') && is_own
             || report.services.iter().any(|service| service.name == *key);
         if checked && !found.contains_key(key) {
             after.remove(key);
@@ -94,17 +100,19 @@ fn compare(
     (SyncOutput::All(resolved), after)
 }
 
-/// All current problems, keyed by service or, for problems of the pass, by `~` and the reason.
-/// A continuing problem keeps its start time and its first message.
+/// All current problems, keyed by service or, for problems of the pass, by `~`, the reason and
+/// any `names`. A continuing problem keeps its start time and its first message.
 fn current_problems(
     report: &Report,
+    names: &str,
     before: &ReportedProblems,
     now: DateTime<Utc>,
 ) -> ReportedProblems {
     let mut found = Vec::new();
     for problem in report.problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted)
     {
-        found.push((format!("~{}", problem.cause), Lasting::of(problem, Outcome::Failed)));
+        let key = format!("~{} {names}", problem.cause).trim_end().to_owned();
+        found.push((key, Lasting::of(problem, Outcome::Failed)));
     }
     for service in &report.services {
         found.extend(service.lasting().map(|lasting| (service.name.clone(), lasting)));
@@ -191,7 +199,7 @@ mod tests {
             (81, report(Outcome::Skipped, busy(), "e"), Unattended, true),
             (84, report(Outcome::Ok, None, "e"), Unattended, false),
         ] {
-            let (output, after) = compare(&report, &reported, audience, at(minute));
+            let (output, after) = compare(&report, &[], &reported, audience, at(minute));
             assert_eq!(output != SyncOutput::Nothing, prints, "minute {minute}: {reported:?}");
             reported = after;
         }
@@ -201,14 +209,28 @@ mod tests {
     #[test]
     fn a_recovery_seen_in_an_attended_run_is_not_reported_again() {
         let bad = report(Outcome::Failed, Some(Problem::engine(Cause::Exited, "web", "look")), "a");
-        let (_, reported) = compare(&bad, &ReportedProblems::new(), Unattended, at(0));
+        let (_, reported) = compare(&bad, &[], &ReportedProblems::new(), Unattended, at(0));
         let well = report(Outcome::Ok, None, "a");
-        let (output, _) = compare(&well, &reported, Unattended, at(3));
+        let (output, _) = compare(&well, &[], &reported, Unattended, at(3));
         assert_eq!(
             output,
             SyncOutput::All(vec!["app: resolved, it began 3 min ago: web".to_owned()])
         );
-        let (_, reported) = compare(&well, &reported, Attended, at(3));
-        assert_eq!(compare(&well, &reported, Unattended, at(6)).0, SyncOutput::Nothing);
+        let (_, reported) = compare(&well, &[], &reported, Attended, at(3));
+        assert_eq!(compare(&well, &[], &reported, Unattended, at(6)).0, SyncOutput::Nothing);
+    }
+
+    #[test]
+    fn a_mistyped_name_is_not_resolved_by_another_command_line() {
+        let unknown = Problem::setup(Cause::Config, "there is no service `ap`", "");
+        let (bad, names) = (Report { problems: vec![unknown], ..Report::default() }, ["ap".into()]);
+        let (_, reported) = compare(&bad, &names, &ReportedProblems::new(), Unattended, at(0));
+        let well = report(Outcome::Ok, None, "a");
+        for (report, names, prints) in
+            [(&bad, &names[..], false), (&well, &[], false), (&well, &names, true)]
+        {
+            let (output, _) = compare(report, names, &reported, Unattended, at(3));
+            assert_eq!(output != SyncOutput::Nothing, prints, "{names:?}");
+        }
     }
 }

@@ -396,7 +396,7 @@ fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -
     let audience = if attended { Audience::Attended } else { Audience::Unattended };
     let output = match args.dry_run {
         true => SyncOutput::All(Vec::new()),
-        false => choose_output(report, state_dir, audience, now),
+        false => choose_output(report, &args.services, state_dir, audience, now),
     };
     let SyncOutput::All(resolved) = output else { return code };
     if args.json {
