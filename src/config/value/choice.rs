@@ -314,7 +314,7 @@ impl EnvRestart {
     /// Fails for any other word.
     pub fn parse(word: &str) -> Result<EnvRestart, ValueError> {
         let mut all = [EnvRestart::All, EnvRestart::Changed].into_iter();
-        let found = all.find(|choice| choice.word().eq_ignore_ascii_case(word));
+        let found = all.find(|choice| is_word(word, choice.word()));
         found.ok_or_else(|| unknown(word, EnvRestart::WORDS))
     }
 }
@@ -366,6 +366,7 @@ mod tests {
             assert_eq!(Mode::parse(word).unwrap().word(), *word);
         }
         assert_eq!(Mode::parse("OBSERVE"), Ok(Mode::Observe));
+        assert_eq!(super::EnvRestart::parse(" All "), Ok(super::EnvRestart::All));
         let problem = Mode::parse("OBSERV").unwrap_err();
         assert!(problem.hint.unwrap().starts_with("did you mean \"observe\"?"));
     }
