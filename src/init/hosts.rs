@@ -51,7 +51,9 @@ pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
     for service in &mut draft.services {
         let host = service.folder().ancestors().skip(1).find(|folder| hosts.contains(folder));
         let is_foreign = |c: char| !c.is_ascii_alphanumeric() && !".-_".contains(c);
-        service.hosts = host.iter().map(|it| name_of(it).replace(is_foreign, "*")).collect();
+        // `hosts` is compared with the whole name, and a folder may lack the domain.
+        let name = host.map(|it| if is_ours(it) { hostname } else { name_of(it) });
+        service.hosts = name.iter().map(|name| name.replace(is_foreign, "*")).collect();
     }
     let here = match hosts.iter().find(|host| is_ours(host)) {
         Some(host) => format!("This one runs those in {}", host.display()),
@@ -64,4 +66,21 @@ pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
         paths.join(", "),
         draft.selection.offer("--only", &paths)
     ));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Draft, Tree, assign};
+    use crate::init::entry::DraftService;
+
+    #[test]
+    fn the_folder_of_this_host_may_lack_its_domain() {
+        let tree = Tree { top: "/no/such/tree".into(), files: [].into() };
+        let files = ["attic/db/compose.yaml", "cellar/web/compose.yaml"];
+        let mut draft = Draft::default();
+        draft.services.extend(files.map(|file| DraftService::of(vec![file.into()])));
+        assign(&tree, "attic.example.org", &mut draft);
+        let hosts: Vec<String> = draft.services.iter().map(|it| it.hosts.concat()).collect();
+        assert_eq!(hosts, ["attic.example.org", "cellar"]);
+    }
 }
