@@ -70,10 +70,14 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
     let clients = clients(&clock, config, Stop::default());
     let (compose, by_hand) = (clients.compose()?, ByHand::new(&clients, config, &service)?);
     let jobs = by_hand.scopes.iter().map(|scope| compose.for_terminal(scope).args(&args.rest));
-    attached::run_all(&jobs.collect::<Vec<_>>()).map_err(|cause| {
+    let code = attached::run_all(&jobs.collect::<Vec<_>>()).map_err(|cause| {
         let message = format!("cannot run docker compose: {cause}");
         Problem::engine(Cause::ComposeFailed, message, "run `renew doctor`")
-    })
+    })?;
+    if code == 0 {
+        ByHand::note_builds(&clients, &record, &args.rest);
+    }
+    Ok(code)
 }
 
 /// The service with only the stacks that have a compose file at, or directly in, `path`.

@@ -2,6 +2,7 @@
 
 mod brief;
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal, Write};
 
 use serde::Serialize;
@@ -51,6 +52,7 @@ struct ActionPart<'r> {
     compose_service: &'r str,
     action: &'static str,
     pull: bool,
+    build: bool,
     reason: &'static str,
     detail: &'r str,
     image: ImagePart<'r>,
@@ -92,7 +94,8 @@ fn action_part(action: &Action) -> ActionPart<'_> {
         project: &action.project,
         compose_service: &action.compose_service,
         action: action.step.name(),
-        pull: action.pull,
+        pull: action.pulls(),
+        build: action.builds(),
         reason: action.reason.name(),
         detail: &action.detail,
         image: ImagePart {
@@ -129,8 +132,12 @@ pub fn is_unplanned(service: &ServiceReport) -> bool {
 }
 
 fn planned_step(action: &Action) -> String {
-    let pull = if action.pull { "pull+" } else { "" };
-    format!("{pull}{}", action.step.name())
+    let first = match action.pull {
+        true if action.builds() => "build+",
+        true => "pull+",
+        false => "",
+    };
+    format!("{first}{}", action.step.name())
 }
 
 /// A table of the actions that `shown` selects. `step` fills the ACTION column.
@@ -188,7 +195,12 @@ fn totals(report: &Report) -> String {
     if count(Step::Signal) > 0 {
         line.push_str(&format!(", {} signal", count(Step::Signal)));
     }
-    if actions.iter().any(|action| action.pull) {
+    let built =
+        actions.iter().filter(|action| action.builds()).map(|action| &action.image.declared);
+    if let count @ 1.. = built.collect::<BTreeSet<_>>().len() {
+        line.push_str(&format!("; build {count}"));
+    }
+    if actions.iter().any(|action| action.pulls()) {
         let size = report.pull_bytes.map_or_else(|| "?".to_owned(), bytes);
         line.push_str(&format!("; pull {size}"));
         if let Some(free) = report.free_bytes {

@@ -9,7 +9,7 @@ use crate::config::value::choice::{
     EnvRestart, FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, UpdateOrder,
 };
 use crate::config::value::name;
-use crate::decide::plan::{Policy, RecreateOn};
+use crate::decide::plan::{Builder, Policy, RecreateOn};
 
 /// The settings that apply to one compose service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -35,6 +35,11 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
         env_restart: reader
             .optional("env_restart", EnvRestart::parse)
             .unwrap_or(base.planner.env_restart),
+        builder: match reader.flag("build") {
+            Some(true) => Builder::Renew,
+            Some(false) => Builder::Operator,
+            None => base.planner.builder,
+        },
         ..base.planner
     };
     EffectivePolicy {

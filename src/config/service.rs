@@ -19,6 +19,7 @@ use crate::config::value::name::{self, ServiceName};
 use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
 use crate::config::value::{ValueError, path, plain};
+use crate::decide::plan::Builder;
 use crate::decide::schedule::Schedule;
 use crate::problem::Cause;
 
@@ -123,6 +124,8 @@ pub struct Timeouts {
     pub git: Duration,
     /// A pull, from its last progress.
     pub pull: Duration,
+    /// One build.
+    pub build: Duration,
     /// Compose up.
     pub up: Duration,
     /// A script.
@@ -151,8 +154,11 @@ impl Service {
 
     /// Returns the longest of its timeouts.
     pub fn longest_wait(&self) -> Duration {
-        let Timeouts { git, pull, up, script } = self.timeouts;
-        [git, pull, up, script, self.verify.timeout].into_iter().max().unwrap_or_default()
+        let Timeouts { git, pull, build, up, script } = self.timeouts;
+        let mut policies = self.per_service.values().chain([&self.policy]);
+        let build = policies.any(|it| it.planner.builder == Builder::Renew).then_some(build);
+        let all = [git, pull, up, script, self.verify.timeout].into_iter().chain(build);
+        all.max().unwrap_or_default()
     }
 
     /// Returns true if scripts of the commit may run on the host.
@@ -276,6 +282,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         timeouts: Timeouts {
             git: reader.duration("timeouts.git"),
             pull: reader.duration("timeouts.pull"),
+            build: reader.duration("timeouts.build"),
             up: reader.duration("timeouts.up"),
             script: reader.duration("timeouts.script"),
         },

@@ -55,14 +55,20 @@ impl ServiceTarget {
             && self.files == declared.files
             && (self.env == declared.env || declared.policy.env_restart == EnvRestart::Changed);
         let image = images.map(|images| images.get(&declared.image).cloned().unwrap_or_default());
-        !self.absent && same && image.is_none_or(|image| self.has_image(&declared.image, &image))
+        !self.absent && same && image.is_none_or(|image| self.has_image(declared, &image))
     }
 
     /// Returns true if the image that would run is the failed one. The registry's image counts if
-    /// it is newer. Where an image is unknown its `reference` decides: another one has to be pulled,
-    /// so that the run learns what it names, or why it cannot be had.
-    fn has_image(&self, reference: &str, image: &ImageFact) -> bool {
-        let same_reference = self.image.is_empty() || self.image == reference;
+    /// it is newer. Where an image is unknown its reference decides: another one has to be pulled,
+    /// so that the run learns what it names, or why it cannot be had. A built image goes by its key,
+    /// since each build of the same sources may give another id.
+    fn has_image(&self, declared: &DesiredService, image: &ImageFact) -> bool {
+        if let Some(build) = image.build_for(declared)
+            && (declared.policy.recreate_on.image || !build.is_due)
+        {
+            return build.image_id.is_some() && build.image_id == self.image_id;
+        }
+        let same_reference = self.image.is_empty() || self.image == declared.image;
         let same_digest =
             image.meant.as_ref().map_or(same_reference, |digest| self.digests.contains(digest));
         match (&self.image_id, &image.local_id, &image.registry) {

@@ -40,6 +40,8 @@ pub enum WaitReason {
     Pull,
     /// The verdict on a change.
     Watch,
+    /// The end of a build.
+    Build,
 }
 
 /// The time of an event on both clocks.
@@ -154,7 +156,7 @@ struct Running {
     again: Option<Trigger>,
     /// Ticks that came meanwhile.
     skipped: u64,
-    /// True if ticks become a later run: this one watches a change, or does not ask the remote.
+    /// True if ticks become a later run: this one builds or watches a change, or does not ask the remote.
     keeps_ticks: bool,
     /// True if a fault was reported before it began.
     heals: bool,
@@ -214,7 +216,8 @@ impl<Z: TimeZone> Scheduler<Z> {
             }
             SchedulerEvent::Parked(service, wakeup) => {
                 if let Some(running) = self.running.get_mut(&service) {
-                    running.keeps_ticks |= wakeup.reason == WaitReason::Watch;
+                    running.keeps_ticks |=
+                        matches!(wakeup.reason, WaitReason::Watch | WaitReason::Build);
                     let is_ready = std::mem::take(&mut running.is_ready);
                     running.parked_until = if is_ready { now.monotonic } else { wakeup.at };
                     self.parked.insert((running.parked_until, service));

@@ -1,6 +1,7 @@
 //! Runs the compose plugin directly, to resolve files and apply models. Its exit code and messages
 //! never count as a verdict on containers.
 
+mod build;
 mod options;
 mod temp_file;
 mod unresolved;

@@ -1,6 +1,7 @@
 //! The parsers of what people write for docker, for `tests/fuzz`: env files, image names, docker's
 //! own configuration. Runs no helper.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use serde_json::Value;
 
 use super::context::current;
 use super::credentials::{Credentials, Keychain};
+use super::dockerfile::Dockerfile;
 use super::dotenv::{Assignment, assignments};
 use super::reference::Reference;
 use crate::fuzz::{Parser, folder, seen, text};
@@ -21,6 +23,13 @@ pub(crate) const PARSERS: &[Parser] = &[
         words: &["export ", "=\"", "='", "\\'", "\\\"", " #"],
         pace_us: 10,
         read: dotenv,
+    },
+    Parser {
+        name: "dockerfile",
+        sources: &["docker/dockerfile.rs"],
+        words: &["FROM ", " AS a\n", "ARG A=", "${A:-", "COPY --from=", "\\\n", "RUN <<END\n"],
+        pace_us: 10,
+        read: dockerfile,
     },
     Parser {
         name: "image-name",
@@ -106,4 +115,14 @@ fn docker_config(input: &[u8]) -> Option<u64> {
         }
     }
     if whole.is_some() { seen(&(contexts, found)) } else { None }
+}
+
+/// Checks that a text stays as it is unless a base image is replaced.
+fn dockerfile(input: &[u8]) -> Option<u64> {
+    let text = text(input);
+    let file = Dockerfile::read(&text, &BTreeMap::new());
+    assert_eq!(file.with_bases(&BTreeMap::new()), text);
+    let bases = file.bases(None);
+    let others = bases.iter().flatten().map(|base| ((*base).to_owned(), "other".to_owned()));
+    seen(&(file.with_bases(&others.collect()), &bases))
 }

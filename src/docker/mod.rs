@@ -5,6 +5,7 @@ pub mod compose_process;
 pub mod context;
 pub mod credentials;
 pub mod digest;
+pub(crate) mod dockerfile;
 pub mod dotenv;
 pub mod engine;
 pub mod reference;

@@ -10,7 +10,7 @@ use super::redact;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem, free_space};
 use crate::sys;
-use crate::sys::exec::{Done, ExecError, Exit, Job, Redirect};
+use crate::sys::exec::{Done, ExecError, Exit, Job};
 
 /// Settings of every git process: no hooks, no background work, no helpers that a tree could
 /// supply, and a timeout for stalled connections (git-config(1)).
@@ -131,7 +131,7 @@ impl Git<'_> {
             job = job.env("GIT_ALTERNATE_OBJECT_DIRECTORIES", alternates);
         }
         job.stdin = stdin;
-        job.redirect = self.input.clone().map(Redirect::InputFrom);
+        job.redirect.clone_from(&self.redirect);
         if CHANGING.contains(&verb.as_str()) {
             job.record.clone_from(&self.record);
         }

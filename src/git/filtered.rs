@@ -15,7 +15,7 @@ use crate::sys::fs::Stamp;
 
 /// The attributes that convert a file on checkout (gitattributes(5)). Line endings do not matter to
 /// the programs that read an export.
-const ATTRIBUTES: &[&str] = &["filter", "working-tree-encoding", "ident"];
+pub(super) const ATTRIBUTES: &[&str] = &["filter", "working-tree-encoding", "ident"];
 
 /// Substrings that suggest one of [`ATTRIBUTES`] in an attributes file.
 const SIGNS: &[&str] = &["filter", "encoding", "ident"];
@@ -88,7 +88,7 @@ pub fn contents(
 }
 
 /// Returns a handle that reads attributes from `tree`. Git before 2.43 reads them from disk anyway.
-fn with_attributes_of<'a>(git: &Git<'a>, tree: &str) -> Git<'a> {
+pub(super) fn with_attributes_of<'a>(git: &Git<'a>, tree: &str) -> Git<'a> {
     let mut git = git.clone();
     git.env.push(("GIT_ATTR_SOURCE".to_owned(), PathBuf::from(tree)));
     git

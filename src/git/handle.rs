@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::exec::{Exec, Identity};
+use crate::sys::exec::{Exec, Identity, Redirect};
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
 
@@ -24,8 +24,8 @@ pub struct Git<'a> {
     /// The reason why the repository is not trusted, if it is not.
     pub(super) distrust: Option<Problem>,
     pub(super) record: Option<PathBuf>,
-    /// The file that every command gets as its standard input.
-    pub(super) input: Option<PathBuf>,
+    /// The file that every command gets as its standard input or output.
+    pub(super) redirect: Option<Redirect>,
     /// Object stores besides its own that every command reads.
     pub(super) alternates: Vec<PathBuf>,
     pub(super) submodules: Option<SubmoduleOptions>,
@@ -81,7 +81,7 @@ impl<'a> Git<'a> {
             credentials: CredentialSettings::default(),
             distrust: None,
             record: None,
-            input: None,
+            redirect: None,
             alternates: Vec::new(),
             submodules: None,
         }
@@ -102,7 +102,7 @@ impl<'a> Git<'a> {
             credentials,
             distrust,
             record,
-            input,
+            redirect,
             alternates,
             submodules,
         } = self.clone();
@@ -118,7 +118,7 @@ impl<'a> Git<'a> {
             credentials,
             distrust,
             record,
-            input,
+            redirect,
             alternates,
             submodules,
         }

@@ -11,6 +11,7 @@ use super::objects::Commit;
 use super::repair::add_packs;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
+use crate::sys::exec::Redirect;
 use crate::sys::temp::TempDir;
 
 /// The folder of the references that keep pushed commits, each under its id.
@@ -66,7 +67,7 @@ pub fn index<'a>(
 /// whole, so its limit on one allocation (wrapper.c) stops compression bombs and delta bombs alike.
 fn index_pack(reader: &Git<'_>, pack: &Path, object_bytes_max: u64) -> Result<(), Problem> {
     let limit = object_bytes_max.max(ALLOCATION_BYTES_MIN).min(u64::from(u32::MAX));
-    let mut git = Git { input: Some(pack.to_path_buf()), ..reader.clone() };
+    let mut git = Git { redirect: Some(Redirect::InputFrom(pack.to_path_buf())), ..reader.clone() };
     git.env.push(("GIT_ALLOC_LIMIT".into(), limit.to_string().into()));
     let no_streaming = format!("core.bigFileThreshold={}", usize::MAX);
     let ignored: Vec<String> =

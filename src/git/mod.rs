@@ -53,6 +53,7 @@ mod trust;
 mod unreachable;
 mod unsupported;
 pub mod worktree_hash;
+pub(crate) mod write_out;
 
 pub use access::CredentialFiles;
 pub use clone::CloneSource;

@@ -8,7 +8,7 @@ use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
 use super::tree::{Tree, folder_of, is_called, listed, name_of, shown};
-use super::{hosts, inactive, old_tool, patterns, sops};
+use super::{builds, hosts, inactive, old_tool, patterns, sops};
 use crate::config::disk::OVERRIDES;
 use crate::config::value::name::{compose_project, normalised_project};
 use crate::problem::{Cause, Problem};
@@ -81,6 +81,7 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
     survey.note_idle(&explained, draft);
     hosts::assign(tree, &sys::env::hostname(), draft);
     sops::configure(tree, draft);
+    builds::configure(tree, draft);
     patterns::add(tree, draft);
     Ok(())
 }

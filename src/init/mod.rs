@@ -1,6 +1,7 @@
 //! Drafts a first renew.json, from running containers or from a repository. Changes no container
 //! and overwrites no file.
 
+mod builds;
 mod clone;
 mod discover;
 mod doco_cd;
@@ -74,6 +75,7 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
         running::add_services(clients, &git, &tree, &usable, draft)?;
         discover::note_idle(&tree, draft);
         sops::configure(&tree, draft);
+        builds::configure(&tree, draft);
         patterns::add(&tree, draft);
         settle::until_quiet(clients, draft)?;
         running::note_local_images(draft);

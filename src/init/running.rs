@@ -234,8 +234,8 @@ pub fn note_local_images(draft: &mut Draft) {
     }
     if !names.is_empty() {
         draft.notes.push(format!(
-            "built or loaded here: the images of {}. renew never builds: it deploys such an image \
-             when you have built it again",
+            "built or loaded here, without a `build:` section: the images of {}. renew deploys \
+             such an image when you have replaced it",
             names.join(", ")
         ));
     }
@@ -271,7 +271,7 @@ fn profiles(services: &Value, present: &BTreeSet<&str>) -> BTreeSet<String> {
     chosen
 }
 
-/// The compose services whose image did not come from a registry.
+/// The compose services whose image comes neither from a registry nor from a `build:` section.
 fn built_here(
     clients: &Clients<'_>,
     stack: &RunningStack,
@@ -283,10 +283,12 @@ fn built_here(
         else {
             continue;
         };
-        // In the containerd store a built image has a digest too.
-        let is_only_built = declared.get("image").is_none();
-        if is_only_built
-            || clients.engine()?.image(&id)?.is_some_and(|one| one.repo_digests.is_empty())
+        let is_built = services.as_object().into_iter().flatten().any(|(other, it)| {
+            let is_same =
+                other == name || it["image"].is_string() && it["image"] == declared["image"];
+            is_same && it.get("build").is_some()
+        });
+        if !is_built && clients.engine()?.image(&id)?.is_some_and(|one| one.repo_digests.is_empty())
         {
             built.insert(name.clone());
         }

@@ -105,7 +105,7 @@ causes! {
         NotStarted = "not_started", Quarantined = "quarantined", RetriedLater = "retried_later",
         RollbackFailed = "rollback_failed", RollbackImpossible = "rollback_impossible",
         NotReached = "not_reached", ExposesRepository = "exposes_repository",
-        FolderName = "folder_name", NewStack = "new_stack",
+        FolderName = "folder_name", NewStack = "new_stack", BuildFailed = "build_failed",
     }
     (Owner::Commit, Blame::None, Retry::Later) {
         GitTreeMalformed = "git_tree_malformed", GitTreeTooLarge = "git_tree_too_large",

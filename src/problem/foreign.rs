@@ -1,6 +1,7 @@
 //! Translation of other programs' messages into causes and small enums. Git, ssh, compose and the
 //! engine have no error codes, so their wording is matched here, and in no other module.
 
+pub(crate) mod build;
 pub mod compose;
 pub mod decrypt;
 pub mod engine;

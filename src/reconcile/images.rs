@@ -1,22 +1,25 @@
-//! Images on this host: pulls them, retains them for a rollback, and prunes them.
+//! Images on this host: pulls and builds them, retains them for a rollback, and prunes them.
 
+pub mod build;
+mod build_model;
 pub mod disk_space;
 pub mod prune;
 pub mod pull;
 mod pull_permits;
 pub mod retain;
+pub mod tags;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::plan::Action;
 use crate::problem::Problem;
 
-/// The problem of each image that cannot be pulled, by reference.
+/// The problem of each image that cannot be pulled or built, by reference.
 pub type UnavailableImages = BTreeMap<String, Problem>;
 
 /// The references of the images that the actions pull.
 pub fn images_to_pull(actions: &[Action]) -> BTreeSet<&String> {
-    let pulls = actions.iter().filter(|action| action.pull);
+    let pulls = actions.iter().filter(|action| action.pulls());
     pulls.filter_map(|action| action.image.declared.as_ref()).collect()
 }
 

@@ -3,6 +3,7 @@
 //! The methods of [`Model`] read no disk. Submodules that do say so in their first lines.
 
 pub mod addresses;
+pub mod build;
 pub mod data;
 pub mod mounts;
 pub mod ports;
@@ -169,7 +170,7 @@ impl<'m> Model<'m> {
         let mounted = self.mounted(service, top);
         DesiredService {
             image: self.image(name, service),
-            build: service["build"].is_object() && !is_fetched(service),
+            build: build::Section::of(service).is_some(),
             replicas: self.replicas(service),
             definition: self.definition_hash(service),
             files: mounted
@@ -325,13 +326,6 @@ pub fn inside(path: &str, top: &Path) -> Option<String> {
     let plain = normal(Path::new(path));
     let inside = plain.strip_prefix(top).ok()?.to_str()?;
     (!inside.is_empty()).then(|| inside.to_owned())
-}
-
-/// Returns true if a service's image is pulled despite a `build:` section. That takes an image name
-/// and an explicit `pull_policy` that pulls.
-fn is_fetched(service: &Value) -> bool {
-    let policy = service["pull_policy"].as_str().unwrap_or_default();
-    service["image"].is_string() && !["", "never", "build"].contains(&policy)
 }
 
 #[cfg(test)]

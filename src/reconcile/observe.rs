@@ -1,5 +1,6 @@
 //! Asks the engine and the registries about containers and images. Changes and decides nothing.
 
+pub mod builds;
 pub mod condition;
 pub mod crash_loop;
 pub mod definition;
@@ -15,7 +16,7 @@ pub mod topology;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::config::Service;
+use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{
     ContainerFact, ContainerState, Definition, Desired, Fetch, ImageFact, Join, Mount, Observed,
     Registry, ServiceKey,
@@ -29,7 +30,9 @@ use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::builds::Sources;
 use crate::state::{Record, ServiceRecord};
+use builds::HeldImages;
 use definition::made_from;
 use sharing::Joins;
 
@@ -94,7 +97,7 @@ pub fn observe(
     service: &Service,
     stacks: &Stacks,
     desired: &Desired,
-    fallback: Option<&Desired>,
+    fallback: Option<(&Desired, &HeldImages)>,
     record: &Record,
 ) -> Result<Observation, Problem> {
     let clients = cx.clients;
@@ -146,11 +149,17 @@ pub fn observe(
             lost_networks,
         });
     }
-    let mut images = BTreeMap::new();
-    for desired in fallback.into_iter().chain([desired]) {
-        images.extend(image_facts(clients, service, desired, &containers, &record)?);
-        mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
+    let sources = Sources::of(stacks, service);
+    let (mut images, bases) = (BTreeMap::new(), builds::bases(service, &sources));
+    if let Some((fallback, _)) = fallback {
+        let none = BTreeMap::new();
+        images = image_facts(clients, service, (fallback, &none), &containers, &record)?;
+        mounts::add_image_volumes(clients, fallback, &facts, &record, &mut images)?;
     }
+    images.extend(image_facts(clients, service, (desired, &bases), &containers, &record)?);
+    builds::compare(clients, &sources, &record, &mut images)?;
+    builds::stage(&sources, desired, fallback.map(|(_, held)| held), &mut images);
+    mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
     let begun = record.attempts.iter();
@@ -193,15 +202,16 @@ fn definition_of(
     made_from(cx, stacks, container, joins)
 }
 
-/// The local and the registry state of every image that `desired` declares.
+/// The local and the registry state of every image that `desired` declares, and of the `bases`.
 fn image_facts(
     clients: &Clients<'_>,
     service: &Service,
-    desired: &Desired,
+    (desired, bases): (&Desired, &BTreeMap<&str, ImageCheck>),
     containers: &[Container],
     record: &Record,
 ) -> Result<BTreeMap<String, ImageFact>, Problem> {
-    let mut wanted: BTreeMap<&str, bool> = BTreeMap::new();
+    let mut wanted: BTreeMap<&str, bool> =
+        bases.iter().map(|(name, check)| (*name, *check == ImageCheck::Registry)).collect();
     let now = clients.clock.now();
     for declared in desired.stacks.iter().flat_map(|stack| stack.services.values()) {
         let due = match declared.policy.fetch {
@@ -233,8 +243,9 @@ fn image_facts(
     for (name, is_due) in wanted {
         let reference = parsed.get(name);
         let image = reference.and_then(|r| local.get(r)).and_then(Option::as_ref);
-        // The digest of a missing image matters only if it could be a quarantined one.
-        let ask = is_due && (image.is_some() || !record.quarantine.is_empty());
+        // The digest of a missing image matters only if it could be a quarantined one, or a base.
+        let ask = is_due
+            && (image.is_some() || !record.quarantine.is_empty() || bases.contains_key(name));
         // An image that waits for a lease slot may have failed elsewhere and been replaced since.
         let is_waiting = service.lease.is_some()
             && containers_declaring(name, desired, containers)

@@ -250,6 +250,7 @@ fn definition_change(
                 DefinitionChange::Unchanged
             }
             Reason::Image
+            | Reason::Build
             | Reason::Env
             | Reason::Config
             | Reason::Dependent

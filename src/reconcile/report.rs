@@ -69,6 +69,8 @@ pub struct ServiceReport {
     pub tried: Vec<Action>,
     /// Changed compose services that are not good and are left as they are, with the explanation.
     pub undecided: BTreeMap<ServiceKey, String>,
+    /// Compose services whose image a person has to build, although their action has another reason.
+    pub unbuilt: BTreeMap<ServiceKey, String>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
     /// Findings that need no action; `None` if the run ended before it observed.
@@ -187,6 +189,7 @@ impl ServiceReport {
             baseline: Baseline { from, commit, used, untracked, edited, images, grown },
             tried: self.tried.into_iter().map(action_without_secrets).collect(),
             undecided: self.undecided.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
+            unbuilt: self.unbuilt.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
             evidence: self.evidence,
             remarks,
         }
@@ -196,8 +199,8 @@ impl ServiceReport {
 /// Hides the secrets in an action. Names stay: anybody with access to docker can see them.
 fn action_without_secrets(action: Action) -> Action {
     let Action { project, compose_service, step, pull, reason, detail, image, containers } = action;
-    let ImagePair { running, declared } = image;
-    let image = ImagePair { running, declared: declared.map(|image| hide(&image)) };
+    let ImagePair { running, declared, builder } = image;
+    let image = ImagePair { running, declared: declared.map(|image| hide(&image)), builder };
     let detail = hide(&detail);
     Action { project, compose_service, step, pull, reason, detail, image, containers }
 }

@@ -10,6 +10,7 @@ mod footprint;
 pub(crate) mod inputs;
 pub mod plain_files;
 pub mod profiles;
+pub mod recipe;
 pub mod reuse;
 pub mod secrets;
 pub mod spec;
@@ -52,7 +53,7 @@ use unset_uses::UnsetSearch;
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 7;
+const FORMAT: u32 = 8;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;
@@ -230,6 +231,9 @@ impl<'a> Resolver<'a> {
         export.check_inputs(self.git, opened.tracked.iter())?;
         let (mounted, large) = self.prepare_mounts(export, spec, view)?;
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
+        let recipes = recipe::of_model(self.git, export, view)?;
+        let mut whole = mounted.all.clone();
+        whole.extend(recipes.values().flat_map(|recipe| recipe.paths.values().cloned()));
         let services = self.services(&detour.scope, &model)?;
         let all_texts = [self.compose_texts(export, spec), texts.clone()].concat();
         let unset = unset_variables(&format!("{warnings}\n{more}"), &all_texts);
@@ -252,6 +256,7 @@ impl<'a> Resolver<'a> {
             linked: self.linked_paths(export, view),
             is_redirected: detour.is_taken(),
             hides_label_files: hides_label_files(&export.compose_text(&opened), view),
+            recipes,
             secrets: secrets::in_model(&model, &texts),
             unset: self.unset_uses(spec, &detour, view, &all_texts, &unset)?,
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
@@ -260,7 +265,7 @@ impl<'a> Resolver<'a> {
             decryption: String::new(),
             env_sha256: env.sha256().map(str::to_owned),
             // Last, because the other fields look up paths.
-            footprint: footprint::take(self.git, export, tree, spec, &mounted.all),
+            footprint: footprint::take(self.git, export, tree, spec, &whole),
             model,
         })
     }
@@ -383,6 +388,20 @@ impl<'a> Resolver<'a> {
     pub fn whole_export(&self) -> Result<&Export, Problem> {
         let export = self.export()?;
         self.with_repair(&mut || export.complete(self.git).map(|()| export))
+    }
+
+    /// Writes `paths` of the commit into the new folder `root`, as a clone has them. Unlike the
+    /// export, it has no untracked files.
+    ///
+    /// # Errors
+    /// As [`Export::prepare_mounts`] and [`git::write_out::write_out`].
+    pub fn write_out(&self, paths: &BTreeSet<String>, root: &Path) -> Result<(), Problem> {
+        let export = self.export()?;
+        let checked =
+            if paths.contains("") { export.top_level() } else { Vec::from_iter(paths.clone()) };
+        let remote = self.repository.map(|repository| repository.remote);
+        self.with_repair(&mut || export.prepare_mounts(self.git, remote, checked.iter()))?;
+        git::write_out::write_out(self.git, (self.tree(), export.listing()), paths, root)
     }
 
     /// As [`Export::widen`].

@@ -4,6 +4,7 @@
 mod applied;
 mod at_work;
 mod backoff;
+mod build;
 mod change;
 mod checks;
 mod comparison;
@@ -16,6 +17,7 @@ mod footprint;
 mod forward;
 mod handover;
 mod lease;
+mod meanwhile;
 mod outcome;
 mod own_url;
 pub mod pause;
@@ -55,6 +57,7 @@ use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::secrets::{self, RunSecrets};
 use crate::state::{Record, ServiceLock, commits, skipped};
 use crate::sys::child_record::ChildRecord;
+use build::Building;
 use checks::Checks;
 use plan::Plan;
 use progress::{Locks, Progress, Stage};
@@ -84,49 +87,59 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         let observation = settled::observe(scope, &mut target, record)?;
         // 4. Plan
         let plan = Plan::new(scope, target, observation, record)?;
-        handover::yield_to_provider(scope, &plan)?;
-        *run = Some(Progress::new(plan, record, withheld, report));
+        let building = Building::select(scope, &plan, record)?;
+        *run = Some(Progress::new(plan, building, record, withheld, report));
         return Ok(());
     };
     *stage = match stage {
-        // 5. Pull
+        // 5. Build
+        Stage::Build(building, meanwhile, inner) => {
+            if inner.is_some() || building.has_work() && meanwhile.needs_healing(scope, record) {
+                let healed = advance(scope.beside_build(), record, inner);
+                meanwhile.conclude(scope, healed, record)?;
+            }
+            building.advance(scope, plan, record, applied)?;
+            handover::yield_to_provider(scope, plan)?;
+            Stage::Pull(Box::default())
+        }
+        // 6. Pull
         Stage::Pull(pulling) => {
             pulling.advance(scope, plan, record, applied, report)?;
             Stage::Check(Locks::default())
         }
-        // 6. Preflight
+        // 7. Preflight
         Stage::Check(locks) => {
             let impossible = locks.negotiate(scope, plan, &applied.tried)?;
             *checks = Checks::new(scope, plan, record, &applied.tried, impossible, report);
-            // 7. Ask pre_script
+            // 8. Ask pre_script
             todo::ask_pre_script(scope, plan, checks, applied)?;
-            // 8. Move the files
+            // 9. Move the files
             let moved = files::move_for(scope, &plan.target, record, checks, applied)?;
             let todo = Todo::select(plan, checks, &moved, applied, report);
             Stage::apply_or_give_up(scope, plan, record, todo, applied)?
         }
-        // 9. Apply
+        // 10. Apply
         Stage::Apply(applying) => {
             applying.advance(scope, plan, record, applied, report)?;
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
-        // 10. Verify
+        // 11. Verify
         Stage::Verify(verifying) => {
             verifying.advance(scope, plan, record, checks, applied)?;
             Stage::record_or_roll_back(scope, plan, record, checks, applied)?
         }
-        // 11. Roll back
+        // 12. Roll back
         Stage::RollBack(turn, inner) => {
             let restored = advance(scope.for_rollback(), record, inner)?;
             Stage::CleanUp(Ok(turn.conclude(restored, record, applied, report)))
         }
-        // 12. Record
+        // 13. Record
         Stage::Record => {
             outcome::find_error(scope, plan, record, checks, applied, report)?;
             release::store(scope, plan, record, applied, report);
             Stage::CleanUp(Ok(outcome::result(plan, record, checks, applied, report)))
         }
-        // 13. Clean up
+        // 14. Clean up
         Stage::CleanUp(end) => Stage::Done(summary::finish(scope, plan, applied, end, report)),
         Stage::Done(_) => return Ok(()),
     };

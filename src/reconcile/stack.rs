@@ -1,5 +1,6 @@
 //! A resolved compose stack, and the desired state, policy and secrets derived from it.
 
+pub mod builds;
 pub mod containment;
 pub mod desired;
 pub mod policy;

@@ -3,6 +3,7 @@
 //! The record says which definition the containers were created from, as far as that can be found
 //! out. The planner then treats it like any other record.
 
+pub mod hand_built;
 mod likeness;
 pub mod origin;
 

@@ -8,6 +8,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::builds::Recipe;
 use super::footprint::Footprint;
 use crate::sys::fs::Stamp;
 
@@ -76,6 +77,9 @@ pub struct Resolved {
     /// True if the compose files name a `label_file` and the model does not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hides_label_files: bool,
+    /// The sources of each compose service that has a `build:` section.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub recipes: BTreeMap<String, Recipe>,
     /// The warnings that compose printed.
     pub warnings: Vec<String>,
     /// The unset variables that each compose service uses.

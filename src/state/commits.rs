@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use chrono::{DateTime, Utc};
+
 use super::dir::StateDir;
 use super::file;
 use crate::problem::Problem;
@@ -26,6 +28,11 @@ pub fn head(state: &StateDir) -> Option<(String, String)> {
 /// have been created from it.
 pub fn first_head(state: &StateDir) -> Option<String> {
     read_line(&state.root().join(FIRST_HEAD)).filter(|id| id.len() >= 40)
+}
+
+/// The time at which renew first ran.
+pub(crate) fn first_run(state: &StateDir) -> Option<DateTime<Utc>> {
+    state.root().join(FIRST_HEAD).metadata().and_then(|meta| meta.modified()).ok().map(Into::into)
 }
 
 /// Stores the new head if it changed, and `first` as the first head if there is none yet.

@@ -80,6 +80,11 @@ impl Delays {
         self.0.iter().find(|known| known.project == project && known.name == name)
     }
 
+    /// The back-offs of images.
+    pub(crate) fn of_images(&self) -> impl Iterator<Item = &Delay> {
+        self.0.iter().filter(|known| known.project.is_empty())
+    }
+
     /// Returns a note for each back-off that lasts at `now`.
     pub fn notes(&self, service: &str, now: DateTime<Utc>) -> Vec<String> {
         self.0.iter().filter(|known| known.lasts(now)).map(|known| known.note(service)).collect()
@@ -111,6 +116,11 @@ impl Delay {
             setup,
             awaits: None,
         }
+    }
+
+    /// The compose service, or the reference of the image.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
     }
 
     /// Returns true if the targets are equal, or either is unknown.

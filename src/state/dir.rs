@@ -146,6 +146,11 @@ impl StateDir {
         self.root.join("running").join("git~")
     }
 
+    /// The file that records the running build, of which there is one at most.
+    pub(crate) fn running_build(&self) -> PathBuf {
+        self.root.join("running").join("build~")
+    }
+
     /// The file with the applied model of one stack.
     pub fn model(&self, service: &str, stack: usize) -> PathBuf {
         self.models().join(format!("{service}.{stack}.json"))

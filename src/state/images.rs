@@ -7,6 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 
+use super::builds::BuiltImage;
 use super::file::is_zero;
 use super::projects::Projects;
 use crate::decide::backoff::STALE;
@@ -15,7 +16,7 @@ use crate::decide::plan::ServiceKey;
 /// The image bookkeeping of one service.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Images {
-    /// Images that renew brought to this host, by id, with the references it pulled. No other
+    /// Images that renew pulled or built, by id, with the references that it gave them. No other
     /// image is ever removed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pulled: BTreeMap<String, BTreeSet<String>>,
@@ -29,6 +30,12 @@ pub struct Images {
     /// The last pull of each reference whose next pull has to wait.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fetched: BTreeMap<String, LastPull>,
+    /// The built images of each reference, the newest last.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub built: BTreeMap<String, Vec<BuiltImage>>,
+    /// The private names that builds may have left. Written before a build begins.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub private: BTreeSet<String>,
 }
 
 /// A pull that delays the next one: `pull_policy` sets a period, or the pull did not bring the
@@ -92,6 +99,20 @@ impl Images {
             && self.previous.is_empty()
             && self.retained.is_empty()
             && self.fetched.is_empty()
+            && self.built.is_empty()
+            && self.private.is_empty()
+    }
+
+    /// The sources of an image that was built for a reference.
+    pub(crate) fn build_of(&self, reference: &str, id: &str) -> Option<&BuiltImage> {
+        self.built.get(reference)?.iter().find(|built| built.id == id)
+    }
+
+    /// Records the newest build of a reference, in place of an earlier one with the same result.
+    pub(crate) fn record_build(&mut self, reference: &str, image: BuiltImage) {
+        let all = self.built.entry(reference.to_owned()).or_default();
+        all.retain(|earlier| earlier.id != image.id);
+        all.push(image);
     }
 
     /// Records the images that no longer run, at most `n_kept` per compose service. A service that

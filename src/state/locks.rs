@@ -56,6 +56,18 @@ impl StateDir {
             .map_err(|error| busy(service, &error))
     }
 
+    /// Takes the lock that allows one build at a time. Returns `None` if it is taken.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub(crate) fn lock_builder(&self) -> Result<Option<Lock>, Problem> {
+        // No service has such a name.
+        match Lock::try_take(&self.root().join("locks").join("build~")) {
+            Err(LockError::Busy(_)) => Ok(None),
+            taken => taken.map(Some).map_err(|error| busy("the builder", &error)),
+        }
+    }
+
     /// Takes the lock of a compose project, which services may share. Two compose processes at once
     /// would both create its networks (the engine accepts a name twice), and take each other's
     /// half-created containers for leftovers.

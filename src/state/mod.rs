@@ -4,6 +4,7 @@
 pub mod anchors;
 mod attempt;
 pub mod backup;
+mod builds;
 mod cache;
 mod checksum;
 pub mod clean_tree;
@@ -48,6 +49,7 @@ mod stored_key;
 mod unchecked_images;
 
 pub use attempt::Attempt;
+pub use builds::{BuildParts, BuiltImage, Recipe};
 pub use cache::{Resolved, UnsetVariable};
 pub use delays::{Awaited, Delay, DelayKey, Delays};
 pub use dir::{STACKS_MAX, StateDir};

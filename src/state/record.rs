@@ -247,6 +247,15 @@ mod tests {
     }
 
     #[test]
+    fn builds_are_part_of_the_first_format() {
+        let golden = include_str!("../../tests/golden/service-record-v1-built.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        let built = record.images.build_of("shop-web", "sha256:aa").unwrap();
+        assert_eq!((&*built.parts["context"], built.bases["alpine:3"].len()), ("c0", 2));
+        assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
+    }
+
+    #[test]
     fn the_env_file_of_a_service_is_part_of_the_first_format() {
         let old = Record::parse(GOLDEN.as_bytes(), Path::new("golden")).unwrap();
         assert_eq!(old.memory().projects["shop"].services["web"].env, None, "not known");

@@ -16,6 +16,7 @@ use crate::sys::pipes::{Pipes, STDOUT_BYTES_MAX};
 use crate::sys::spool;
 
 pub mod attached;
+pub(crate) mod background;
 pub mod detached;
 pub mod helper;
 mod job;
@@ -131,6 +132,13 @@ impl SystemExec {
 
 impl Exec for SystemExec {
     fn run(&self, job: &Job) -> Result<Done, ExecError> {
+        self.run_and_tell(job, &|_| ())
+    }
+}
+
+impl SystemExec {
+    /// As [`Exec::run`], and passes standard error to `tell` as it arrives.
+    fn run_and_tell(&self, job: &Job, tell: &dyn Fn(&[u8])) -> Result<Done, ExecError> {
         if self.cancel.is_set() {
             return Err(ExecError::Cancelled);
         }
@@ -152,7 +160,7 @@ impl Exec for SystemExec {
         if let Some(path) = &job.record {
             ChildRecord::of(pgid).write(path);
         }
-        let outcome = attend(child, pgid, job, &self.cancel);
+        let outcome = attend(child, pgid, job, &self.cancel, tell);
         // Whatever the child left in its group would otherwise outlive us unseen.
         let _ = kill_process_group(pgid, Signal::KILL);
         // A killed child may have left files behind. Its record stays, to show when it started.
@@ -219,7 +227,13 @@ enum Sent {
 
 /// Feeds and drains the child until it has ended, was cancelled, or ran out of time. One that even
 /// KILL does not end (it hangs in the kernel) is given up.
-fn attend(mut child: Child, pgid: Pid, job: &Job, cancel: &Cancel) -> Result<Done, ExecError> {
+fn attend(
+    mut child: Child,
+    pgid: Pid,
+    job: &Job,
+    cancel: &Cancel,
+    tell: &dyn Fn(&[u8]),
+) -> Result<Done, ExecError> {
     let mut pipes = Pipes::take(&mut child, job.stdin.as_deref())
         .map_err(|e| ExecError::Io(job.program.clone(), e))?;
     let mut end = now() + job.deadline;
@@ -228,6 +242,7 @@ fn attend(mut child: Child, pgid: Pid, job: &Job, cancel: &Cancel) -> Result<Don
     let mut sent = Sent::Nothing;
     let status = loop {
         let waited = pipes.turn(POLL_INTERVAL);
+        tell(pipes.take_news());
         let instant = now();
         if let Err(cause) = waited {
             why_ended = Some(match cause.kind() {

@@ -22,6 +22,8 @@ pub struct Pipes {
     pub stdout: Vec<u8>,
     /// The tail of standard error.
     pub stderr: Vec<u8>,
+    /// The number of bytes at the end of `stderr` that [`Pipes::take_news`] has not returned.
+    n_new: usize,
     /// Turns since there was nothing left to poll.
     idle_turns: u32,
 }
@@ -39,6 +41,7 @@ impl Pipes {
             err: child.stderr.take(),
             stdout: Vec::new(),
             stderr: Vec::new(),
+            n_new: 0,
             idle_turns: 0,
         };
         if let Some(to) = &pipes.to {
@@ -50,6 +53,11 @@ impl Pipes {
     /// Returns true if both output pipes are closed.
     pub fn all_closed(&self) -> bool {
         self.out.is_none() && self.err.is_none()
+    }
+
+    /// The standard error since the last call.
+    pub(crate) fn take_news(&mut self) -> &[u8] {
+        &self.stderr[self.stderr.len().saturating_sub(std::mem::take(&mut self.n_new))..]
     }
 
     /// Closes all three pipes.
@@ -89,7 +97,10 @@ impl Pipes {
         if err && let Some(pipe) = &mut self.err {
             match pipe.read(&mut chunk)? {
                 0 => self.err = None,
-                n => self.stderr.extend_from_slice(&chunk[..n]),
+                n => {
+                    self.stderr.extend_from_slice(&chunk[..n]);
+                    self.n_new += n;
+                }
             }
             if self.stderr.len() > 2 * STDERR_BYTES_KEPT {
                 let cut = self.stderr.len() - STDERR_BYTES_KEPT;

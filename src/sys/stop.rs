@@ -47,6 +47,12 @@ impl Stop {
         !self.cancel.is_set()
     }
 
+    /// Ends the change of the present piece of work, which goes on with something that a stop cancels.
+    pub(crate) fn end_change(&self) {
+        let n_others = locked(&self.state).n_others;
+        self.switch(false, n_others);
+    }
+
     /// Returns true if the present piece of work has begun a change.
     pub fn is_changing(&self) -> bool {
         locked(&self.state).changing

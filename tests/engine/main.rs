@@ -15,6 +15,11 @@
 mod support;
 
 mod api;
+mod build {
+    pub mod main_cases;
+    #[allow(dead_code, reason = "as above")]
+    pub mod shop;
+}
 mod change {
     pub mod files;
     pub mod folders;

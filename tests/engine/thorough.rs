@@ -13,6 +13,15 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod build {
+    pub mod failures;
+    pub mod keys;
+    pub mod killed;
+    pub mod meanwhile;
+    #[allow(dead_code, reason = "as above")]
+    pub mod shop;
+    pub mod sources;
+}
 mod change {
     pub mod commits;
     pub mod compose_services;

@@ -63,6 +63,9 @@ pub struct Action {
     pub action: String,
     /// Whether an image is pulled for it.
     pub pull: bool,
+    /// Whether an image has yet to be built for it.
+    #[serde(default)]
+    pub build: bool,
     /// Why.
     pub reason: String,
 }
@@ -212,7 +215,8 @@ impl Sandbox {
     }
 }
 
-/// Compares a plan with its sync. They must agree, except that a pull may change nothing.
+/// Compares a plan with its sync. They must agree, except that a pull or a build may change
+/// nothing.
 fn compare(plan: &Document, sync: &Document) -> Result<(), String> {
     let names = |document: &Document| -> Vec<String> {
         document.services.iter().map(|service| service.name.clone()).collect()
@@ -235,11 +239,11 @@ fn compare(plan: &Document, sync: &Document) -> Result<(), String> {
         }
         for (one, other) in left.iter().zip(&right) {
             // Only the pull finds out that a registry is unreachable.
-            let unchanged_pull = one.pull
+            let unchanged_pull = (one.pull || one.build)
                 && one.compose_service == other.compose_service
                 && other.action == "none"
                 && ["settled", "blocked"].contains(&other.reason.as_str());
-            if one != other && !unchanged_pull {
+            if (Action { build: false, ..one.clone() }) != *other && !unchanged_pull {
                 return Err(format!("planned {one:?}\ndid     {other:?}"));
             }
         }

@@ -76,8 +76,11 @@ networks=$(docker network ls -q --filter "name=$id")
 [ -z "$networks" ] || docker network rm $networks
 volumes=$(docker volume ls -q --filter "name=$id")
 [ -z "$volumes" ] || docker volume rm $volumes
-images=$(docker images -aq --filter "label=$label=$id" | sort -u)
-[ -z "$images" ] || docker rmi -f $images
+# A base image can go only after the images that the classic builder has made from it.
+for round in built bases; do
+    images=$(docker images -aq --filter "label=$label=$id" | sort -u)
+    [ -z "$images" ] || docker rmi -f $images
+done
 rm -rf "$root"
 "#;
 

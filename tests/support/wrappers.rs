@@ -56,6 +56,11 @@ impl Wrappers {
         fs::write(wrappers.docker_config.join("config.json"), "{}").expect("a file");
         wrappers.write(&wrappers.bin_dir.join("docker"), "docker", &wrappers.docker);
         wrappers.write(&plugins.join("docker-compose"), "compose", &wrappers.compose);
+        // A compose of `scripts/matrix` has its buildx beside it.
+        let buildx = wrappers.compose.with_file_name("docker-buildx");
+        if buildx.is_file() {
+            wrappers.write(&plugins.join("docker-buildx"), "buildx", &buildx);
+        }
         wrappers
     }
 

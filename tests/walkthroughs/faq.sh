@@ -23,7 +23,7 @@ for version in 1 2; do
     push
     quiet_daemon
     renew sync
-    [ $version = 2 ] || shows needs_build renew plan
+    shows needs_build renew plan
     step faq/does-renew-build-images.1
     shows BUILT=$version docker exec shop-app-1 env
 done

@@ -64,8 +64,11 @@ fn page(
         list("Can wait:\n", Tone::Waiting, &later, screen),
         list("Needs a human:\n", Tone::Bad, &urgent, screen),
     ];
+    let last_runs = status.services.iter().filter_map(|service| service.history.last.as_ref());
+    let awaits_build =
+        last_runs.flat_map(|last| &last.waits).any(|it| it.reason == Known(Reason::NeedsBuild));
     // This is only certain if all state could be read.
-    if status.needs_human.is_empty() && status.problems.is_empty() {
+    if status.needs_human.is_empty() && status.problems.is_empty() && !awaits_build {
         parts.push(screen.paint("Nothing needs a human.\n", Tone::Good));
     }
     parts.retain(|part| !part.is_empty());

@@ -254,6 +254,8 @@ choices! {
         Gpus = "gpus",
         /// The scripts of the service, which run on the host.
         Scripts = "scripts",
+        /// Building images, which can have any name.
+        Build = "build",
     }
 }
 

@@ -1,6 +1,7 @@
 //! The output of the planner: one action per compose service, with its reason. Plain values.
 
 use super::key::ServiceKey;
+use super::policy::Builder;
 use crate::decide::named::named_enum;
 
 /// One decision about one compose service.
@@ -12,7 +13,7 @@ pub struct Action {
     pub compose_service: String,
     /// The step to take.
     pub step: Step,
-    /// True if the image has to be pulled first.
+    /// True if the image has to be pulled or built first.
     pub pull: bool,
     /// The reason for the step.
     pub reason: Reason,
@@ -46,6 +47,16 @@ impl Action {
             Step::Start => self.containers.is_empty(),
             Step::Remove | Step::Signal | Step::Nothing => false,
         }
+    }
+
+    /// Returns true if renew has to build its image first.
+    pub(crate) fn builds(&self) -> bool {
+        self.pull && self.image.builder == Builder::Renew
+    }
+
+    /// Returns true if its image has to come from a registry first.
+    pub(crate) fn pulls(&self) -> bool {
+        self.pull && !self.builds()
     }
 
     /// Returns true if it only starts existing containers.
@@ -90,6 +101,8 @@ pub struct ImagePair {
     pub running: Option<String>,
     /// Reference in the compose file.
     pub declared: Option<String>,
+    /// The one who builds the declared image.
+    pub builder: Builder,
 }
 
 named_enum! {
@@ -113,6 +126,8 @@ named_enum! {
     pub enum Reason {
         /// The container runs another image than the reference resolves to.
         Image = "image",
+        /// The sources of an image that renew builds changed.
+        Build = "build",
         /// The secret env file changed.
         Env = "env",
         /// The definition changed.
@@ -137,7 +152,7 @@ named_enum! {
         Unknown = "unknown",
         /// A one-shot that exited 0.
         Completed = "completed",
-        /// The image must be built, which renew never does.
+        /// A person has to build the image.
         NeedsBuild = "needs_build",
         /// An operator ran `docker pause` or `renew rollback`.
         Held = "held",
@@ -220,6 +235,7 @@ impl Reason {
         match self {
             Reason::Refused | Reason::Deferred | Reason::Held | Reason::Unverified => true,
             Reason::Image
+            | Reason::Build
             | Reason::Env
             | Reason::Config
             | Reason::Files
@@ -252,9 +268,12 @@ impl Reason {
 
     fn group(self) -> Group {
         match self {
-            Reason::Image | Reason::Env | Reason::Config | Reason::Files | Reason::Orphan => {
-                Group::Drift
-            }
+            Reason::Image
+            | Reason::Build
+            | Reason::Env
+            | Reason::Config
+            | Reason::Files
+            | Reason::Orphan => Group::Drift,
             Reason::Unhealthy | Reason::Dependent => Group::Repair,
             Reason::Missing | Reason::Stopped => Group::Down,
             Reason::Settled | Reason::Adopted | Reason::Unknown => Group::InSync,

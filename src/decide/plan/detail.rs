@@ -10,6 +10,8 @@ pub enum DetailKind<'d> {
     RecreatedOutside,
     /// The container lost networks. The value is the rest of the detail, which names them.
     Disconnected(&'d str),
+    /// The image was built again for its base images alone.
+    NewBase,
     /// Any other action.
     Other,
 }
@@ -22,6 +24,10 @@ impl DetailKind<'_> {
         }
         if detail.starts_with(RECREATED_OUTSIDE) {
             return DetailKind::RecreatedOutside;
+        }
+        // Base images come last in the list.
+        if detail.strip_prefix(NEW_SOURCES).is_some_and(|list| list.starts_with(BASE_IMAGE)) {
+            return DetailKind::NewBase;
         }
         detail.strip_prefix(CUT_OFF).map_or(DetailKind::Other, DetailKind::Disconnected)
     }
@@ -47,6 +53,10 @@ const FORMER_BACK: &[&str] = &["back to what is in force", "back to the running 
 pub const RECREATED_OUTSIDE: &str = "recreated outside renew";
 /// The start of a detail of kind [`DetailKind::Disconnected`].
 pub const CUT_OFF: &str = "is not in its ";
+/// The text before the list of the sources for which an image is built again.
+pub const NEW_SOURCES: &str = "new sources: ";
+/// The text before the name of a base image in that list.
+pub const BASE_IMAGE: &str = "the base image ";
 /// The text before the list of changed keys.
 pub const CHANGED: &str = "; changed: ";
 

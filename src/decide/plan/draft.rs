@@ -66,7 +66,7 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
             pull: false,
             reason: if renamed.is_some() { Reason::Config } else { Reason::Orphan },
             detail,
-            image: ImagePair { running: Some(container.image_id.clone()), declared: None },
+            image: ImagePair { running: Some(container.image_id.clone()), ..ImagePair::default() },
             containers: all.iter().map(|c| c.id.clone()).collect(),
         };
         if step == Step::Remove && observed.suspended_by(&key) == Some(StopTool::Backup) {

@@ -10,7 +10,7 @@ use super::types::{
     ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Lifetime, Memory,
     Observed, Registry, ServiceMemory,
 };
-use super::{files, limits};
+use super::{build, files, limits};
 
 /// The action of one compose service, without regard to the others.
 pub fn action_for(
@@ -39,16 +39,18 @@ pub fn action_for(
             .unwrap_or_else(|| no_step(service, past, &image, &containers))
     };
     let decision = decision.with_origin(past);
+    let may_fetch = service.policy.fetch != Fetch::Never || image.awaits_build(service);
     let action = Action {
         project: key.project.clone(),
         compose_service: key.service.clone(),
         step: decision.step,
-        pull: decision.pull && service.policy.fetch != Fetch::Never,
+        pull: decision.pull && may_fetch,
         reason: decision.reason,
         detail: decision.detail,
         image: ImagePair {
             running: containers.first().map(|c| c.image_id.clone()),
             declared: Some(service.image.clone()),
+            builder: service.policy.builder,
         },
         containers: decision.containers,
     };
@@ -62,6 +64,9 @@ fn absent(service: &DesiredService, image: &ImageFact) -> Decision {
     if service.replicas == 0 {
         return Decision::new(Step::Nothing, Reason::Settled, "scaled to 0");
     }
+    if image.awaits_build(service) {
+        return Decision::new(Step::Start, Reason::Missing, "no container").pulling(true);
+    }
     if image.local_id.is_none() && service.build {
         return needs_build(service);
     }
@@ -72,7 +77,7 @@ fn absent(service: &DesiredService, image: &ImageFact) -> Decision {
 
 fn needs_build(service: &DesiredService) -> Decision {
     let detail = format!(
-        "{} is not on this host and renew never builds: run `docker compose build`",
+        "{} is not on this host: run `docker compose build`, or set \"build\": true",
         service.image
     );
     Decision::new(Step::Nothing, Reason::NeedsBuild, detail)
@@ -143,6 +148,13 @@ fn image_drift(
     containers: &[&ContainerFact],
     image: &ImageFact,
 ) -> Option<Decision> {
+    let is_stale = |c: &&&ContainerFact| {
+        Some(&c.image_id) != image.local_id.as_ref() && !image.aliases.contains(&c.image_id)
+    };
+    let stale = containers.iter().filter(is_stale).count();
+    if let Some(rebuilt) = image.build_for(service).and_then(|it| build::drift(it, stale > 0)) {
+        return Some(rebuilt);
+    }
     match (&image.local_id, &image.registry) {
         (None, _) if service.build => None,
         (None, _) => {
@@ -153,11 +165,7 @@ fn image_drift(
             let detail = format!("the registry has another image for {}", service.image);
             Some(Decision::new(Step::Recreate, Reason::Image, detail).pulling(true))
         }
-        (Some(id), _) => {
-            let stale = containers
-                .iter()
-                .filter(|c| c.image_id != *id && !image.aliases.contains(&c.image_id))
-                .count();
+        (Some(_), _) => {
             let detail = match containers.len() {
                 1 => format!("{} is another image than the one that runs", service.image),
                 n => format!("{stale} of {n} containers do not run {}", service.image),

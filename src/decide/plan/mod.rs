@@ -2,6 +2,7 @@
 //! runs again after every effect, so a crash at any point needs no recovery of its own.
 
 mod action;
+mod build;
 mod decision;
 mod dependents;
 mod detail;
@@ -24,9 +25,10 @@ mod waits;
 mod tests;
 
 pub use action::{Action, ImagePair, Reason, Step};
+pub(crate) use build::mark_unbuilt;
 pub use dependents::{settle, together};
-pub(crate) use detail::awaits_start;
 pub use detail::{BACK, DetailKind, changed_keys_in};
+pub(crate) use detail::{BASE_IMAGE, awaits_start};
 pub use draft::wanted;
 pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
@@ -35,13 +37,13 @@ pub use key::ServiceKey;
 pub(crate) use leaving::Leaving;
 pub use limits::blocked;
 pub use mounts::{Mount, MountSource, Mounts};
-pub use policy::{Changes, EnvRestart, Fetch, FilesAction, Heal, Policy, RecreateOn};
+pub use policy::{Builder, Changes, EnvRestart, Fetch, FilesAction, Heal, Policy, RecreateOn};
 pub use sharing::{Join, Joined, Parent, Shared, Tie};
 pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
-    Blanks, ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack,
-    ImageFact, Lifetime, Memory, Observed, Orphans, ProjectMemory, Registry, Renamed,
+    Blanks, BuildFact, ContainerFact, ContainerState, Definition, Desired, DesiredService,
+    DesiredStack, ImageFact, Lifetime, Memory, Observed, Orphans, ProjectMemory, Registry, Renamed,
     ServiceMemory,
 };
 pub use waits::{HealingPlan, Wait, Waits, at_rest, is_change, put_off, resting};

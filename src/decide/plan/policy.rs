@@ -22,6 +22,8 @@ pub struct Policy {
     pub changes: Changes,
     /// The rule for pulling its image.
     pub fetch: Fetch,
+    /// The one who builds its image.
+    pub builder: Builder,
     /// The host privileges it requests beyond those allowed. With any, it is not created.
     pub beyond: Vec<String>,
     /// The directories of renew that it could write. With any, creating it needs `renew accept`.
@@ -89,6 +91,16 @@ impl Fetch {
     pub fn follows(self) -> bool {
         matches!(self, Fetch::Follow | Fetch::Every(_))
     }
+}
+
+/// The one who builds the image of a compose service.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Builder {
+    /// A person, or nobody.
+    #[default]
+    Operator,
+    /// renew, from the target commit.
+    Renew,
 }
 
 /// The response to a changed mounted file.

@@ -367,6 +367,23 @@ pub struct ImageFact {
     pub volumes: Option<BTreeSet<String>>,
     /// The `VOLUME` paths of the other images that it is to replace, by compose service.
     pub replaced_volumes: BTreeMap<ServiceKey, BTreeSet<String>>,
+    /// The comparison with its sources, if a `build:` section makes it.
+    pub build: Option<BuildFact>,
+    /// True if the reference names `local_id` only once the apply step has moved the tag.
+    pub is_untagged: bool,
+}
+
+/// An image with a `build:` section, compared with its sources.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BuildFact {
+    /// Hash of the section, the contexts, the Dockerfile and the base images.
+    pub key: String,
+    /// The image that was built for this key. It may have been removed since.
+    pub image_id: Option<String>,
+    /// True if this host has no image for this key.
+    pub is_due: bool,
+    /// The sources that differ from those of the running image, for people.
+    pub changes: Vec<String>,
 }
 
 /// The result of comparing a tag in the registry with the local image.

@@ -150,6 +150,25 @@ impl Engine {
         }
     }
 
+    /// Gives an image a name, which another image loses.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub(crate) fn tag_image(&self, id: &str, name: &Named) -> Result<(), EngineError> {
+        let (repository, tag) = (escape(&name.familiar_name()), escape(name.target()));
+        let path = format!("/images/{}/tag?repo={repository}&tag={tag}", escape_path(id));
+        self.change(Method::Post, &path, Duration::ZERO)
+    }
+
+    /// The time at which an image last got a name, even one that it had.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub(crate) fn tagged_at(&self, id: &str) -> Result<Option<DateTime<Utc>>, EngineError> {
+        let image = self.read_optional::<Value>(&format!("/images/{}/json", escape_path(id)))?;
+        Ok(image.and_then(|image| image["Metadata"]["LastTagTime"].as_str()?.parse().ok()))
+    }
+
     /// Removes one name of an image, and the image with its last name or by its id. Never uses
     /// force, so an image that a container uses stays.
     ///

@@ -46,8 +46,9 @@ pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Existing {
         return Existing::Keep;
     }
     match action.reason {
-        Reason::Image if only_image => Existing::Compare,
+        Reason::Image | Reason::Build if only_image => Existing::Compare,
         Reason::Image
+        | Reason::Build
         | Reason::Env
         | Reason::Config
         | Reason::Files

@@ -1,4 +1,4 @@
-//! Refuses pulls that would leave less than `disk_floor` on docker's disk. Never frees space.
+//! Refuses pulls and builds that would leave less than `disk_floor` on docker's disk. Never frees space.
 
 use std::path::Path;
 
@@ -11,6 +11,10 @@ use crate::reconcile::context::Context;
 /// An upper bound for the size of an image. With this much to spare the registry is not asked for
 /// the size, because docker.io counts every such request as a pull.
 const PULL_BYTES_MAX: u64 = 64 << 30;
+
+/// The resolution for a disk that is below its floor.
+const FREE_SPACE: &str = "see what takes the space with `docker system df` and free some \
+                          (`docker image prune`, `docker builder prune`), or lower disk_floor";
 
 /// Checks that there is room to pull an image. Passes if docker's root directory is not visible.
 ///
@@ -27,12 +31,24 @@ pub fn check_room(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
         refused_size(free, floor, || clients.pull_size(image), || clients.missing_size(image));
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
-    Err(Problem::engine(
-        Cause::DiskLow,
-        refusal_message(image, root, pull, floor),
-        "see what takes the space with `docker system df` and free some \
-         (`docker image prune`, `docker builder prune`), or lower disk_floor",
-    ))
+    Err(Problem::engine(Cause::DiskLow, refusal_message(image, root, pull, floor), FREE_SPACE))
+}
+
+/// Checks that there is room to begin a build, whose size nobody knows.
+///
+/// # Errors
+/// `disk_low`, when less than `disk_floor` is left.
+pub(super) fn check_floor(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
+    let floor = cx.config.disk_floor_bytes;
+    let Some(root) = cx.clients.info().map(|info| &info.root_dir) else { return Ok(()) };
+    if !crate::sys::fs::free_bytes(Path::new(root)).is_ok_and(|free| free < floor) {
+        return Ok(());
+    }
+    let message = format!(
+        "{image} is not built: {root} has less free than disk_floor, which is {}",
+        bytes(floor)
+    );
+    Err(Problem::engine(Cause::DiskLow, message, FREE_SPACE))
 }
 
 /// The size of a pull and the space above `disk_floor`, in bytes. The size is 0 if it is unknown,

@@ -1,4 +1,4 @@
-//! Removes images that renew pulled and that nothing needs any more.
+//! Removes images that renew pulled or built and that nothing needs any more.
 //! Never removes an image that somebody else pulled, and never uses force.
 
 use std::collections::BTreeSet;
@@ -33,13 +33,18 @@ impl ImagesBeforePull {
         failed: &UnavailableImages,
         after: &Observation,
     ) {
-        let Some(before) = &self.0 else { return };
         for name in images_to_pull(actions) {
             let fact = after.observed.images.get(name).filter(|_| !failed.contains_key(name));
             let Some(id) = fact.and_then(|fact| fact.local_id.as_ref()) else { continue };
-            if !before.contains(&ImageId(id.clone())) || images.pulled.contains_key(id) {
-                images.pulled.entry(id.clone()).or_default().extend(listed(name));
-            }
+            self.record_one(images, name, id);
+        }
+    }
+
+    /// Records an image that renew has fetched under a name, unless somebody else had it before.
+    pub fn record_one(&self, images: &mut Images, name: &str, id: &str) {
+        let Some(before) = &self.0 else { return };
+        if !before.contains(&ImageId(id.to_owned())) || images.pulled.contains_key(id) {
+            images.pulled.entry(id.to_owned()).or_default().extend(listed(name));
         }
     }
 }
@@ -156,7 +161,7 @@ fn try_remove(engine: &Engine, image: &Image) -> Result<bool, Problem> {
 }
 
 /// A reference as the engine lists it.
-fn listed(reference: &str) -> Option<String> {
+pub fn listed(reference: &str) -> Option<String> {
     Reference::parse(reference).ok()?.named().map(Named::listed)
 }
 

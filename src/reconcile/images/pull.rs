@@ -1,6 +1,6 @@
 //! Pulls the images of a run one at a time. A failed pull does not cancel the others.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::disk_space::{add_disk_details, check_room, size_and_spare};
@@ -48,7 +48,12 @@ struct Running {
 impl Pulls {
     /// Lists the images that the actions need, except those that have `failed` already.
     pub fn new(actions: &[Action], failed: UnavailableImages) -> Pulls {
-        let wanted = images_to_pull(actions).into_iter().filter(|it| !failed.contains_key(*it));
+        Pulls::of(images_to_pull(actions), failed)
+    }
+
+    /// Lists the `references`, except those that have `failed` already.
+    pub fn of(references: BTreeSet<&String>, failed: UnavailableImages) -> Pulls {
+        let wanted = references.into_iter().filter(|it| !failed.contains_key(*it));
         Pulls { wanted: wanted.cloned().collect(), present: PullState::NotBegun, failed }
     }
 
@@ -152,7 +157,11 @@ impl Running {
     }
 }
 
-fn local_id(clients: &Clients<'_>, reference: &str) -> Result<Option<ImageId>, Problem> {
+/// The id of the image that a reference names now.
+///
+/// # Errors
+/// Fails if the reference is not valid, or the engine does not answer.
+pub fn local_id(clients: &Clients<'_>, reference: &str) -> Result<Option<ImageId>, Problem> {
     Ok(clients.engine()?.image(&parse(reference)?)?.map(|image| image.id))
 }
 

@@ -88,7 +88,8 @@ pub fn add_image_volumes(
                 fact.replaced_volumes.insert(key, volumes);
             }
             if fact.volumes.is_none() && (has_undeclared || !fact.replaced_volumes.is_empty()) {
-                fact.volumes = volumes_of(clients, &service.image)?;
+                fact.volumes =
+                    volumes_of(clients, if fact.is_untagged { new_id } else { &service.image })?;
             }
         }
     }

@@ -1,12 +1,15 @@
 //! The options with which a person runs compose on a service's files in the working tree. Fetches
 //! nothing.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use crate::config::{Config, Service};
 use crate::docker::compose::Scope;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::images::pull::local_id;
+use crate::reconcile::images::tags::tag;
 use crate::reconcile::model::{Model, variables};
 use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
@@ -15,7 +18,7 @@ use crate::reconcile::resolve::spec::{StackSpec, scope_in_tree};
 use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::source::open::open;
 use crate::reconcile::source::target;
-use crate::state::{Resolved, StateDir};
+use crate::state::{Record, Resolved, StateDir};
 use crate::sys;
 use crate::sys::exec::attached::MemoryFile;
 use crate::sys::files::Files;
@@ -65,6 +68,24 @@ impl ByHand {
             by_hand.decrypt(service, &env, &resolver, clients)?;
         }
         Ok(by_hand)
+    }
+
+    /// Lets the next run see that the compose `arguments` have built images. It goes by the time at
+    /// which an image got its name, and older engines do not set that for a build from the cache.
+    pub(crate) fn note_builds(clients: &Clients<'_>, record: &Record, arguments: &[OsString]) {
+        let has = |word: &str| arguments.iter().any(|argument| argument == word);
+        if !has("build") && !has("--build") || ["--dry-run", "--help", "-h"].into_iter().any(has) {
+            return;
+        }
+        let names_some = record.services().any(|(key, _)| has(&key.service));
+        for (_, past) in record.services().filter(|(key, _)| !names_some || has(&key.service)) {
+            if record.images.built.contains_key(&past.image)
+                && let Ok(Some(id)) = local_id(clients, &past.image)
+                && let Err(problem) = tag(clients, id.as_str(), &past.image)
+            {
+                log::debug!("{problem}");
+            }
+        }
     }
 
     /// Gives compose the resolved model of each stack that has encrypted files, since it would read

@@ -151,6 +151,7 @@ fn resolution(reason: Reason) -> &'static str {
         | Reason::Quarantined
         | Reason::Refused => FIX_THE_OTHER,
         Reason::Image
+        | Reason::Build
         | Reason::Env
         | Reason::Config
         | Reason::Files

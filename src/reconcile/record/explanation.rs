@@ -53,6 +53,9 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
                 false => format!("the tag means another image on this host: {image}"),
             })
         }
+        Reason::Build if kind == DetailKind::NewBase => {
+            Some(format!("{name} was built again; {}", action.detail))
+        }
         Reason::Env => Some("rotated: the env file was given other content".to_owned()),
         Reason::Config if kind == DetailKind::RecreatedOutside => {
             Some(format!("somebody else recreated {name} with another definition"))
@@ -68,11 +71,15 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
         Reason::Unhealthy => Some(format!("healed: the health check of {name} failed")),
         Reason::Dependent => Some(match kind {
             DetailKind::Disconnected(network) => format!("healed: {name} was not in its {network}"),
-            DetailKind::WentBack | DetailKind::RecreatedOutside | DetailKind::Other => {
+            DetailKind::WentBack
+            | DetailKind::RecreatedOutside
+            | DetailKind::NewBase
+            | DetailKind::Other => {
                 format!("{name} depends on a container that changed")
             }
         }),
         Reason::Image
+        | Reason::Build
         | Reason::Config
         | Reason::Files
         | Reason::Missing
@@ -120,7 +127,7 @@ mod tests {
             pull,
             reason,
             detail: detail.to_owned(),
-            image: ImagePair { running: None, declared: Some(declared.to_owned()) },
+            image: ImagePair { declared: Some(declared.to_owned()), ..ImagePair::default() },
             containers: Vec::new(),
         };
         for (action, moved, by_commit, words) in [
@@ -160,7 +167,7 @@ mod tests {
             pull: false,
             reason,
             detail: detail.to_owned(),
-            image: ImagePair { running: running.map(str::to_owned), declared: None },
+            image: ImagePair { running: running.map(str::to_owned), ..ImagePair::default() },
             containers: Vec::new(),
         };
         let (one_of_two, none) = ("1 of 2 containers", "no container");

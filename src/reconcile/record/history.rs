@@ -35,7 +35,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         result: Known(at_rest(result)),
         error: report.error.as_ref().map(StoredProblem::from),
         gate: Known(report.gate),
-        waits: report.actions.iter().filter_map(pending).chain(undecided(report)).collect(),
+        waits: report.actions.iter().filter_map(pending).chain(beside_actions(report)).collect(),
         since: cx.clients.clock.now(),
         until: None,
     };
@@ -118,12 +118,15 @@ fn pending(action: &Action) -> Option<PendingService> {
     })
 }
 
-/// The history's entries for the changes that are left running without a verdict.
-fn undecided(report: &ServiceReport) -> impl Iterator<Item = PendingService> {
-    report.undecided.iter().map(|(key, why)| PendingService {
+/// The history's entries for the changes that are left running without a verdict, and for the
+/// builds that no action names as its reason.
+fn beside_actions(report: &ServiceReport) -> impl Iterator<Item = PendingService> {
+    let undecided = report.undecided.iter().map(|entry| (Reason::Unverified, entry));
+    let unbuilt = report.unbuilt.iter().map(|entry| (Reason::NeedsBuild, entry));
+    undecided.chain(unbuilt).map(|(reason, (key, why))| PendingService {
         project: key.project.clone(),
         compose_service: key.service.clone(),
-        reason: Known(Reason::Unverified),
+        reason: Known(reason),
         detail: why.clone(),
     })
 }

@@ -124,6 +124,11 @@ impl Export {
         &self.root
     }
 
+    /// The tree object of the commit.
+    pub fn tree(&self) -> &str {
+        &self.commit.tree
+    }
+
     /// The folders around the export.
     pub fn surroundings(&self) -> &Surroundings {
         &self.surroundings

@@ -10,8 +10,8 @@ use crate::key_text::KeyText;
 use crate::state::Footprint;
 use crate::sys::sha256::sha256;
 
-/// The footprint of the stack that was just resolved in the `export` of `tree`. Its containers get
-/// the `mounted` paths.
+/// The footprint of the stack that was just resolved in the `export` of `tree`. Its containers and
+/// its builds get the `mounted` paths.
 pub fn take(
     git: &Git<'_>,
     export: &Export,

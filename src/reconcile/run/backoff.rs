@@ -1,4 +1,4 @@
-//! The back-off for pulls and compose services that fail again and again. Another target is tried
+//! The back-off for pulls, builds and compose services that fail again and again. Another target is tried
 //! at once, and a rollback never waits. Changes no container.
 
 use std::collections::BTreeSet;
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::applied::Applied;
 use super::plan::Plan;
 use super::scope::RunScope;
-use crate::decide::plan::{Action, Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, BuildFact, Reason, ServiceKey, Step};
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Owner, Problem, Retry, Trouble};
 use crate::reconcile::clients::Clients;
@@ -21,7 +21,7 @@ use crate::sys::sha256::sha256;
 /// The least gain of free space after which a pull that filled the disk is tried again at once.
 const FREED_BYTES_MIN: u64 = 4 * 1024 * 1024;
 
-/// The images that a run does not pull because they failed before.
+/// The images that a run does not pull or build because they failed before.
 pub(super) struct SkippedImages {
     /// All of them, each with its latest problem.
     pub all: UnavailableImages,
@@ -29,7 +29,7 @@ pub(super) struct SkippedImages {
     pub in_backoff: UnavailableImages,
 }
 
-/// Finds the pulls of `actions` whose back-off has not ended.
+/// Finds the pulls and builds of `actions` whose back-off has not ended.
 pub(super) fn skipped_images(
     scope: RunScope<'_>,
     record: &Record,
@@ -40,13 +40,16 @@ pub(super) fn skipped_images(
     for action in actions.iter().filter(|action| action.pull && may_wait(scope)) {
         if let Some(image) = &action.image.declared
             && let Some(delay) = record.delays.find(DelayKey::Image(image))
-            && let Some(problem) = delay.problem(&remote_digest(image, observation), scope.now())
+            && let Some(problem) = delay.problem(&version_of(image, observation), scope.now())
             && !delay.awaits.is_some_and(|awaited| has_come(scope.cx.clients, image, awaited))
         {
             in_backoff.insert(image.clone(), problem);
         }
     }
-    let mut all = overtaken(&mut in_backoff, |image| scope.cx.clients.refusal(image));
+    let mut all = overtaken(&mut in_backoff, |image| match build_of(image, observation) {
+        Some(_) => None,
+        None => scope.cx.clients.refusal(image),
+    });
     all.extend(in_backoff.clone());
     SkippedImages { all, in_backoff }
 }
@@ -114,11 +117,17 @@ pub(super) fn after_run(
         if problem.trouble == Trouble::Interrupted || plan.not_requested.contains_key(image) {
             delays.extend(before.cloned());
         } else {
-            let digest = remote_digest(image, &plan.observation);
-            let mut delay = Delay::after(before, DelayKey::Image(image), &digest, problem, now);
-            delay.awaits = awaited(scope.cx.clients, image, problem);
+            let version = version_of(image, &plan.observation);
+            let mut delay = Delay::after(before, DelayKey::Image(image), &version, problem, now);
+            if build_of(image, &plan.observation).is_none() {
+                delay.awaits = awaited(scope.cx.clients, image, problem);
+            }
             delays.push(delay);
         }
+    }
+    if scope.is_beside_build {
+        let untried = |it: &&Delay| !plan.unavailable.contains_key(it.name());
+        delays.extend(record.delays.of_images().filter(untried).cloned());
     }
     for action in plan.actions.iter().filter(|action| counts_as_try(action, &plan.observation)) {
         let key = action.key();
@@ -201,9 +210,14 @@ fn counts_as_try(action: &Action, observation: &Observation) -> bool {
     (action.makes() || action.starts_again()) && !follows
 }
 
-/// The digest that the registry has for an image; empty if it is unknown.
-fn remote_digest(image: &str, observation: &Observation) -> String {
-    observation.observed.images.get(image).and_then(|fact| fact.meant.clone()).unwrap_or_default()
+/// The key of an image's build, or else the digest that the registry has; empty if it is unknown.
+fn version_of(image: &str, observation: &Observation) -> String {
+    let digest = observation.observed.images.get(image).and_then(|fact| fact.meant.clone());
+    build_of(image, observation).map(|build| build.key.clone()).or(digest).unwrap_or_default()
+}
+
+fn build_of<'o>(image: &str, observation: &'o Observation) -> Option<&'o BuildFact> {
+    observation.observed.images.get(image)?.build.as_ref()
 }
 
 /// Hash of the definition, files and image with which a compose service would run.

@@ -1,5 +1,5 @@
-//! The apply step of a run: stores the attempt, removes networks that are to be recreated, and
-//! carries out the actions.
+//! The apply step of a run: stores the attempt, names built images, removes networks that are to be
+//! recreated, and carries out the actions.
 
 use std::thread;
 
@@ -13,9 +13,11 @@ use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::images::retain::{self, Retainers};
+use crate::reconcile::images::tags;
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::record::attempt;
 use crate::reconcile::report::ServiceReport;
+use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::Resumable;
 
@@ -77,6 +79,9 @@ impl Applying {
             }
             let outgoing =
                 store_attempt(scope, plan, record, &mut self.todo, &applied.outset, report);
+            let Plan { target, observation, .. } = &*plan;
+            let built = (&Sources::of(&target.stacks, scope.service), &target.desired);
+            tags::publish(scope.cx, scope.service, built, observation, &self.todo.actions)?;
             if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
                 return Ok(());
             }

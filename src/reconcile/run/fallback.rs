@@ -7,6 +7,7 @@ use crate::decide::plan::{
     plan, put_off, resting,
 };
 use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::builds::HeldImages;
 use crate::reconcile::stack::Stacks;
 use crate::state::Record;
 
@@ -18,6 +19,8 @@ pub struct Fallback {
     pub desired: Desired,
     /// The compose services that wait, with their reasons.
     pub waits: Waits,
+    /// The images that keep their public names, or get them back.
+    pub held: HeldImages,
 }
 
 impl Fallback {

@@ -31,7 +31,7 @@ type PredictRun = fn(&Context<'_>, &Service) -> PredictedRun;
 /// # Errors
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
 pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem> {
-    if scope.is_rollback {
+    if scope.is_inner() {
         return Ok(());
     }
     if footprint::follows_another_run(scope, plan) {

@@ -32,7 +32,7 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
             pull: false,
             reason: Reason::Paused,
             detail: description.clone(),
-            image: ImagePair { running: None, declared: Some(service.image) },
+            image: ImagePair { declared: Some(service.image), ..ImagePair::default() },
             containers: Vec::new(),
         });
         report.actions.extend(actions);

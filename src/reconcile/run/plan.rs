@@ -67,6 +67,11 @@ impl Plan {
                 }
             }
         } else {
+            if scope.is_beside_build {
+                // A compose service that never ran is part of the change, and may need the image.
+                actions
+                    .retain(|it| !it.builds() && observation.record.service(&it.key()).is_some());
+            }
             self.gate(scope).check(&mut actions, observation)?;
             stay_as_one(&mut actions, &target.desired);
             if target.fallback.is_none() {
@@ -96,7 +101,7 @@ impl Plan {
             && !action.reason.is_repair()
     }
 
-    /// The reason why the image that an action has to pull is not available.
+    /// The reason why the image that an action has to pull or build is not available.
     pub fn image_problem(&self, action: &Action) -> Option<&Problem> {
         self.unavailable.get(action.image.declared.as_ref().filter(|_| action.pull)?)
     }

@@ -93,7 +93,10 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     }
     add_notes(scope, &plan, &checks, &mut report);
     report.gate = plan.gate(scope).decision();
-    report.actions = plan.actions;
+    report.actions.clone_from(&plan.actions);
+    if !for_partner {
+        summary::mark_unbuilt(&plan, &mut report);
+    }
     Ok((report, plan.target.effective_stacks().list.clone()))
 }
 

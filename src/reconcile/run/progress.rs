@@ -1,10 +1,12 @@
 //! The state of a run between its steps. It borrows nothing, so a run can wait without a thread.
 
 use super::applied::Applied;
+use super::build::Building;
 use super::change::{self, Applying};
 use super::checks::Checks;
 use super::failure::{self, Consequences, Failure};
 use super::handover::{self, TakerWait};
+use super::meanwhile::Meanwhile;
 use super::plan::Plan;
 use super::pull::Pulling;
 use super::rollback::{self, Reversal};
@@ -35,6 +37,8 @@ pub(super) struct Progress {
 
 /// A step of a run, with the state that it keeps while it waits.
 pub(super) enum Stage {
+    /// Waits for builds, or for the run that heals meanwhile.
+    Build(Box<Building>, Meanwhile, Box<Option<Progress>>),
     /// Waits for images.
     Pull(Box<Pulling>),
     /// Waits for the locks that the change needs.
@@ -85,11 +89,13 @@ impl Progress {
     /// A run that has changed nothing yet.
     pub fn new(
         plan: Plan,
+        building: Building,
         record: &LockedRecord<'_>,
         withheld: Withheld,
         report: ServiceReport,
     ) -> Progress {
-        let (stage, previous_commit) = (Stage::Pull(Box::default()), record.commit.clone());
+        let stage = Stage::Build(Box::new(building), Meanwhile::default(), Box::default());
+        let previous_commit = record.commit.clone();
         let applied = Applied { previous_commit, withheld, ..Applied::new(&plan.observation) };
         Progress { stage, plan, checks: Checks::default(), applied, report }
     }
@@ -97,7 +103,9 @@ impl Progress {
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         self.stage = match self.stage {
-            Stage::Pull(_) | Stage::CleanUp(_) | Stage::Done(_) => Stage::Done(Err(problem)),
+            Stage::Build(..) | Stage::Pull(_) | Stage::CleanUp(_) | Stage::Done(_) => {
+                Stage::Done(Err(problem))
+            }
             Stage::Apply(_) | Stage::Verify(_) => {
                 let failed = soak::rule_out_outage(scope, record, &mut self.applied, Err(problem));
                 self.report.error = failed.err();

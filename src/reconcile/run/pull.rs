@@ -7,8 +7,9 @@ use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
 use super::{backoff, checks, lease};
 use crate::decide::plan::{Action, Fetch};
+use crate::docker::engine::Image;
 use crate::docker::reference::Reference;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::networks;
 use crate::reconcile::images::prune::{ImagesBeforePull, prune};
 use crate::reconcile::images::pull::Pulls;
@@ -57,11 +58,18 @@ impl Pulling {
                 let images_before = ImagesBeforePull::list(scope.cx.clients, scope.service);
                 let skipped =
                     backoff::skipped_images(scope, record, &self.wanted, &plan.observation);
-                plan.not_requested = skipped.in_backoff;
+                plan.not_requested.extend(skipped.in_backoff);
                 (Pulls::new(&self.wanted, skipped.all), images_before)
             });
-            plan.unavailable = pulls.advance(scope.cx, scope.service.timeouts.pull)?;
+            plan.unavailable.extend(pulls.advance(scope.cx, scope.service.timeouts.pull)?);
             replan(scope, plan, record, applied, &self.wanted, images_before)?;
+        }
+        // Such a build has become due since the build step.
+        for action in plan.actions.iter().filter(|action| action.builds()) {
+            let message = format!("the image of {} is not built yet", action.compose_service);
+            let problem = Problem::engine(Cause::NotReached, message, "the next run builds it");
+            let image = action.image.declared.clone().unwrap_or_default();
+            plan.unavailable.entry(image).or_insert(problem);
         }
         checks::fall_back_where_down(scope, plan, record, &applied.tried, report)?;
         if let Some(refusal) = &applied.lease_refusal {
@@ -69,7 +77,7 @@ impl Pulling {
             return Ok(());
         }
         lease::take(scope, plan, record, applied, report)?;
-        if applied.lease_refusal.is_some() && plan.actions.iter().any(|action| action.pull) {
+        if applied.lease_refusal.is_some() && plan.actions.iter().any(Action::pulls) {
             *self = Pulling::default();
             return self.advance(scope, plan, record, applied, report);
         }
@@ -77,7 +85,7 @@ impl Pulling {
     }
 
     fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Pulling, Problem> {
-        let mut wanted: Vec<Action> = plan.actions.iter().filter(|a| a.pull).cloned().collect();
+        let mut wanted: Vec<Action> = plan.actions.iter().filter(|a| a.pulls()).cloned().collect();
         let blocked = checks::bad_values(scope, plan, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
         if wanted.is_empty() {
@@ -157,27 +165,39 @@ fn record_pull_times(
     record: &mut Record,
     wanted: &[Action],
 ) -> Result<(), Problem> {
-    let now = scope.now();
     for action in wanted {
         let Some(name) = action.image.declared.as_ref() else { continue };
-        let Ok(reference) = Reference::parse(name) else { continue };
-        if plan.unavailable.contains_key(name) {
-            continue;
-        }
-        let Some(local) = scope.cx.clients.engine()?.image(&reference)? else { continue };
-        let remote = plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
-        let withheld = remote.filter(|digest| !local.repo_digests.contains(digest));
-        let desired = plan.target.desired.service(&action.key());
-        let periodic =
-            desired.is_some_and(|service| matches!(service.policy.fetch, Fetch::Every(_)));
-        if withheld.is_some() {
-            log::info!("the pull of {name} did not bring the image that the registry lists");
-        }
-        if periodic || withheld.is_some() {
-            record.images.record_pull(name, local.id.as_str(), withheld, now);
-        } else {
-            record.images.fetched.remove(name);
+        if !plan.unavailable.contains_key(name) {
+            let desired = plan.target.desired.service(&action.key());
+            let fetch = desired.map(|service| service.policy.fetch).unwrap_or_default();
+            record_pull_time(scope, plan, record, name, fetch)?;
         }
     }
     Ok(())
+}
+
+/// Records one pull as [`record_pull_times`] does, and returns its image.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn record_pull_time(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut Record,
+    name: &str,
+    fetch: Fetch,
+) -> Result<Option<Image>, Problem> {
+    let Ok(reference) = Reference::parse(name) else { return Ok(None) };
+    let Some(local) = scope.cx.clients.engine()?.image(&reference)? else { return Ok(None) };
+    let remote = plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
+    let withheld = remote.filter(|digest| !local.repo_digests.contains(digest));
+    if withheld.is_some() {
+        log::info!("the pull of {name} did not bring the image that the registry lists");
+    }
+    if matches!(fetch, Fetch::Every(_)) || withheld.is_some() {
+        record.images.record_pull(name, local.id.as_str(), withheld, scope.now());
+    } else {
+        record.images.fetched.remove(name);
+    }
+    Ok(Some(local))
 }

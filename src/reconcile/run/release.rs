@@ -12,9 +12,11 @@ use super::{backoff, shared_files};
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::images::prune::supersede;
+use crate::reconcile::images::tags;
 use crate::reconcile::preflight::accepted::still_accepted;
 use crate::reconcile::record::{Deployment, after_run};
 use crate::reconcile::report::ServiceReport;
+use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Probation, Record, releases};
 
@@ -54,6 +56,9 @@ pub(super) fn store(
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
     number_release(scope, plan, old, applied, &mut new);
     supersede(scope.cx, scope.service, old, &mut new, observation);
+    if !scope.is_beside_build {
+        tags::tidy(scope.cx, &Sources::of(&target.stacks, scope.service), &mut new, observation);
+    }
 
     let mut stored = scope.cx.state.store(old.lock, &new);
     if stored.is_ok() && new.release != old.release {

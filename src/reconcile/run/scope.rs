@@ -22,22 +22,34 @@ pub struct RunScope<'a> {
     /// True if the run rolls back the change of the run that started it. Such a run asks neither
     /// the gate nor a script, ignores back-offs, and is never rolled back itself.
     pub is_rollback: bool,
+    /// True if the run heals the current release while the run that started it builds an image.
+    pub is_beside_build: bool,
 }
 
 impl<'a> RunScope<'a> {
     /// The scope of a run that may change the service.
     pub fn sync(cx: &'a Context<'a>, service: &'a Service, lock: &'a ServiceLock) -> Self {
-        RunScope { cx, service, lock: Some(lock), is_rollback: false }
+        RunScope { cx, service, lock: Some(lock), is_rollback: false, is_beside_build: false }
     }
 
     /// The scope of a run that only plans.
     pub fn preview(cx: &'a Context<'a>, service: &'a Service) -> Self {
-        RunScope { cx, service, lock: None, is_rollback: false }
+        RunScope { cx, service, lock: None, is_rollback: false, is_beside_build: false }
     }
 
     /// The scope of the run that rolls this one back.
     pub fn for_rollback(self) -> Self {
         RunScope { is_rollback: true, ..self }
+    }
+
+    /// The scope of the run that heals while this one builds.
+    pub fn beside_build(self) -> Self {
+        RunScope { is_beside_build: true, ..self }
+    }
+
+    /// Returns true if another run has started this one.
+    pub fn is_inner(self) -> bool {
+        self.is_rollback || self.is_beside_build
     }
 
     /// Returns true if the run only plans.

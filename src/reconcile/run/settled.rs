@@ -59,6 +59,8 @@ fn has_work(
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
         || !observation.unproven.is_empty()
+        || !observation.record.images.private.is_empty()
+        || observation.observed.images.values().any(|image| image.is_untagged)
         // An older commit would pass for a revert, and free a slot that has to be kept.
         || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
         || may_move && !target.unmoved(scope)?.0.is_empty())

@@ -9,10 +9,11 @@ use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
 use super::{lease, own_url, sealed_env, todo};
-use crate::decide::plan::{Registry, ServiceKey};
+use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
 use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
+use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::Verdict;
 use crate::state::Record;
 
@@ -29,6 +30,13 @@ pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> Se
     }
     for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
         report.notes.push(format!("per_service has {name}, which is in no compose file"));
+    }
+    for (_, source) in Sources::of(&target.stacks, scope.service).own() {
+        for what in &source.recipe.unfollowed {
+            report
+                .notes
+                .push(format!("{} is not built again for a change of {what}", source.key.service));
+        }
     }
     if !scope.is_preview() {
         report.baseline = baseline(scope, target, record);
@@ -88,9 +96,16 @@ pub(super) fn finish(
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
     todo::mark_blocked(&mut report.actions, &applied.blocked);
+    mark_unbuilt(plan, report);
     report.tried.clone_from(&applied.tried);
     report.evidence.extend_from_slice(&applied.evidence);
     Ok(())
+}
+
+/// Says in the actions of a report which images a person has to build again.
+pub(super) fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
+    let (desired, observed) = (&plan.target.desired, &plan.observation.observed);
+    report.unbuilt = plan::mark_unbuilt(&mut report.actions, desired, observed);
 }
 
 /// Collects the findings that lead to no action.

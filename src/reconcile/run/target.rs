@@ -1,6 +1,7 @@
 //! The state that a run works towards: the stacks of the target commit, and the current release for
 //! compose services that have to wait. Changes no container.
 
+mod held_images;
 mod missing_file;
 mod suspended;
 
@@ -14,6 +15,7 @@ use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, ServiceKey, Wait, Waits, plan, ties,
 };
 use crate::problem::Problem;
+use crate::reconcile::observe::builds::HeldImages;
 use crate::reconcile::observe::{Observation, observe};
 use crate::reconcile::preflight::exposure::{self, Exposure};
 use crate::reconcile::preflight::window;
@@ -75,6 +77,9 @@ impl Target {
         let (changes, clock_problem) = match (stacks.deferred_until(), &stacks.fallen_back) {
             (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
             (Some(event), _) => (Changes::Deferred(event.to_owned()), None),
+            (None, _) if scope.is_beside_build => {
+                (Changes::Deferred("the build has ended".to_owned()), None)
+            }
             (None, _) => window::changes(cx.clients, service, &stacks, record)?,
         };
         let mut target = Target {
@@ -91,9 +96,10 @@ impl Target {
         target.set_desired(scope, changes);
         let others_wait = target.let_return(scope, record);
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
-        if !scope.is_rollback {
+        if !scope.is_inner() {
             cx.claim(service, &target.stacks)?;
             takeover::take_over(cx, service, &target.stacks, &target.desired, record)?;
+            takeover::hand_built::note(cx, service, &target.stacks, record)?;
         }
         target.held = shared_files::review(scope, &target.stacks, &target.desired, record)?;
         for (key, wait) in others_wait {
@@ -114,7 +120,8 @@ impl Target {
         record: &Record,
     ) -> Result<Observation, Problem> {
         let RunScope { cx, service, .. } = scope;
-        let fallback = self.fallback.as_ref().map(|fallback| &fallback.desired);
+        let fallback = self.fallback.as_ref().map(|fallback| (&fallback.desired, &fallback.held));
+        let held_before = self.held_images();
         let observation = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
         let has_undeclared = observation.containers.iter().any(|container| {
             let declared = self.desired.known_services.get(&container.project);
@@ -135,7 +142,7 @@ impl Target {
         if waits_anew || !record.quarantine.is_empty() {
             self.choose_fallback(scope, record, Some(&observation.observed.images))?;
         }
-        if waits_anew {
+        if waits_anew || self.held_images() != held_before {
             // The images of the fallback are not observed yet.
             return self.observe(scope, record);
         }
@@ -234,7 +241,12 @@ impl Target {
         if waits.is_empty() {
             self.fallback = None;
         } else if *self.waits() != waits {
+            let held = held_images::find(scope, &self.desired, record, &waits)?;
             let stacks = self.stacks.with_recorded(record, &waits, |past, wait| {
+                // The apply step gives such an image its name back.
+                if held.get(&past.image) == Some(&past.image_id) {
+                    return Ok(past.image.clone());
+                }
                 // A run pulls before it is refused a slot, so the tag may name a bad image by now.
                 // The same holds for an image that is refused once it is here.
                 let may_have_pulled =
@@ -248,9 +260,14 @@ impl Target {
             let changes = self.deferred_until.clone().map_or(Changes::Allowed, Changes::Deferred);
             let mut desired = read_desired(&stacks, scope.service, scope.top(), &changes);
             desired.directories = scope.cx.directories();
-            self.fallback = Some(Fallback { stacks, desired, waits });
+            held_images::exempt(&held, &mut desired);
+            self.fallback = Some(Fallback { stacks, desired, waits, held });
         }
         Ok(())
+    }
+
+    fn held_images(&self) -> HeldImages {
+        self.fallback.as_ref().map(|fallback| fallback.held.clone()).unwrap_or_default()
     }
 
     /// The stacks from which containers are created: with the fallback in place, if there is one.

@@ -106,10 +106,11 @@ pub(super) fn find_blocked(plan: &Plan, obstacles: &Obstacles<'_>, tried: &[Acti
 pub(super) fn mark_blocked(actions: &mut [Action], blocked: &Blocked) {
     for action in actions {
         if let Some(problem) = blocked.get(&action.key()) {
-            crate::decide::plan::blocked(
-                action,
-                &format!("{}: {}", problem.cause, problem.message),
-            );
+            // The output of a build follows on further lines, for which a table has no room.
+            let headline = problem.message.lines().next();
+            let why = headline.filter(|_| problem.cause == Cause::BuildFailed);
+            let why = format!("{}: {}", problem.cause, why.unwrap_or(&problem.message));
+            crate::decide::plan::blocked(action, &why);
         }
     }
 }

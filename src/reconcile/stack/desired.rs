@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::builds::{Sources, asked};
 use super::providers::{made_by, taken_by};
 use super::{Stack, Stacks, policy};
 use crate::config::Service;
@@ -27,6 +28,7 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
         leaving: stacks.leaving.clone(),
         ..Desired::default()
     };
+    let sources = Sources::of(stacks, service);
     for stack in &stacks.list {
         let mut declared = declared_stack(stack, service, top, changes);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
@@ -36,8 +38,15 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
         }
         for (name, compose_service) in &mut declared.services {
             if let Some(contained) = &stacks.contained {
+                let to_build = stack.model().service(name).and_then(|it| asked(service, name, it));
+                let to_build = to_build.filter(|ask| !contained.allows(ask));
                 compose_service.policy.beyond = contained.refused(stack, name);
+                compose_service.policy.beyond.extend(to_build.map(|ask| ask.to_string()));
             }
+            // The `build:` section may be that of another compose service with the same image.
+            let source = sources.get_own(&compose_service.image);
+            compose_service.build |= source.is_some();
+            compose_service.policy.builder = source.map(|it| it.builder).unwrap_or_default();
             inspect_mounts(compose_service, top);
         }
         desired.stacks.push(declared);

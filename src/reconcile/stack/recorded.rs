@@ -125,6 +125,9 @@ fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str) {
     // A policy that forbids pulling also applies to the recorded image.
     if let Some(policy @ ("never" | "build")) = model["services"][name]["pull_policy"].as_str() {
         whole.insert("pull_policy".to_owned(), json!(policy));
+    } else if model["services"][name]["build"].is_object() && past.image_digests.is_empty() {
+        // A registry may have a stranger's image under the name of one that was built here.
+        whole.insert("pull_policy".to_owned(), json!("never"));
     }
     whole.insert("image".to_owned(), json!(image));
     whole.insert("scale".to_owned(), json!(past.replicas));

@@ -3,6 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 use super::Stack;
 use crate::config::Service;
 use crate::reconcile::model::variables;
@@ -30,7 +32,8 @@ pub fn of_service(service: &Service) -> Secrets {
 pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     let (model, mut secrets) = (&stack.resolved.model, Secrets::default());
     for (_, service) in stack.model().services() {
-        for (name, value) in service["environment"].as_object().into_iter().flatten() {
+        let variables = [&service["environment"], &service["build"]["args"]];
+        for (name, value) in variables.into_iter().filter_map(Value::as_object).flatten() {
             secrets.add_variable(name, value.as_str().unwrap_or_default());
         }
     }

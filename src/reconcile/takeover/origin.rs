@@ -21,6 +21,7 @@ use crate::reconcile::resolve::spec::DEADLINE;
 use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::{Stack, Stacks};
+use crate::state::Resolved;
 
 /// The label with compose's version.
 const VERSION: &str = "com.docker.compose.version";
@@ -64,6 +65,27 @@ impl Unrecorded {
         }
         from.filter(|from| **from != folder).map(|from| format!("it was made in {from}"))
     }
+}
+
+/// Resolves a stack as another commit declares it.
+///
+/// # Errors
+/// Fails if the commit is missing, or compose cannot resolve the stack there.
+pub(super) fn resolve_at(
+    cx: &Context<'_>,
+    service: &Service,
+    stack: &Stack,
+    env: &Env,
+    commit: &Commit,
+) -> Result<Resolved, Problem> {
+    let compose = cx.clients.compose()?;
+    let (temp, skip) = (cx.resolver.temp().to_path_buf(), cx.config.state_dir.clone());
+    let revision = Revision { commit, listing: None, services: &cx.config.services };
+    let resolver = Resolver::new(cx.git, cx.worktree.repository, revision, &compose, temp, skip);
+    resolver.begin_stack(&stack.spec)?;
+    resolver.reuse_version(&stack.resolved);
+    let plain = PlainFiles::lay_out(service, &stack.spec, env, &resolver, cx.clients)?;
+    plain.conclude(resolver.resolve(&stack.spec, env, cx.clients.clock.now()))
 }
 
 /// A version of a stack from which containers may have been created.
@@ -115,16 +137,7 @@ impl Origin {
         commit: &Commit,
         all_unrecorded: &[Unrecorded],
     ) -> Result<Origin, Problem> {
-        let compose = cx.clients.compose()?;
-        let (temp, skip) = (cx.resolver.temp().to_path_buf(), cx.config.state_dir.clone());
-        let revision = Revision { commit, listing: None, services: &cx.config.services };
-        let resolver =
-            Resolver::new(cx.git, cx.worktree.repository, revision, &compose, temp, skip);
-        resolver.begin_stack(&stack.spec)?;
-        resolver.reuse_version(&stack.resolved);
-        let plain = PlainFiles::lay_out(service, &stack.spec, env, &resolver, cx.clients)?;
-        let resolved =
-            plain.conclude(resolver.resolve(&stack.spec, env, cx.clients.clock.now()))?;
+        let resolved = resolve_at(cx, service, stack, env, commit)?;
         let stack = Stack::with_hashed_inputs(stack.spec.clone(), resolved);
         let stacks = Stacks::new(vec![stack.clone()], env.clone());
         let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);

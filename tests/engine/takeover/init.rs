@@ -36,13 +36,15 @@ echo 'services: {web: {environment: {HERE: only}}}' >compose.override.yaml
 docker compose up -d
 docker compose -p SANDBOX-vpn -f vpn/compose.yaml --env-file ../vpn.env --profile media up -d
 docker commit SANDBOX-web-1 SANDBOX-made:1
+docker tag SANDBOX-made:1 SANDBOX-made:2
 docker compose -p SANDBOX-site -f site/compose.yaml up -d
 ";
 
 #[test]
 fn init_describes_a_host_with_many_stacks_and_the_takeover_changes_nothing() {
     let Some(sandbox) = one_pulled() else { return };
-    let site = "services:\n  site: {image: 'SANDBOX-made:1', build: ., network_mode: none}\n";
+    let site = "services:\n  site: {image: 'SANDBOX-made:1', build: ., network_mode: none}\n  \
+                loaded: {image: 'SANDBOX-made:2', network_mode: none}\n";
     let sync = "#!/bin/sh\ngit pull && docker compose up -d\n";
     let files = [
         ("vpn/compose.yaml", VPN),
@@ -60,13 +62,15 @@ fn init_describes_a_host_with_many_stacks_and_the_takeover_changes_nothing() {
         panic!("{config:#}\n{said}");
     };
     assert_eq!(web["compose_files"], json!(["compose.yaml", "compose.override.yaml"]));
-    assert_eq!(site["per_service"], json!({ "site": { "image_check": "local" } }));
+    assert_eq!(site["per_service"], json!({ "loaded": { "image_check": "local" } }));
+    assert_eq!(config["defaults"]["build"], true);
     assert_eq!(vpn["profiles"], json!(["media"]));
     assert_eq!(vpn["env_file"], json!(sandbox.root().join("vpn.env")));
     for note in [
         "outside is not in git",
         "compose.override.yaml is not in git",
-        "renew never builds",
+        "`build:` in",
+        "built or loaded here",
         "left out: idle/compose.yaml",
         "sync.sh deploys too",
         "backup.sh stops containers",

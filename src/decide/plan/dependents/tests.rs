@@ -84,7 +84,11 @@ fn read(text: &str) -> World {
             pull: false,
             reason,
             detail: String::new(),
-            image: ImagePair { running: there.then(|| "1".into()), declared: Some("i".into()) },
+            image: ImagePair {
+                running: there.then(|| "1".into()),
+                declared: Some("i".into()),
+                ..ImagePair::default()
+            },
             containers: if mark == "." { vec![format!("c-{name}")] } else { Vec::new() },
         });
         let joins = join.collect();

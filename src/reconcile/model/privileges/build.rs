@@ -1,5 +1,5 @@
-//! The requests in a `build:` section. renew builds no image, but it tells the operator to, and
-//! that build follows the commit. Allows nothing.
+//! The requests in a `build:` section. They count also where the operator builds the image, since
+//! that build follows the commit too. Allows nothing.
 
 use std::path::Path;
 

@@ -22,7 +22,7 @@ fn action(name: &str, step: Step) -> Action {
         pull: false,
         reason: Reason::Image,
         detail: "as planned".into(),
-        image: ImagePair { running: None, declared: Some(name.into()) },
+        image: ImagePair { declared: Some(name.into()), ..ImagePair::default() },
         containers: Vec::new(),
     }
 }

@@ -19,7 +19,7 @@ const SEPARATORS: &[char] = &[
 const IMPLICIT: &[&str] = &[".env", ".gitattributes"];
 
 /// Larger files are not exported: no compose, env or include file comes near this size.
-pub(super) const FILE_BYTES_MAX: u64 = 1 << 20;
+pub const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// With more patterns than this, every file is selected.
 const PATTERNS_MAX: usize = 1_000;

@@ -47,7 +47,7 @@ impl MountedPaths {
 
 /// The path in the tree to which a path of the host leads; empty for the root. Links are followed
 /// only until the tree is reached, since its own are those of another commit.
-fn in_tree(path: &Path, top: &Path) -> Option<String> {
+pub(crate) fn in_tree(path: &Path, top: &Path) -> Option<String> {
     let from_the_root = path.ancestors().collect::<Vec<_>>().into_iter().rev();
     for above in from_the_root {
         if let Ok(reached) = fs::canonicalize(above).ok()?.strip_prefix(top) {

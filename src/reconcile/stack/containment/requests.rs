@@ -16,6 +16,7 @@ use crate::reconcile::model::Model;
 use crate::reconcile::resolve::inputs::survey::{Authors, NamedFiles, Reached, Survey};
 use crate::reconcile::resolve::spec::{DEADLINE, scope_in_tree};
 use crate::reconcile::source::open::open;
+use crate::reconcile::stack::builds;
 use crate::sys;
 use crate::sys::fs::real;
 
@@ -64,8 +65,9 @@ pub fn asked_for(
     let mut asked: BTreeMap<String, BTreeSet<Ask>> = BTreeMap::new();
     for (model, reached) in &stacks {
         let model = Model::new(model);
-        for (name, _) in model.services() {
-            let all = contained.asked(model, Some(reached), name);
+        for (name, declared) in model.services() {
+            let mut all = contained.asked(model, Some(reached), name);
+            all.extend(builds::asked(service, name, declared));
             asked.entry(name.clone()).or_default().extend(all);
         }
     }

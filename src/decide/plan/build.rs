@@ -1,0 +1,68 @@
+//! The planner's view of images that are built from the repository.
+
+use std::collections::BTreeMap;
+
+use super::action::{Action, Reason, Step};
+use super::decision::Decision;
+use super::detail::NEW_SOURCES;
+use super::key::ServiceKey;
+use super::policy::Builder;
+use super::types::{BuildFact, Desired, DesiredService, ImageFact, Observed};
+
+impl ImageFact {
+    /// The build of the image, if renew builds it for this compose service.
+    pub(crate) fn build_for(&self, service: &DesiredService) -> Option<&BuildFact> {
+        self.build.as_ref().filter(|_| service.policy.builder == Builder::Renew)
+    }
+
+    /// Returns true if renew has to build the image for this compose service.
+    pub(crate) fn awaits_build(&self, service: &DesiredService) -> bool {
+        self.build_for(service).is_some_and(|build| build.is_due)
+    }
+}
+
+/// Recreates containers whose image was built from other sources. `has_stale` is true if one does
+/// not run the image that is ready.
+pub(super) fn drift(build: &BuildFact, has_stale: bool) -> Option<Decision> {
+    let detail = match build.changes.join(", ") {
+        changes if changes.is_empty() && !build.is_due => return None,
+        changes if changes.is_empty() => "no image was built from this commit".to_owned(),
+        changes => format!("{NEW_SOURCES}{changes}"),
+    };
+    let decision = Decision::new(Step::Recreate, Reason::Build, detail).pulling(build.is_due);
+    (build.is_due || has_stale).then_some(decision)
+}
+
+/// Says in the `actions` of a report that an image which a person builds is older than its sources.
+/// Returns the words for those compose services whose action keeps another reason.
+///
+/// The planner does not know of this, so that such a compose service is still healed and changed.
+pub(crate) fn mark_unbuilt(
+    actions: &mut [Action],
+    desired: &Desired,
+    observed: &Observed,
+) -> BTreeMap<ServiceKey, String> {
+    let mut besides = BTreeMap::new();
+    for action in actions {
+        let Some(declared) = desired.service(&action.key()) else { continue };
+        let build = observed.images.get(&declared.image).and_then(|image| image.build.as_ref());
+        let Some(build) = build.filter(|build| build.is_due) else { continue };
+        if !declared.build || declared.replicas == 0 || declared.policy.builder == Builder::Renew {
+            continue;
+        }
+        let advice = format!(
+            "its image is older than {}: run `renew compose {} -- build {}`, or set \"build\": true",
+            build.changes.join(", "),
+            desired.service,
+            action.compose_service
+        );
+        let is_idle = action.reason.is_in_sync() || action.reason == Reason::Completed;
+        if action.step == Step::Nothing && is_idle {
+            (action.reason, action.detail) = (Reason::NeedsBuild, advice);
+        } else {
+            action.detail = format!("{}; {}: {advice}", action.detail, Reason::NeedsBuild);
+            besides.insert(action.key(), advice);
+        }
+    }
+    besides
+}

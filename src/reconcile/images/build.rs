@@ -1,0 +1,142 @@
+//! One build, which compose carries out beside the run. It makes an image under a private name,
+//! and changes no public name and no container.
+
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+pub use super::build_model::OwnBases;
+use super::build_model::{Workspace, root_in, unwritable};
+use super::disk_space::check_floor;
+use crate::config::Service;
+use crate::docker::engine::ContainerId;
+use crate::problem::foreign::build::{last_container, last_lines};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::context::Context;
+use crate::reconcile::report::PROGRESS_LOG;
+use crate::reconcile::stack::builds::Source;
+use crate::reconcile::wait::{Halt, Resumable, WaitReason};
+use crate::secrets::hide;
+use crate::sys::child_record::ChildRecord;
+use crate::sys::exec::ExecError;
+use crate::sys::exec::background::Background;
+use crate::sys::files::Files;
+use crate::sys::lock::Lock;
+use crate::sys::temp::{TempDir, sweep_dead};
+use crate::text::sanitize::uncoloured;
+
+/// The time that the build of a killed run gets to end after TERM.
+const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A running build. Dropping it ends compose, removes the sources and frees the builder, in this
+/// order.
+pub struct Build {
+    compose: Background,
+    folder: TempDir,
+    _builder: Lock,
+    /// The compose service.
+    name: String,
+    began: Duration,
+    began_at: DateTime<Utc>,
+}
+
+/// Takes the right to build, unless another build has it. Ends the build of a killed run.
+///
+/// # Errors
+/// Fails if the state directory cannot be written.
+pub fn take_builder(cx: &Context<'_>) -> Result<Option<Lock>, Problem> {
+    let Some(lock) = cx.state.lock_builder()? else { return Ok(None) };
+    if ChildRecord::end_leftover(&cx.state.running_build(), LEFTOVER_TIMEOUT, cx.clients.clock) {
+        log::warn!("stopped a build that a killed run had left behind");
+    }
+    // It may have written into its folder since this pass removed that.
+    let temp = cx.state.temp();
+    sweep_dead(Files::OWN, &temp).map_err(|cause| unwritable(&temp, &cause))?;
+    Ok(Some(lock))
+}
+
+impl Build {
+    /// Begins to build an image with the name `private`.
+    ///
+    /// # Errors
+    /// Fails if the disk is low, or the sources cannot be written.
+    pub fn start(
+        cx: &Context<'_>,
+        service: &Service,
+        source: &Source<'_>,
+        (private, bases): (&str, &OwnBases),
+        builder: Lock,
+    ) -> Result<Build, Problem> {
+        let (name, temp, clock) = (&source.key.service, cx.state.temp(), cx.clients.clock);
+        check_floor(cx, name)?;
+        log::info!("{}: building {name}", service.name);
+        let (began, began_at) = (clock.monotonic(), clock.now());
+        let folder = TempDir::create_in(&temp).map_err(|cause| unwritable(&temp, &cause))?;
+        let scope = Workspace { cx, source, bases, folder: folder.path() }.prepare(private)?;
+        let mut job =
+            cx.clients.compose()?.build(&scope, name, folder.path(), service.timeouts.build);
+        job.record = Some(cx.state.running_build());
+        let compose = Background::start(job).map_err(|cause| {
+            let message = format!("cannot attend the build of {name}: {cause}");
+            Problem::setup(Cause::Threads, message, "see the limits of renew's unit")
+        })?;
+        Ok(Build { compose, folder, _builder: builder, name: name.clone(), began, began_at })
+    }
+
+    /// Shows the progress, and waits for the end.
+    ///
+    /// # Errors
+    /// `build_failed`, with the last lines of the output.
+    pub fn poll(&self, cx: &Context<'_>, service: &Service) -> Resumable<()> {
+        let (name, clock, result) = (&self.name, cx.clients.clock, self.compose.poll());
+        for line in self.for_people(cx, &self.compose.take_lines()).lines() {
+            if !line.trim().is_empty() {
+                log::info!(target: PROGRESS_LOG, "{name} | {}", line.replace('\r', " "));
+            }
+        }
+        let by_hand = format!("`renew compose {} -- build {name}`", service.name);
+        let (what, output, resolution) = match result {
+            None => return Err(Halt::keep_waiting(clock, self.began, WaitReason::Build)),
+            Some(Ok(done)) if done.ok() => {
+                let seconds = (clock.monotonic() - self.began).as_secs_f64();
+                log::info!("{}: built {name} in {seconds:.1} s", service.name);
+                return Ok(());
+            }
+            Some(Ok(done)) => {
+                let resolution =
+                    format!("push a fix; in a clone, `docker compose build {name}` shows all");
+                ("failed".to_owned(), done.complaint(), resolution)
+            }
+            Some(Err(ExecError::Deadline(_, limit, output))) => {
+                let what = format!("did not end within {} s", limit.as_secs());
+                (what, output, "raise timeouts.build, or push a fix".to_owned())
+            }
+            Some(Err(error)) => {
+                (format!("failed: {error}"), String::new(), format!("try {by_hand}"))
+            }
+        };
+        self.remove_failed_step(cx, &output);
+        let mut lines = last_lines(&self.for_people(cx, &output));
+        lines.insert(0, format!("the build of {name} {what}"));
+        Err(Problem::engine(Cause::BuildFailed, lines.join("\n"), resolution).into())
+    }
+
+    /// Output without secrets, and with the paths of the working tree.
+    fn for_people(&self, cx: &Context<'_>, output: &str) -> String {
+        let root = root_in(self.folder.path());
+        hide(&uncoloured(output)).replace(&*root.to_string_lossy(), &cx.git.top().to_string_lossy())
+    }
+
+    /// Removes the container that the classic builder leaves behind. A step can print any id, so
+    /// only a container counts that is as new as this build and belongs to no stack.
+    fn remove_failed_step(&self, cx: &Context<'_>, output: &str) {
+        let (Some(id), Ok(engine)) = (last_container(output), cx.clients.engine()) else { return };
+        if let Ok(Some(step)) = engine.inspect(&ContainerId(id.to_owned()))
+            && step.created >= Some(self.began_at)
+            && !step.labels.contains_key("com.docker.compose.config-hash")
+            && let Err(error) = engine.remove(&step.id)
+        {
+            log::debug!("cannot remove the container of a failed build: {error}");
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Prepares a build in a private folder: its sources from the target commit, and a model that has
+//! compose build them under a private name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use serde_json::{Map, Value, json};
+
+use crate::docker::compose::Scope;
+use crate::docker::dockerfile::Dockerfile;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::context::Context as PassContext;
+use crate::reconcile::model::build::{
+    CONTEXT, Context, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
+};
+use crate::reconcile::model::{referred, variables};
+use crate::reconcile::resolve::export::selection::FILE_BYTES_MAX;
+use crate::reconcile::resolve::inputs::mounted::in_tree;
+use crate::reconcile::resolve::recipe::in_commit;
+use crate::reconcile::stack::builds::Source;
+use crate::reconcile::stack::secrets::of_stack;
+use crate::secrets;
+use crate::sys::files::Files;
+use crate::sys::fs::{real, text_or_empty};
+
+/// The private name of each base image that renew has built, by its name in the recipe.
+pub type OwnBases = BTreeMap<String, String>;
+
+/// One build in its folder.
+pub(super) struct Workspace<'a> {
+    pub cx: &'a PassContext<'a>,
+    pub source: &'a Source<'a>,
+    pub bases: &'a OwnBases,
+    /// The empty folder.
+    pub folder: &'a Path,
+}
+
+/// The folder of a build that stands for the root of the working tree.
+pub(super) fn root_in(folder: &Path) -> PathBuf {
+    folder.join("commit")
+}
+
+impl Workspace<'_> {
+    /// Writes the sources and the model of an image with the name `private`. Returns the options
+    /// with which compose reads them.
+    ///
+    /// # Errors
+    /// Fails if a source is not in the commit, or cannot be written.
+    pub fn prepare(&self, private: &str) -> Result<Scope, Problem> {
+        let Source { key, stack, recipe, .. } = self.source;
+        let mut paths: BTreeSet<String> = recipe.paths.values().cloned().collect();
+        let mut build = self.section()?;
+        let secrets = self.secrets(&mut paths)?;
+        self.cx.resolver.write_out(&paths, &root_in(self.folder))?;
+        secrets::know(of_stack(stack, self.cx.git.top(), &root_in(self.folder)));
+        self.copy_dockerfile(&mut build)?;
+        let mut service = json!({ "image": private, "build": build });
+        if let Some(platform) =
+            stack.model().service(&key.service).and_then(|it| it.get("platform"))
+        {
+            service["platform"] = platform.clone();
+        }
+        // The image gets these two names as labels, so it is the one that a build by hand makes.
+        let model = json!({ "services": { &key.service: service }, "secrets": secrets });
+        let (text, variables) = variables::as_compose_file(&model);
+        Ok(Scope {
+            project: Some(key.project.clone()),
+            directory: self.folder.to_path_buf(),
+            files: vec![self.write("compose.json", &text)?],
+            env_files: vec![PathBuf::from("/dev/null")],
+            variables,
+            ..Scope::default()
+        })
+    }
+
+    /// The `build:` section with the paths of this folder.
+    fn section(&self) -> Result<Value, Problem> {
+        let Source { section, stack, .. } = self.source;
+        let mut build = section.0.as_object().cloned().unwrap_or_default();
+        // They are public, and so move with the name of the image.
+        build.remove("tags");
+        let mut build = Value::Object(build);
+        if let Context::Folder(folder) = section.context() {
+            build[CONTEXT] = self.place(CONTEXT, &folder)?;
+        }
+        if let Some(file) = section.dockerfile() {
+            build[DOCKERFILE] = self.place(DOCKERFILE, &file)?;
+        }
+        for (name, context) in section.more_contexts() {
+            let image = match context {
+                Context::Folder(folder) => {
+                    build[MORE_CONTEXTS][name] = self.place(&context_part(name), &folder)?;
+                    continue;
+                }
+                Context::Image(image) => image,
+                Context::Service(other) => {
+                    stack.model().image(&other, stack.model().top("services", &other))
+                }
+                Context::Remote(_) => continue,
+            };
+            let image = self.bases.get(&image).unwrap_or(&image);
+            build[MORE_CONTEXTS][name] = escaped(&format!("docker-image://{image}"));
+        }
+        Ok(build)
+    }
+
+    /// The path that the builder gets for a part. A path beside the repository stays as it is.
+    fn place(&self, part: &str, declared: &Path) -> Result<Value, Problem> {
+        let top = self.cx.git.top();
+        if let Some(path) = self.source.recipe.paths.get(part) {
+            return Ok(self.in_root(path));
+        }
+        let (name, shown) = (&self.source.key.service, declared.display());
+        let message = match in_tree(declared, top) {
+            Some(path) => format!("{name} is built from {path}, which is not in the commit"),
+            None if top.starts_with(real(declared)) => {
+                format!(
+                    "{name} is built from {shown}, which has the untracked files of the repository"
+                )
+            }
+            None => return Ok(escaped(&declared.to_string_lossy())),
+        };
+        let resolution = format!("commit the sources, or correct build.{part}");
+        Err(Problem::setup(Cause::BuildFailed, message, resolution))
+    }
+
+    /// The secrets of the build. Those in git come from the commit, and are added to its `paths`.
+    fn secrets(&self, paths: &mut BTreeSet<String>) -> Result<Map<String, Value>, Problem> {
+        let (export, mut all) = (self.cx.resolver.export()?, Map::new());
+        for name in referred(&self.source.section.0["secrets"]) {
+            let mut secret = self.source.stack.model().top("secrets", &name).clone();
+            let file = secret["file"].as_str().map(variables::plain);
+            if let Some((path, _)) = file.and_then(|it| in_commit(self.cx.git, export, it.as_ref()))
+            {
+                secret["file"] = self.in_root(&path);
+                paths.insert(path);
+            }
+            all.insert(name, secret);
+        }
+        Ok(all)
+    }
+
+    /// Gives the builder a Dockerfile beside the context, which so stays as it is. That is needed for
+    /// an inline one, which the classic builder ignores, and to name own bases privately: their
+    /// public names move only after all builds.
+    fn copy_dockerfile(&self, build: &mut Value) -> Result<(), Problem> {
+        let (Source { section, recipe, .. }, root) = (self.source, root_in(self.folder));
+        let read =
+            |part| recipe.paths.get(part).map(|it| text_or_empty(&root.join(it), FILE_BYTES_MAX));
+        let text = match (section.inline(), section.context()) {
+            (Some(text), Context::Folder(_)) => Some(text),
+            (Some(_), _) => None,
+            (None, _) => read(DOCKERFILE).filter(|_| !self.bases.is_empty()),
+        };
+        let Some(text) = text else { return Ok(()) };
+        let text = Dockerfile::read(&text, &section.arguments()).with_bases(self.bases);
+        build[DOCKERFILE] = escaped(&self.write("Dockerfile", &text)?.to_string_lossy());
+        build.as_object_mut().map(|keys| keys.remove(INLINE));
+        read(OWN_IGNORE).map(|it| self.write("Dockerfile.dockerignore", &it)).transpose().map(drop)
+    }
+
+    fn in_root(&self, path: &str) -> Value {
+        let place: PathBuf = root_in(self.folder).join(path).components().collect();
+        escaped(&place.to_string_lossy())
+    }
+
+    fn write(&self, name: &str, text: &str) -> Result<PathBuf, Problem> {
+        let path = self.folder.join(name);
+        Files::OWN
+            .write(&path, text.as_bytes())
+            .map_err(|cause| unwritable(self.folder, &cause))?;
+        Ok(path)
+    }
+}
+
+/// The problem of a folder in which no build can be prepared.
+pub(super) fn unwritable(folder: &Path, cause: &std::io::Error) -> Problem {
+    let message = format!("cannot prepare a build below {}: {cause}", folder.display());
+    Problem::setup(Cause::TempDir, message, "free space or make it writable")
+}
+
+/// A text as a model has it.
+fn escaped(text: &str) -> Value {
+    text.replace('$', "$$").into()
+}

@@ -1,0 +1,138 @@
+//! The names of built images: a private one from the build on, and the public ones from the moment
+//! at which containers are to run the image. Also forgets the builds that nothing needs any more.
+
+use std::collections::BTreeSet;
+
+use super::build::take_builder;
+use super::pull::{local_id, parse};
+use crate::config::Service;
+use crate::decide::plan::{Action, ContainerState, Desired};
+use crate::docker::engine::EngineError;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::builds::names_here;
+use crate::reconcile::stack::builds::{Source, Sources};
+use crate::state::Record;
+use crate::sys::sha256::sha256;
+
+/// The private name under which a service builds the image of a reference. It is the same for each
+/// build, so that killed builds do not add up.
+pub fn private_name(cx: &Context<'_>, service: &Service, reference: &str) -> String {
+    let hash = sha256(&format!("{} {} {reference}", cx.state.root().display(), service.name));
+    format!("renew-build:{hash:.16}")
+}
+
+/// Gives an image a name.
+///
+/// # Errors
+/// Fails if the name has no tag, or the engine refuses.
+pub fn tag(clients: &Clients<'_>, id: &str, name: &str) -> Result<(), Problem> {
+    let parsed = parse(name)?;
+    let Some(named) = parsed.named().filter(|named| named.digest().is_none()) else {
+        let message = format!("a built image cannot have the name {name}");
+        return Err(Problem::setup(Cause::ImageReference, message, "give it a name with a tag"));
+    };
+    Ok(clients.engine()?.tag_image(id, named)?)
+}
+
+/// Gives an image its public names: its reference, and the `tags` of its section.
+///
+/// # Errors
+/// As [`tag`].
+pub fn name_publicly(
+    clients: &Clients<'_>,
+    id: &str,
+    (reference, source): (&str, &Source<'_>),
+) -> Result<(), Problem> {
+    // The reference comes last, since the next run goes by it.
+    source.section.tags().chain([reference.to_owned()]).try_for_each(|name| tag(clients, id, &name))
+}
+
+/// Moves the public names of those built images that the `actions` create containers from, or that
+/// no container is waiting for.
+///
+/// # Errors
+/// As [`tag`].
+pub fn publish(
+    cx: &Context<'_>,
+    service: &Service,
+    (sources, desired): (&Sources<'_>, &Desired),
+    observation: &Observation,
+    actions: &[Action],
+) -> Result<(), Problem> {
+    for (reference, source) in sources.own() {
+        let image = observation.observed.images.get(reference).filter(|image| image.is_untagged);
+        let Some(id) = image.and_then(|image| image.local_id.as_ref()) else { continue };
+        let is_used = |action: &Action| action.image.declared.as_ref() == Some(reference);
+        let mut containers = observation.observed.containers.iter().filter(|container| {
+            let declared = desired.service(&container.key());
+            container.state != ContainerState::Absent
+                && declared.is_some_and(|declared| declared.image == *reference)
+        });
+        if actions.iter().any(|action| action.makes() && is_used(action))
+            || containers.all(|container| container.image_id == *id)
+        {
+            name_publicly(cx.clients, id, (reference, source))?;
+            let private = private_name(cx, service, reference);
+            if local_id(cx.clients, &private)?.is_some_and(|named| named.0 == *id) {
+                untag(cx.clients, &private)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Brings the builds of a record up to date after a run. A name that cannot be removed is tried
+/// again after the next run.
+pub fn tidy(cx: &Context<'_>, sources: &Sources<'_>, record: &mut Record, after: &Observation) {
+    let images = &after.observed.images;
+    for (reference, _) in sources.own() {
+        let id = images.get(reference).and_then(|image| image.build.as_ref()?.image_id.as_ref());
+        let mut all = record.images.built.get_mut(reference).into_iter().flatten();
+        let Some(built) = all.find(|built| Some(&built.id) == id) else { continue };
+        // Nobody knows the bases of an image that somebody else built. They count from now on.
+        for (name, own) in sources.bases_of(reference) {
+            let names = images.get(own.unwrap_or(name)).map(names_here).unwrap_or_default();
+            if !names.is_empty() {
+                built.bases.entry(name.clone()).or_insert(names);
+            }
+        }
+    }
+    let wanted = images.values().filter_map(|image| image.build.as_ref()?.image_id.as_deref());
+    let wanted: BTreeSet<&str> = wanted.collect();
+    let failed = record.quarantine.values().flat_map(|all| all.values().flatten());
+    let mut kept: BTreeSet<String> = record.needed_images().map(str::to_owned).collect();
+    kept.extend(failed.map(|entry| entry.target.image_id.clone()));
+    kept.extend(images.values().filter_map(|image| image.local_id.clone()));
+    record.images.built.retain(|_, all| {
+        all.retain(|built| kept.contains(&built.id) || wanted.contains(built.id.as_str()));
+        !all.is_empty()
+    });
+    if !record.images.private.is_empty() {
+        // The build of a killed run could still make its image.
+        let _builder = take_builder(cx);
+        record.images.private.retain(|name| {
+            let released = release(cx.clients, name, &wanted);
+            !released.inspect_err(|problem| log::debug!("{problem}")).unwrap_or(false)
+        });
+    }
+}
+
+/// Removes a private name, unless it alone keeps one of the `wanted` images. Returns true if it is
+/// gone.
+fn release(clients: &Clients<'_>, private: &str, wanted: &BTreeSet<&str>) -> Result<bool, Problem> {
+    let Some(image) = clients.engine()?.image(&parse(private)?)? else { return Ok(true) };
+    if wanted.contains(image.id.as_str()) && image.repo_tags.len() <= 1 {
+        return Ok(false);
+    }
+    untag(clients, private).map(|()| true)
+}
+
+fn untag(clients: &Clients<'_>, name: &str) -> Result<(), Problem> {
+    match clients.engine()?.remove_image(name) {
+        Err(EngineError::Refused { status: 404, .. }) => Ok(()),
+        removed => Ok(removed?),
+    }
+}

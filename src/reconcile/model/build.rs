@@ -1,0 +1,107 @@
+//! The `build:` section of a compose service.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::variables::plain;
+use crate::sys::path::normal;
+
+/// The name of the part that is the main context.
+pub const CONTEXT: &str = "context";
+/// The name of the part that is the Dockerfile.
+pub const DOCKERFILE: &str = "dockerfile";
+/// The name of the part that excludes files for this Dockerfile alone.
+pub const OWN_IGNORE: &str = "dockerfile.dockerignore";
+/// The key of a Dockerfile that stands in the section.
+pub const INLINE: &str = "dockerfile_inline";
+/// The key of the other contexts. Their parts are named `additional_contexts.NAME`.
+pub const MORE_CONTEXTS: &str = "additional_contexts";
+
+/// A resolved `build:` section.
+#[derive(Clone, Copy)]
+pub struct Section<'m>(pub &'m Value);
+
+/// The content of a context.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Context {
+    /// A folder of this host.
+    Folder(PathBuf),
+    /// An image, by its reference.
+    Image(String),
+    /// The image of another compose service.
+    Service(String),
+    /// An address that the builder fetches.
+    Remote(String),
+}
+
+impl<'m> Section<'m> {
+    /// The section of a compose service, unless its image is pulled all the same. That takes an
+    /// image name and an explicit `pull_policy` that pulls.
+    pub fn of(service: &'m Value) -> Option<Section<'m>> {
+        let policy = service["pull_policy"].as_str().unwrap_or_default();
+        let is_pulled = service["image"].is_string() && !["", "never", "build"].contains(&policy);
+        (service["build"].is_object() && !is_pulled).then_some(Section(&service["build"]))
+    }
+
+    /// The main context.
+    pub fn context(self) -> Context {
+        Context::read(&self.0[CONTEXT])
+    }
+
+    /// The additional contexts, by name.
+    pub fn more_contexts(self) -> impl Iterator<Item = (&'m String, Context)> {
+        let all = self.0[MORE_CONTEXTS].as_object().into_iter().flatten();
+        all.map(|(name, context)| (name, Context::read(context)))
+    }
+
+    /// The path of the Dockerfile, if that is a file of this host.
+    pub fn dockerfile(self) -> Option<PathBuf> {
+        let Context::Folder(folder) = self.context() else { return None };
+        let name = self.text(DOCKERFILE).unwrap_or_else(|| "Dockerfile".to_owned());
+        self.inline().is_none().then(|| normal(&folder.join(name)))
+    }
+
+    /// The text of `dockerfile_inline`.
+    pub fn inline(self) -> Option<String> {
+        self.text(INLINE)
+    }
+
+    /// The stage to build.
+    pub fn target(self) -> Option<String> {
+        self.text("target")
+    }
+
+    /// The arguments that have a value.
+    pub fn arguments(self) -> BTreeMap<String, String> {
+        let all = self.0["args"].as_object().into_iter().flatten();
+        all.filter_map(|(name, value)| Some((name.clone(), plain(value.as_str()?)))).collect()
+    }
+
+    /// The further names of the image.
+    pub fn tags(self) -> impl Iterator<Item = String> {
+        self.0["tags"].as_array().into_iter().flatten().filter_map(Value::as_str).map(plain)
+    }
+
+    fn text(self, key: &str) -> Option<String> {
+        self.0[key].as_str().filter(|text| !text.is_empty()).map(plain)
+    }
+}
+
+impl Context {
+    fn read(value: &Value) -> Context {
+        let text = plain(value.as_str().unwrap_or_default());
+        match (text.strip_prefix("docker-image://"), text.strip_prefix("service:")) {
+            (Some(image), _) => Context::Image(image.to_owned()),
+            (_, Some(name)) => Context::Service(name.to_owned()),
+            _ if text.starts_with('/') => Context::Folder(normal(Path::new(&text))),
+            _ => Context::Remote(text),
+        }
+    }
+}
+
+/// The name of the part that is an additional context.
+pub fn context_part(name: &str) -> String {
+    format!("{MORE_CONTEXTS}.{name}")
+}

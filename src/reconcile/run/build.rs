@@ -1,0 +1,110 @@
+//! The build step of a run: makes the images that the plan needs, one after the other, and plans
+//! again. It moves no public name to another image, and stops no container.
+
+mod one_image;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::applied::Applied;
+use super::plan::Plan;
+use super::scope::{LockedRecord, RunScope};
+use super::target::Target;
+use super::{backoff, checks, pause};
+use crate::decide::plan::Action;
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::images::UnavailableImages;
+use crate::reconcile::images::prune::prune;
+use crate::reconcile::stack::builds::Sources;
+use crate::reconcile::wait::{Halt, Resumable};
+use crate::state::Record;
+use one_image::{Order, Phase};
+
+/// The state of the build step.
+pub(super) struct Building {
+    /// The references that remain, beginning with the present one.
+    queue: VecDeque<String>,
+    present: Phase,
+    /// The outcome of each build so far: the id of its image, or its problem.
+    results: BTreeMap<String, Result<String, Problem>>,
+    /// The images that are not built, because they failed before.
+    in_backoff: UnavailableImages,
+}
+
+impl Building {
+    /// Selects the builds that the plan needs, and those of their base images.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Building, Problem> {
+        let mut wanted: Vec<Action> = plan.actions.iter().filter(|a| a.builds()).cloned().collect();
+        let blocked = checks::bad_values(scope, plan, &wanted)?;
+        wanted.retain(|action| !blocked.contains_key(&action.key()));
+        let in_backoff = backoff::skipped_images(scope, record, &wanted, &plan.observation).all;
+        let references = wanted.iter().filter_map(|action| action.image.declared.as_ref());
+        let sources = Sources::of(&plan.target.stacks, scope.service);
+        let ordered = sources.in_order(references.filter(|it| !in_backoff.contains_key(*it)));
+        let is_due = |reference: &&String| {
+            let image = plan.observation.observed.images.get(*reference);
+            image.and_then(|image| image.build.as_ref()).is_some_and(|build| build.is_due)
+        };
+        let queue = ordered.into_iter().filter(is_due).cloned().collect();
+        Ok(Building { queue, present: Phase::NotBegun, results: BTreeMap::new(), in_backoff })
+    }
+
+    /// Returns true while images remain to be built.
+    pub fn has_work(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    /// Continues the builds. A failure blocks only the compose services that need its image.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or the engine does not answer.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &mut Applied,
+    ) -> Resumable<()> {
+        let sources = Sources::of(&plan.target.stacks, scope.service);
+        while let Some(reference) = self.queue.front() {
+            let order = Order { scope, plan, sources: &sources, reference, earlier: &self.results };
+            let result = match self.present.advance(&order, record) {
+                Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
+                    Err(problem)
+                }
+                waiting_or_done => Ok(waiting_or_done?),
+            };
+            self.present = Phase::NotBegun;
+            self.results.extend(self.queue.pop_front().map(|reference| (reference, result)));
+        }
+        if !self.results.is_empty() {
+            replan(scope, plan, record)?;
+            applied.ran_before = Applied::new(&plan.observation).ran_before;
+        }
+        plan.not_requested.clone_from(&self.in_backoff);
+        plan.unavailable.clone_from(&self.in_backoff);
+        for (reference, result) in &self.results {
+            plan.unavailable.extend(result.clone().err().map(|it| (reference.clone(), it)));
+        }
+        Ok(())
+    }
+}
+
+/// Plans from the start. A build takes long, so a window, the gate and the containers may be
+/// different by now.
+fn replan(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &mut LockedRecord<'_>,
+) -> Result<(), Problem> {
+    let mut target = Target::resolve(scope, record)?;
+    if pause::paused(scope.cx, scope.service)?.is_some() {
+        target.defer(scope, record, "the pause has ended")?;
+    }
+    let observation = target.observe(scope, record)?;
+    prune(scope.cx, scope.service, record, &observation);
+    *plan = Plan::new(scope, target, observation, record)?;
+    Ok(())
+}

@@ -1,0 +1,95 @@
+//! Keeps the current release up while a run builds. That run has the lock of the service, so it
+//! starts another that only heals, whenever it sees a compose service go down.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use super::pause;
+use super::scope::{LockedRecord, RunScope};
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, State};
+use crate::problem::foreign::engine::StatusText;
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::record::history;
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::wait::{Halt, Resumable};
+use crate::state::Record;
+
+/// The time between two looks at the containers. An event of the engine brings one forward.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// The watch over the containers during a build.
+#[derive(Default)]
+pub(super) struct Meanwhile {
+    /// The monotonic time of the next look.
+    next_look: Duration,
+    /// The time of the last look.
+    looked_at: DateTime<Utc>,
+    /// The compose services that the last healing left down, on purpose or not.
+    left_down: BTreeSet<ServiceKey>,
+}
+
+impl Meanwhile {
+    /// Returns true if a compose service has gone down. An engine that does not answer is left to
+    /// the build.
+    pub fn needs_healing(&mut self, scope: RunScope<'_>, record: &Record) -> bool {
+        let clients = scope.cx.clients;
+        if !clients.fault.swap(false, Ordering::SeqCst)
+            && clients.clock.monotonic() < self.next_look
+        {
+            return false;
+        }
+        (self.next_look, self.looked_at) = (clients.clock.monotonic() + LOOK_EVERY, scope.now());
+        let Ok(down) = down(scope, record) else { return false };
+        self.left_down.retain(|key| down.contains(key));
+        down != self.left_down && matches!(pause::paused(scope.cx, scope.service), Ok(None))
+    }
+
+    /// Publishes the result of a healing, and reads the record that it has stored.
+    ///
+    /// # Errors
+    /// Passes on a wait. Fails if renew is asked to stop, or the engine does not answer.
+    pub fn conclude(
+        &mut self,
+        scope: RunScope<'_>,
+        healed: Resumable<ServiceReport>,
+        record: &mut LockedRecord<'_>,
+    ) -> Resumable<()> {
+        match healed {
+            Ok(report) if report.tried.is_empty() => {}
+            Ok(report) => {
+                history::publish(scope.cx, record.lock, &report.without_secrets(), self.looked_at);
+            }
+            Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
+                log::warn!("{}: {problem}", scope.name());
+            }
+            Err(halt) => return Err(halt),
+        }
+        // A stop waits for healing, and not for the rest of the build.
+        scope.cx.clients.stop.end_change();
+        **record = scope.load_record()?;
+        self.left_down = down(scope, record)?;
+        Ok(())
+    }
+}
+
+/// The compose services of the current release that have too few containers at work.
+fn down(scope: RunScope<'_>, record: &Record) -> Result<BTreeSet<ServiceKey>, Problem> {
+    let is_at_work = |container: &&Container| {
+        [State::Running, State::Restarting, State::Paused].contains(&container.state)
+            && !StatusText::Unhealthy.is_in(&container.status)
+    };
+    let mut containers = Vec::new();
+    for project in record.projects.keys() {
+        containers.extend(scope.cx.clients.engine()?.containers(project)?);
+    }
+    let mut down = BTreeSet::new();
+    for (key, past) in record.services().filter(|(_, past)| !past.completed) {
+        let count = containers.iter().filter(is_at_work).filter(|it| it.belongs_to(&key)).count();
+        down.extend((count < past.replicas as usize).then_some(key));
+    }
+    Ok(down)
+}

@@ -1,0 +1,51 @@
+//! Finds the built images of the current release that keep their public names, or get them back,
+//! because all their compose services wait. Changes nothing.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::{Builder, Desired, ServiceKey, Waits};
+use crate::docker::reference::Reference;
+use crate::problem::Problem;
+use crate::reconcile::observe::builds::HeldImages;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+
+/// Finds those that are still on this host.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn find(
+    scope: RunScope<'_>,
+    desired: &Desired,
+    record: &Record,
+    waits: &Waits,
+) -> Result<HeldImages, Problem> {
+    let (mut held, mut following) = (HeldImages::new(), BTreeSet::new());
+    for stack in &desired.stacks {
+        for (name, declared) in &stack.services {
+            let key = ServiceKey::new(&stack.project, name);
+            if declared.policy.builder != Builder::Renew {
+                continue;
+            }
+            if waits.get(&key).is_none() {
+                // Without containers it has no say in the image that others run.
+                following.extend((declared.replicas > 0).then_some(&declared.image));
+            } else if let Some(past) = record.service(&key).filter(|it| it.image == declared.image)
+                && let Ok(id) = Reference::parse(&past.image_id)
+                && scope.cx.clients.observed_image(&id)?.is_some()
+            {
+                held.entry(past.image.clone()).or_insert_with(|| past.image_id.clone());
+            }
+        }
+    }
+    held.retain(|reference, _| !following.contains(reference));
+    Ok(held)
+}
+
+/// Has a fallback heal from the `held` images, whatever their sources are now.
+pub(super) fn exempt(held: &HeldImages, fallback: &mut Desired) {
+    let all = fallback.stacks.iter_mut().flat_map(|stack| stack.services.values_mut());
+    for declared in all.filter(|declared| held.contains_key(&declared.image)) {
+        declared.policy.builder = Builder::Operator;
+    }
+}

@@ -1,0 +1,52 @@
+//! The sources of built images: as a commit has them, and as they were for each image on this host.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+
+/// A hash or a git object id for each part of a build: `context`, `dockerfile`, `args` and so on.
+/// The parts have no paths, so that a moved folder is the same build.
+pub type BuildParts = BTreeMap<String, String>;
+
+/// Everything that a commit contributes to the image of one compose service.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recipe {
+    /// The parts that decide about the image.
+    pub parts: BuildParts,
+    /// The paths of the parts that are in the commit, behind any links. The root is empty.
+    pub paths: BTreeMap<String, String>,
+    /// The references of its base images.
+    pub bases: BTreeSet<String>,
+    /// Sources whose changes go unnoticed, in words.
+    pub unfollowed: Vec<String>,
+}
+
+/// An image on this host, with the sources that it was built from.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BuiltImage {
+    /// Its id.
+    pub id: String,
+    /// As [`Recipe::parts`].
+    pub parts: BuildParts,
+    /// The id and the registry digests of each base image that is known, by reference.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub bases: BTreeMap<String, BTreeSet<String>>,
+    /// The time at which renew built it, or first saw it.
+    pub at: DateTime<Utc>,
+}
+
+impl Recipe {
+    /// Names the parts that differ from those of an earlier build, by their paths if they have any.
+    pub(crate) fn changes_since(&self, earlier: &BuildParts) -> BTreeSet<String> {
+        let all = self.parts.keys().chain(earlier.keys());
+        let changed = all.filter(|part| self.parts.get(*part) != earlier.get(*part));
+        let names = changed.map(|part| match self.paths.get(part) {
+            Some(path) if path.is_empty() => "the files of the repository".to_owned(),
+            Some(path) if part.contains("context") => format!("{path}/"),
+            Some(path) => path.clone(),
+            None => format!("build.{part}"),
+        });
+        names.collect()
+    }
+}
