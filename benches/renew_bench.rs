@@ -51,7 +51,7 @@ use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 12] = [
+const SECTIONS: [Section; 13] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("control", control::measure),
@@ -59,6 +59,7 @@ const SECTIONS: [Section; 12] = [
     ("settled", settled::measure),
     ("round", round::measure),
     ("change", change::measure),
+    ("build", change::measure_build),
     ("commit", commit::measure),
     ("start", start::measure),
     ("heal", heal::measure),
