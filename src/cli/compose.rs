@@ -70,11 +70,13 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
     let clients = clients(&clock, config, Stop::default());
     let (compose, by_hand) = (clients.compose()?, ByHand::new(&clients, config, &service)?);
     let jobs = by_hand.scopes.iter().map(|scope| compose.for_terminal(scope).args(&args.rest));
-    let code = attached::run_all(&jobs.collect::<Vec<_>>()).map_err(|cause| {
+    let builds = args.rest.first().is_some_and(|verb| verb == "build");
+    let run = if builds { attached::wait_for_all } else { attached::run_all };
+    let code = run(&jobs.collect::<Vec<_>>()).map_err(|cause| {
         let message = format!("cannot run docker compose: {cause}");
         Problem::engine(Cause::ComposeFailed, message, "run `renew doctor`")
     })?;
-    if code == 0 {
+    if builds && code == 0 {
         ByHand::note_builds(&clients, &record, &args.rest);
     }
     Ok(code)

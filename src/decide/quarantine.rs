@@ -63,9 +63,7 @@ impl ServiceTarget {
     /// so that the run learns what it names, or why it cannot be had. A built image goes by its key,
     /// since each build of the same sources may give another id.
     fn has_image(&self, declared: &DesiredService, image: &ImageFact) -> bool {
-        if let Some(build) = image.build_for(declared)
-            && (declared.policy.recreate_on.image || !build.is_due)
-        {
+        if let Some(build) = image.build_for(declared) {
             return build.image_id.is_some() && build.image_id == self.image_id;
         }
         let same_reference = self.image.is_empty() || self.image == declared.image;

@@ -260,5 +260,10 @@ fn is_lower_alphanumeric(c: char) -> bool {
     c.is_ascii_lowercase() || c.is_ascii_digit()
 }
 
+/// A reference as the engine lists it; `None` for an id and for what is no reference.
+pub(crate) fn listed(reference: &str) -> Option<String> {
+    Reference::parse(reference).ok()?.named().map(Named::listed)
+}
+
 #[cfg(test)]
 mod tests;

@@ -162,6 +162,17 @@ pub fn observe(
     mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
+    let begun = begun_changes(&record, &facts, &unproven);
+    let observed = Observed { containers: facts, images, unhealthy, begun };
+    Ok(Observation { observed, containers, record, unproven })
+}
+
+/// The compose services with a change that renew began and has not verified.
+fn begun_changes(
+    record: &Record,
+    facts: &[ContainerFact],
+    unproven: &BTreeSet<ServiceKey>,
+) -> BTreeSet<ServiceKey> {
     let begun = record.attempts.iter();
     let begun = begun
         .flat_map(|(project, services)| services.keys().map(|name| ServiceKey::new(project, name)));
@@ -172,8 +183,7 @@ pub fn observe(
             begun.remove(&fact.key());
         }
     }
-    let observed = Observed { containers: facts, images, unhealthy, begun };
-    Ok(Observation { observed, containers, record, unproven })
+    begun
 }
 
 /// The mounts of a container that the data guard checks.
@@ -210,8 +220,7 @@ fn image_facts(
     containers: &[Container],
     record: &Record,
 ) -> Result<BTreeMap<String, ImageFact>, Problem> {
-    let mut wanted: BTreeMap<&str, bool> =
-        bases.iter().map(|(name, check)| (*name, *check == ImageCheck::Registry)).collect();
+    let mut wanted: BTreeMap<&str, bool> = BTreeMap::new();
     let now = clients.clock.now();
     for declared in desired.stacks.iter().flat_map(|stack| stack.services.values()) {
         let due = match declared.policy.fetch {
@@ -220,6 +229,10 @@ fn image_facts(
             Fetch::Missing | Fetch::Never => false,
         };
         *wanted.entry(&declared.image).or_default() |= due && !declared.build;
+    }
+    // A compose service that runs a base image decides if its tag may move.
+    for (name, check) in bases {
+        wanted.entry(name).or_insert(*check == ImageCheck::Registry);
     }
     let mut parsed: BTreeMap<&str, Reference> = BTreeMap::new();
     for name in wanted.keys() {

@@ -1,6 +1,7 @@
 //! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
 //! commit. The result lists its inputs, so that it can be cached until one of them changes.
 
+pub mod clean_copy;
 pub mod decrypt;
 pub mod encrypted;
 pub mod env_command;
@@ -388,20 +389,6 @@ impl<'a> Resolver<'a> {
     pub fn whole_export(&self) -> Result<&Export, Problem> {
         let export = self.export()?;
         self.with_repair(&mut || export.complete(self.git).map(|()| export))
-    }
-
-    /// Writes `paths` of the commit into the new folder `root`, as a clone has them. Unlike the
-    /// export, it has no untracked files.
-    ///
-    /// # Errors
-    /// As [`Export::prepare_mounts`] and [`git::write_out::write_out`].
-    pub fn write_out(&self, paths: &BTreeSet<String>, root: &Path) -> Result<(), Problem> {
-        let export = self.export()?;
-        let checked =
-            if paths.contains("") { export.top_level() } else { Vec::from_iter(paths.clone()) };
-        let remote = self.repository.map(|repository| repository.remote);
-        self.with_repair(&mut || export.prepare_mounts(self.git, remote, checked.iter()))?;
-        git::write_out::write_out(self.git, (self.tree(), export.listing()), paths, root)
     }
 
     /// As [`Export::widen`].

@@ -94,7 +94,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
     *stage = match stage {
         // 5. Build
         Stage::Build(building, meanwhile, inner) => {
-            if inner.is_some() || building.has_work() && meanwhile.needs_healing(scope, record) {
+            if inner.is_some() || building.is_waiting && meanwhile.needs_healing(scope, record) {
                 let healed = advance(scope.beside_build(), record, inner);
                 meanwhile.conclude(scope, healed, record)?;
             }

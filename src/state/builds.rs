@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// The parts have no paths, so that a moved folder is the same build.
 pub type BuildParts = BTreeMap<String, String>;
 
+/// The id and the registry digests of each base image that is known, by reference.
+pub type BaseImages = BTreeMap<String, BTreeSet<String>>;
+
 /// Everything that a commit contributes to the image of one compose service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recipe {
@@ -18,6 +21,8 @@ pub struct Recipe {
     pub paths: BTreeMap<String, String>,
     /// The references of its base images.
     pub bases: BTreeSet<String>,
+    /// The further names of its image.
+    pub tags: Vec<String>,
     /// Sources whose changes go unnoticed, in words.
     pub unfollowed: Vec<String>,
 }
@@ -29,14 +34,22 @@ pub struct BuiltImage {
     pub id: String,
     /// As [`Recipe::parts`].
     pub parts: BuildParts,
-    /// The id and the registry digests of each base image that is known, by reference.
+    /// As [`Recipe::tags`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<String>,
+    /// Its base images.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub bases: BTreeMap<String, BTreeSet<String>>,
+    pub bases: BaseImages,
     /// The time at which renew built it, or first saw it.
     pub at: DateTime<Utc>,
 }
 
 impl Recipe {
+    /// The record of an image that has this recipe.
+    pub(crate) fn built(&self, id: String, bases: BaseImages, at: DateTime<Utc>) -> BuiltImage {
+        BuiltImage { id, parts: self.parts.clone(), tags: self.tags.clone(), bases, at }
+    }
+
     /// Names the parts that differ from those of an earlier build, by their paths if they have any.
     pub(crate) fn changes_since(&self, earlier: &BuildParts) -> BTreeSet<String> {
         let all = self.parts.keys().chain(earlier.keys());

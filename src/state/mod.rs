@@ -49,7 +49,7 @@ mod stored_key;
 mod unchecked_images;
 
 pub use attempt::Attempt;
-pub use builds::{BuildParts, BuiltImage, Recipe};
+pub use builds::{BaseImages, BuildParts, BuiltImage, Recipe};
 pub use cache::{Resolved, UnsetVariable};
 pub use delays::{Awaited, Delay, DelayKey, Delays};
 pub use dir::{STACKS_MAX, StateDir};

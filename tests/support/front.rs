@@ -173,6 +173,13 @@ fn serve(
         Behind::Tcp(address) => Box::new(TcpStream::connect(address)?),
         Behind::Unix(path) => Box::new(UnixStream::connect(path)?),
     });
+    if head.iter().any(|line| line.to_lowercase().starts_with("upgrade:")) {
+        write!(server.get_mut(), "{}\r\n\r\n", head.join("\r\n"))?;
+        if let Turn::Then(call) = turn {
+            call();
+        }
+        return tunnel(client, server);
+    }
     // One request per connection, so the response ends with the stream.
     let kept = head.iter().filter(|line| !line.to_lowercase().starts_with("connection:"));
     let lines: String = kept.map(|line| format!("{line}\r\n")).collect();
@@ -196,6 +203,21 @@ fn serve(
         return told;
     }
     answer(&mut server, client.get_mut(), &turn)
+}
+
+/// Passes bytes both ways until one side ends, as BuildKit needs it.
+fn tunnel(
+    mut client: BufReader<Box<dyn Stream>>,
+    mut server: BufReader<Box<dyn Stream>>,
+) -> std::io::Result<()> {
+    let (mut to_client, mut to_server) = (client.get_ref().again()?, server.get_ref().again()?);
+    std::thread::spawn(move || {
+        let _ = std::io::copy(&mut client, &mut to_server);
+        to_server.hang_up();
+    });
+    let passed = std::io::copy(&mut server, &mut to_client);
+    to_client.hang_up();
+    passed.map(drop)
 }
 
 fn answer(server: &mut impl BufRead, client: &mut impl Write, turn: &Turn) -> std::io::Result<()> {

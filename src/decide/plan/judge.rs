@@ -39,12 +39,14 @@ pub fn action_for(
             .unwrap_or_else(|| no_step(service, past, &image, &containers))
     };
     let decision = decision.with_origin(past);
-    let may_fetch = service.policy.fetch != Fetch::Never || image.awaits_build(service);
+    // Whatever deploys a part of a commit gets the image of that commit.
+    let follows = decision.step == Step::Recreate && !decision.reason.is_repair();
+    let builds = image.awaits_build(service) && (decision.pull || follows);
     let action = Action {
         project: key.project.clone(),
         compose_service: key.service.clone(),
         step: decision.step,
-        pull: decision.pull && may_fetch,
+        pull: builds || decision.pull && service.policy.fetch != Fetch::Never,
         reason: decision.reason,
         detail: decision.detail,
         image: ImagePair {

@@ -9,11 +9,12 @@ use serde_json::{Map, Value, json};
 use crate::docker::compose::Scope;
 use crate::docker::dockerfile::Dockerfile;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context as PassContext;
+use crate::reconcile::context::Context;
 use crate::reconcile::model::build::{
-    CONTEXT, Context, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
+    BuildContext, CONTEXT, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
 };
 use crate::reconcile::model::{referred, variables};
+use crate::reconcile::resolve::clean_copy;
 use crate::reconcile::resolve::export::selection::FILE_BYTES_MAX;
 use crate::reconcile::resolve::inputs::mounted::in_tree;
 use crate::reconcile::resolve::recipe::in_commit;
@@ -28,7 +29,7 @@ pub type OwnBases = BTreeMap<String, String>;
 
 /// One build in its folder.
 pub(super) struct Workspace<'a> {
-    pub cx: &'a PassContext<'a>,
+    pub cx: &'a Context<'a>,
     pub source: &'a Source<'a>,
     pub bases: &'a OwnBases,
     /// The empty folder.
@@ -51,7 +52,7 @@ impl Workspace<'_> {
         let mut paths: BTreeSet<String> = recipe.paths.values().cloned().collect();
         let mut build = self.section()?;
         let secrets = self.secrets(&mut paths)?;
-        self.cx.resolver.write_out(&paths, &root_in(self.folder))?;
+        clean_copy::write(&self.cx.resolver, &paths, &root_in(self.folder))?;
         secrets::know(of_stack(stack, self.cx.git.top(), &root_in(self.folder)));
         self.copy_dockerfile(&mut build)?;
         let mut service = json!({ "image": private, "build": build });
@@ -80,7 +81,7 @@ impl Workspace<'_> {
         // They are public, and so move with the name of the image.
         build.remove("tags");
         let mut build = Value::Object(build);
-        if let Context::Folder(folder) = section.context() {
+        if let BuildContext::Folder(folder) = section.context() {
             build[CONTEXT] = self.place(CONTEXT, &folder)?;
         }
         if let Some(file) = section.dockerfile() {
@@ -88,15 +89,15 @@ impl Workspace<'_> {
         }
         for (name, context) in section.more_contexts() {
             let image = match context {
-                Context::Folder(folder) => {
+                BuildContext::Folder(folder) => {
                     build[MORE_CONTEXTS][name] = self.place(&context_part(name), &folder)?;
                     continue;
                 }
-                Context::Image(image) => image,
-                Context::Service(other) => {
+                BuildContext::Image(image) => image,
+                BuildContext::Service(other) => {
                     stack.model().image(&other, stack.model().top("services", &other))
                 }
-                Context::Remote(_) => continue,
+                BuildContext::Remote(_) => continue,
             };
             let image = self.bases.get(&image).unwrap_or(&image);
             build[MORE_CONTEXTS][name] = escaped(&format!("docker-image://{image}"));
@@ -148,7 +149,7 @@ impl Workspace<'_> {
         let read =
             |part| recipe.paths.get(part).map(|it| text_or_empty(&root.join(it), FILE_BYTES_MAX));
         let text = match (section.inline(), section.context()) {
-            (Some(text), Context::Folder(_)) => Some(text),
+            (Some(text), BuildContext::Folder(_)) => Some(text),
             (Some(_), _) => None,
             (None, _) => read(DOCKERFILE).filter(|_| !self.bases.is_empty()),
         };

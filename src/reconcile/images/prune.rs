@@ -8,7 +8,7 @@ use super::{UnavailableImages, images_to_pull};
 use crate::config::Service;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Engine, EngineError, Image, ImageId};
-use crate::docker::reference::{Named, Reference};
+use crate::docker::reference::{Reference, listed};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -158,11 +158,6 @@ fn try_remove(engine: &Engine, image: &Image) -> Result<bool, Problem> {
         }
     }
     Ok(true)
-}
-
-/// A reference as the engine lists it.
-pub fn listed(reference: &str) -> Option<String> {
-    Reference::parse(reference).ok()?.named().map(Named::listed)
 }
 
 #[cfg(test)]

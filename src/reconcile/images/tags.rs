@@ -13,8 +13,8 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::builds::names_here;
-use crate::reconcile::stack::builds::{Source, Sources};
-use crate::state::Record;
+use crate::reconcile::stack::builds::Sources;
+use crate::state::{Images, Record};
 use crate::sys::sha256::sha256;
 
 /// The private name under which a service builds the image of a reference. It is the same for each
@@ -37,17 +37,19 @@ pub fn tag(clients: &Clients<'_>, id: &str, name: &str) -> Result<(), Problem> {
     Ok(clients.engine()?.tag_image(id, named)?)
 }
 
-/// Gives an image its public names: its reference, and the `tags` of its section.
+/// Gives a recorded image its public names: the `tags` that it was built with, and its reference.
 ///
 /// # Errors
 /// As [`tag`].
 pub fn name_publicly(
     clients: &Clients<'_>,
+    images: &Images,
+    reference: &str,
     id: &str,
-    (reference, source): (&str, &Source<'_>),
 ) -> Result<(), Problem> {
+    let tags = images.build_of(reference, id).into_iter().flat_map(|built| &built.tags);
     // The reference comes last, since the next run goes by it.
-    source.section.tags().chain([reference.to_owned()]).try_for_each(|name| tag(clients, id, &name))
+    tags.map(String::as_str).chain([reference]).try_for_each(|name| tag(clients, id, name))
 }
 
 /// Moves the public names of those built images that the `actions` create containers from, or that
@@ -58,13 +60,12 @@ pub fn name_publicly(
 pub fn publish(
     cx: &Context<'_>,
     service: &Service,
-    (sources, desired): (&Sources<'_>, &Desired),
+    desired: &Desired,
     observation: &Observation,
     actions: &[Action],
 ) -> Result<(), Problem> {
-    for (reference, source) in sources.own() {
-        let image = observation.observed.images.get(reference).filter(|image| image.is_untagged);
-        let Some(id) = image.and_then(|image| image.local_id.as_ref()) else { continue };
+    for (reference, image) in &observation.observed.images {
+        let Some(id) = image.local_id.as_ref().filter(|_| image.is_untagged) else { continue };
         let is_used = |action: &Action| action.image.declared.as_ref() == Some(reference);
         let mut containers = observation.observed.containers.iter().filter(|container| {
             let declared = desired.service(&container.key());
@@ -74,7 +75,7 @@ pub fn publish(
         if actions.iter().any(|action| action.makes() && is_used(action))
             || containers.all(|container| container.image_id == *id)
         {
-            name_publicly(cx.clients, id, (reference, source))?;
+            name_publicly(cx.clients, &observation.record.images, reference, id)?;
             let private = private_name(cx, service, reference);
             if local_id(cx.clients, &private)?.is_some_and(|named| named.0 == *id) {
                 untag(cx.clients, &private)?;

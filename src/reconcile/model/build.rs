@@ -25,7 +25,7 @@ pub struct Section<'m>(pub &'m Value);
 
 /// The content of a context.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Context {
+pub enum BuildContext {
     /// A folder of this host.
     Folder(PathBuf),
     /// An image, by its reference.
@@ -46,19 +46,19 @@ impl<'m> Section<'m> {
     }
 
     /// The main context.
-    pub fn context(self) -> Context {
-        Context::read(&self.0[CONTEXT])
+    pub fn context(self) -> BuildContext {
+        BuildContext::read(&self.0[CONTEXT])
     }
 
     /// The additional contexts, by name.
-    pub fn more_contexts(self) -> impl Iterator<Item = (&'m String, Context)> {
+    pub fn more_contexts(self) -> impl Iterator<Item = (&'m String, BuildContext)> {
         let all = self.0[MORE_CONTEXTS].as_object().into_iter().flatten();
-        all.map(|(name, context)| (name, Context::read(context)))
+        all.map(|(name, context)| (name, BuildContext::read(context)))
     }
 
     /// The path of the Dockerfile, if that is a file of this host.
     pub fn dockerfile(self) -> Option<PathBuf> {
-        let Context::Folder(folder) = self.context() else { return None };
+        let BuildContext::Folder(folder) = self.context() else { return None };
         let name = self.text(DOCKERFILE).unwrap_or_else(|| "Dockerfile".to_owned());
         self.inline().is_none().then(|| normal(&folder.join(name)))
     }
@@ -89,14 +89,14 @@ impl<'m> Section<'m> {
     }
 }
 
-impl Context {
-    fn read(value: &Value) -> Context {
+impl BuildContext {
+    fn read(value: &Value) -> BuildContext {
         let text = plain(value.as_str().unwrap_or_default());
         match (text.strip_prefix("docker-image://"), text.strip_prefix("service:")) {
-            (Some(image), _) => Context::Image(image.to_owned()),
-            (_, Some(name)) => Context::Service(name.to_owned()),
-            _ if text.starts_with('/') => Context::Folder(normal(Path::new(&text))),
-            _ => Context::Remote(text),
+            (Some(image), _) => BuildContext::Image(image.to_owned()),
+            (_, Some(name)) => BuildContext::Service(name.to_owned()),
+            _ if text.starts_with('/') => BuildContext::Folder(normal(Path::new(&text))),
+            _ => BuildContext::Remote(text),
         }
     }
 }

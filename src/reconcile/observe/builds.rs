@@ -9,14 +9,11 @@ use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::stack::builds::{Source, Sources};
-use crate::state::{BuiltImage, Recipe, Record};
+use crate::state::{BaseImages, BuiltImage, Recipe, Record};
 use crate::sys::sha256::sha256;
 
 /// The id of the current release's image, by each built reference whose compose services all wait.
 pub type HeldImages = BTreeMap<String, String>;
-
-/// The id and the digests of each base image. They are empty if nothing is known of it.
-type Bases = BTreeMap<String, BTreeSet<String>>;
 
 /// The base images that renew pulls for its builds, each with the place to look for a newer one.
 pub(super) fn bases<'s>(service: &Service, sources: &Sources<'s>) -> BTreeMap<&'s str, ImageCheck> {
@@ -69,13 +66,15 @@ pub(super) fn stage(
     held: Option<&HeldImages>,
     images: &mut BTreeMap<String, ImageFact>,
 ) {
-    for (reference, source) in sources.own() {
-        let changes = desired.service(&source.key).map(|declared| &declared.policy.changes);
+    for (reference, _) in sources.own() {
+        let mut users = desired.stacks.iter().flat_map(|stack| stack.services.values());
+        let may_move =
+            users.any(|user| user.image == *reference && user.policy.changes != Changes::Observed);
         let Some(image) = images.get_mut(reference) else { continue };
         let ready = image.build.as_ref().filter(|build| !build.is_due);
         let id = held.and_then(|held| held.get(reference));
         let id = id.or(ready.and_then(|build| build.image_id.as_ref())).cloned();
-        if id.is_some() && id != image.local_id && changes != Some(&Changes::Observed) {
+        if id.is_some() && id != image.local_id && may_move {
             let build = image.build.take();
             *image = ImageFact { local_id: id, is_untagged: true, build, ..ImageFact::default() };
         }
@@ -92,12 +91,16 @@ pub fn names_here(base: &ImageFact) -> BTreeSet<String> {
 }
 
 /// The base images with which an image would be built now.
-fn wanted_bases(sources: &Sources<'_>, of: &str, images: &BTreeMap<String, ImageFact>) -> Bases {
-    let mut bases = Bases::new();
+fn wanted_bases(
+    sources: &Sources<'_>,
+    of: &str,
+    images: &BTreeMap<String, ImageFact>,
+) -> BaseImages {
+    let mut bases = BaseImages::new();
     for (name, own) in sources.bases_of(of) {
         let Some(base) = images.get(own.unwrap_or(name)) else { continue };
         let names = match (base.build.as_ref().filter(|_| own.is_some()), &base.registry) {
-            (Some(build), _) if build.is_due => BTreeSet::from([build.key.clone()]),
+            (Some(build), _) if build.image_id.is_none() => BTreeSet::from([build.key.clone()]),
             (None, Registry::Newer) => base.meant.iter().cloned().collect(),
             _ => names_here(base),
         };
@@ -114,14 +117,14 @@ fn built_by_hand(
     image: &ImageFact,
 ) -> Option<BuildFact> {
     let built = record.images.build_of(reference, image.local_id.as_ref()?)?;
-    let changes = changes(recipe, &Bases::new(), built);
+    let changes = changes(recipe, &BaseImages::new(), built);
     Some(BuildFact { is_due: !changes.is_empty(), changes, ..BuildFact::default() })
 }
 
 fn built_by_renew(
     clients: &Clients<'_>,
     source: &Source<'_>,
-    bases: &Bases,
+    bases: &BaseImages,
     record: &Record,
     (reference, image): (&str, &ImageFact),
 ) -> Result<BuildFact, Problem> {
@@ -132,8 +135,10 @@ fn built_by_renew(
         Some(Ok(id)) => image_id == image.local_id || clients.observed_image(&id)?.is_some(),
         Some(Err(_)) | None => false,
     };
-    let running = record.service(&source.key).map(|past| &past.image_id);
-    let running = running.and_then(|id| record.images.build_of(reference, id));
+    // Of several compose services with this image, one may be further behind than the others.
+    let running = record.image_pairs().filter(|(name, _)| *name == reference);
+    let running = running.filter_map(|(_, id)| record.images.build_of(reference, id));
+    let running = running.min_by_key(|built| built.at);
     let names: Vec<&String> = bases.values().flatten().collect();
     Ok(BuildFact {
         key: sha256(&format!("{} {}", source.recipe.parts.key_text(), names.key_text())),
@@ -145,7 +150,7 @@ fn built_by_renew(
 
 /// Names the sources that differ from those of a `built` image. A base image counts only if it is
 /// known on both sides, so that neither a prune nor a silent registry starts a build.
-fn changes(recipe: &Recipe, bases: &Bases, built: &BuiltImage) -> Vec<String> {
+fn changes(recipe: &Recipe, bases: &BaseImages, built: &BuiltImage) -> Vec<String> {
     let mut changes = Vec::from_iter(recipe.changes_since(&built.parts));
     for (name, now) in bases.iter().filter(|(_, now)| !now.is_empty()) {
         if built.bases.get(name).is_some_and(|then| then.is_disjoint(now)) {
@@ -161,14 +166,14 @@ mod tests {
 
     use chrono::DateTime;
 
-    use super::{Bases, BuiltImage, Recipe, changes};
+    use super::{BaseImages, Recipe, changes};
 
     fn pairs(text: &str) -> BTreeMap<String, String> {
         let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
         pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    fn bases(text: &str) -> Bases {
+    fn bases(text: &str) -> BaseImages {
         let names = |list: String| list.split_terminator(',').map(str::to_owned).collect();
         pairs(text).into_iter().map(|(base, list)| (base, names(list))).collect()
     }
@@ -176,7 +181,8 @@ mod tests {
     #[test]
     fn the_sources_that_changed_are_named() {
         let (parts, known) = (pairs("context=c dockerfile=d args=a"), bases("os=id,digest"));
-        let built = BuiltImage { id: String::new(), parts, bases: known, at: DateTime::UNIX_EPOCH };
+        let built =
+            Recipe { parts, ..Recipe::default() }.built("id".into(), known, DateTime::UNIX_EPOCH);
         for (parts, now, expected) in [
             ("context=c dockerfile=d args=a", "os=id,digest", ""),
             ("context=c dockerfile=d args=a", "os=digest", ""),

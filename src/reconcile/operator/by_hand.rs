@@ -70,11 +70,11 @@ impl ByHand {
         Ok(by_hand)
     }
 
-    /// Lets the next run see that the compose `arguments` have built images. It goes by the time at
+    /// Lets the next run see that `build` with these `arguments` has succeeded. It goes by the time at
     /// which an image got its name, and older engines do not set that for a build from the cache.
     pub(crate) fn note_builds(clients: &Clients<'_>, record: &Record, arguments: &[OsString]) {
         let has = |word: &str| arguments.iter().any(|argument| argument == word);
-        if !has("build") && !has("--build") || ["--dry-run", "--help", "-h"].into_iter().any(has) {
+        if ["--dry-run", "--check", "--print", "--help", "-h"].into_iter().any(has) {
             return;
         }
         let names_some = record.services().any(|(key, _)| has(&key.service));

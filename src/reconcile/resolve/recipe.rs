@@ -14,7 +14,7 @@ use crate::git::Git;
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::build::{
-    CONTEXT, Context, DOCKERFILE, MORE_CONTEXTS, OWN_IGNORE, Section, context_part,
+    BuildContext, CONTEXT, DOCKERFILE, MORE_CONTEXTS, OWN_IGNORE, Section, context_part,
 };
 use crate::state::Recipe;
 use crate::sys::fs::text_or_empty;
@@ -32,7 +32,8 @@ pub(super) fn of_model(
     let mut recipes = BTreeMap::new();
     for (name, service) in model.services() {
         let Some(section) = Section::of(service) else { continue };
-        let mut draft = Draft { git, export, model, recipe: Recipe::default() };
+        let recipe = Recipe { tags: section.tags().collect(), ..Recipe::default() };
+        let mut draft = Draft { git, export, model, recipe };
         draft.add_settings(section, &service["platform"]);
         draft.add_context(CONTEXT.to_owned(), section.context());
         for (name, context) in section.more_contexts() {
@@ -75,19 +76,19 @@ impl Draft<'_> {
         }
     }
 
-    fn add_context(&mut self, part: String, context: Context) {
+    fn add_context(&mut self, part: String, context: BuildContext) {
         let text = match context {
-            Context::Folder(folder) => return self.add_path(part, &folder),
-            Context::Image(image) => {
+            BuildContext::Folder(folder) => return self.add_path(part, &folder),
+            BuildContext::Image(image) => {
                 self.recipe.bases.insert(image.clone());
                 image
             }
-            Context::Service(name) => {
+            BuildContext::Service(name) => {
                 let image = self.model.service(&name).map(|it| self.model.image(&name, it));
                 self.recipe.bases.extend(image);
                 name
             }
-            Context::Remote(address) => {
+            BuildContext::Remote(address) => {
                 self.recipe.unfollowed.push(format!("the remote {part}"));
                 address
             }
@@ -112,7 +113,7 @@ impl Draft<'_> {
 
     /// Adds the Dockerfile and the files that exclude parts of the context. Returns its text.
     fn add_dockerfile(&mut self, section: Section<'_>) -> Result<String, Problem> {
-        if let Context::Folder(folder) = section.context() {
+        if let BuildContext::Folder(folder) = section.context() {
             // It may be a link out of the context.
             self.add_if_committed("dockerignore", &folder.join(".dockerignore"));
         }

@@ -28,6 +28,8 @@ pub(super) struct Building {
     results: BTreeMap<String, Result<String, Problem>>,
     /// The images that are not built, because they failed before.
     in_backoff: UnavailableImages,
+    /// True if the change waits for an image while the current release may need healing.
+    pub is_waiting: bool,
 }
 
 impl Building {
@@ -47,13 +49,10 @@ impl Building {
             let image = plan.observation.observed.images.get(*reference);
             image.and_then(|image| image.build.as_ref()).is_some_and(|build| build.is_due)
         };
-        let queue = ordered.into_iter().filter(is_due).cloned().collect();
-        Ok(Building { queue, present: Phase::NotBegun, results: BTreeMap::new(), in_backoff })
-    }
-
-    /// Returns true while images remain to be built.
-    pub fn has_work(&self) -> bool {
-        !self.queue.is_empty()
+        let queue: VecDeque<String> = ordered.into_iter().filter(is_due).cloned().collect();
+        let is_waiting = !queue.is_empty() || !in_backoff.is_empty() && record.went_back;
+        let (present, results) = (Phase::NotBegun, BTreeMap::new());
+        Ok(Building { queue, present, results, in_backoff, is_waiting })
     }
 
     /// Continues the builds. A failure blocks only the compose services that need its image.
@@ -67,6 +66,11 @@ impl Building {
         record: &mut LockedRecord<'_>,
         applied: &mut Applied,
     ) -> Resumable<()> {
+        // A pause ends the builds, and so frees the service for other commands.
+        let is_paused = self.is_waiting && pause::paused(scope.cx, scope.service)?.is_some();
+        if is_paused {
+            (self.present, self.queue) = (Phase::NotBegun, VecDeque::new());
+        }
         let sources = Sources::of(&plan.target.stacks, scope.service);
         while let Some(reference) = self.queue.front() {
             let order = Order { scope, plan, sources: &sources, reference, earlier: &self.results };
@@ -79,7 +83,7 @@ impl Building {
             self.present = Phase::NotBegun;
             self.results.extend(self.queue.pop_front().map(|reference| (reference, result)));
         }
-        if !self.results.is_empty() {
+        if self.is_waiting {
             replan(scope, plan, record)?;
             applied.ran_before = Applied::new(&plan.observation).ran_before;
         }

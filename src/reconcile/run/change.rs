@@ -17,7 +17,6 @@ use crate::reconcile::images::tags;
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::record::attempt;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::Resumable;
 
@@ -79,9 +78,8 @@ impl Applying {
             }
             let outgoing =
                 store_attempt(scope, plan, record, &mut self.todo, &applied.outset, report);
-            let Plan { target, observation, .. } = &*plan;
-            let built = (&Sources::of(&target.stacks, scope.service), &target.desired);
-            tags::publish(scope.cx, scope.service, built, observation, &self.todo.actions)?;
+            let (desired, actions) = (&plan.target.desired, &self.todo.actions);
+            tags::publish(scope.cx, scope.service, desired, &plan.observation, actions)?;
             if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
                 return Ok(());
             }

@@ -1,7 +1,7 @@
 //! Keeps the current release up while a run builds. That run has the lock of the service, so it
 //! starts another that only heals, whenever it sees a compose service go down.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -21,6 +21,12 @@ use crate::state::Record;
 /// The time between two looks at the containers. An event of the engine brings one forward.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
+/// The time after which healing is tried again for what it has left down.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+/// The number of containers that each compose service lacks.
+type Down = BTreeMap<ServiceKey, usize>;
+
 /// The watch over the containers during a build.
 #[derive(Default)]
 pub(super) struct Meanwhile {
@@ -28,8 +34,10 @@ pub(super) struct Meanwhile {
     next_look: Duration,
     /// The time of the last look.
     looked_at: DateTime<Utc>,
-    /// The compose services that the last healing left down, on purpose or not.
-    left_down: BTreeSet<ServiceKey>,
+    /// The containers that the last healing left down, on purpose or not.
+    left_down: Down,
+    /// The monotonic time at which those count again.
+    retry_at: Duration,
 }
 
 impl Meanwhile {
@@ -44,7 +52,8 @@ impl Meanwhile {
         }
         (self.next_look, self.looked_at) = (clients.clock.monotonic() + LOOK_EVERY, scope.now());
         let Ok(down) = down(scope, record) else { return false };
-        self.left_down.retain(|key| down.contains(key));
+        let is_due = clients.clock.monotonic() >= self.retry_at;
+        self.left_down.retain(|key, _| down.contains_key(key) && !is_due);
         down != self.left_down && matches!(pause::paused(scope.cx, scope.service), Ok(None))
     }
 
@@ -72,24 +81,29 @@ impl Meanwhile {
         scope.cx.clients.stop.end_change();
         **record = scope.load_record()?;
         self.left_down = down(scope, record)?;
+        self.retry_at = scope.cx.clients.clock.monotonic() + RETRY_AFTER;
         Ok(())
     }
 }
 
 /// The compose services of the current release that have too few containers at work.
-fn down(scope: RunScope<'_>, record: &Record) -> Result<BTreeSet<ServiceKey>, Problem> {
+fn down(scope: RunScope<'_>, record: &Record) -> Result<Down, Problem> {
     let is_at_work = |container: &&Container| {
-        [State::Running, State::Restarting, State::Paused].contains(&container.state)
+        [State::Running, State::Paused].contains(&container.state)
             && !StatusText::Unhealthy.is_in(&container.status)
     };
     let mut containers = Vec::new();
     for project in record.projects.keys() {
         containers.extend(scope.cx.clients.engine()?.containers(project)?);
     }
-    let mut down = BTreeSet::new();
+    let mut down = Down::new();
     for (key, past) in record.services().filter(|(_, past)| !past.completed) {
-        let count = containers.iter().filter(is_at_work).filter(|it| it.belongs_to(&key)).count();
-        down.extend((count < past.replicas as usize).then_some(key));
+        let own = containers.iter().filter(is_at_work).filter(|it| it.belongs_to(&key));
+        // After a failure on probation, the containers may still be those that failed.
+        let count = own.filter(|it| !record.went_back || it.image_id.0 == past.image_id).count();
+        if let lacking @ 1.. = (past.replicas as usize).saturating_sub(count) {
+            down.insert(key, lacking);
+        }
     }
     Ok(down)
 }

@@ -84,7 +84,10 @@ pub(super) fn finish(
             log::warn!("{}: {note}", scope.name());
             report.notes.push(note);
         }
-        lease::settle(scope, plan, applied, report);
+        // Only the run that builds can tell if the change under a slot has ended.
+        if !scope.is_beside_build {
+            lease::settle(scope, plan, applied, report);
+        }
     }
     if let Err(problem) = result.clone() {
         if scope.is_rollback || applied.tried.is_empty() {

@@ -226,6 +226,10 @@ impl Target {
             all: self.deferred_until.clone().map(Wait::Deferred),
             by_service: waits::from_record(scope, record, &self.stacks, &self.desired, images),
         };
+        if scope.is_beside_build {
+            // The build would lift the quarantine, but is no remedy for a failure on probation yet.
+            waits.by_service.extend(waits::of_last_failure(record));
+        }
         for (key, wait) in &self.held.waits {
             waits.by_service.entry(key.clone()).or_insert_with(|| wait.clone());
         }

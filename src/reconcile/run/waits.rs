@@ -70,6 +70,16 @@ pub(super) fn of_failed(
     quarantine::waits(&failed, desired, images, DateTime::<Utc>::MIN_UTC)
 }
 
+/// Lists the compose services that stay on the current release after a failed change, whatever git
+/// declares by now.
+pub(super) fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Wait)> {
+    record.services().filter(|_| record.went_back).filter_map(|(key, good)| {
+        let entry = record.last_quarantine(&key).filter(|entry| entry.holds())?;
+        let wait = Wait::Quarantine(describe(entry, Some(good)));
+        record.attempt(&key).is_none().then_some((key, wait))
+    })
+}
+
 /// The error of every run of `service` for as long as a failed target keeps a compose service
 /// waiting.
 pub(super) fn problem(service: &str, waits: &Waits) -> Option<Problem> {

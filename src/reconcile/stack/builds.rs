@@ -10,7 +10,7 @@ use crate::config::Service;
 use crate::config::value::choice::Whole;
 use crate::config::value::privilege::Ask;
 use crate::decide::plan::{Builder, ServiceKey};
-use crate::docker::reference::{Named, Reference};
+use crate::docker::reference::listed;
 use crate::reconcile::model::build::Section;
 use crate::state::Recipe;
 
@@ -112,6 +112,5 @@ pub fn asked(service: &Service, name: &str, declared: &Value) -> Option<Ask> {
 
 /// Returns true if two references are spellings of one name.
 fn is_same(one: &str, other: &str) -> bool {
-    let listed = |text: &str| Reference::parse(text).ok()?.named().map(Named::listed);
     listed(one).is_some_and(|name| Some(name) == listed(other))
 }

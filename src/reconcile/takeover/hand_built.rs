@@ -1,7 +1,7 @@
 //! Records the sources of images that somebody else has built. Such an image counts as built from
 //! the commit that was checked out, so that a takeover builds nothing. Changes no image.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::origin::resolve_at;
 use crate::config::Service;
@@ -11,10 +11,11 @@ use crate::docker::reference::Reference;
 use crate::git::Commit;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
+use crate::reconcile::model::Model;
 use crate::reconcile::source::target::may_deploy;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::{Source, Sources};
-use crate::state::{BuildParts, BuiltImage, Record, commits};
+use crate::state::{BaseImages, Recipe, Record, commits};
 
 /// Adds the images that are new under a built reference to the record.
 ///
@@ -35,15 +36,14 @@ pub fn note(
         if !is_news(cx, source, record, (reference, &image))? {
             continue;
         }
-        let is_takeover = record.service(&source.key).is_some_and(|it| it.first_seen.is_some());
-        let commit = checked_out(cx, Some(&image).filter(|_| is_takeover))?;
-        let parts = match parts_at(cx, service, stacks, source, &commit) {
+        let commit = origin(cx, record, (reference, &image))?;
+        let recipe = match recipe_at(cx, service, stacks, source, &commit) {
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             found => found.inspect_err(|problem| log::debug!("{problem}")).ok().flatten(),
         };
-        let parts = parts.unwrap_or_else(|| source.recipe.parts.clone());
-        let (id, at) = (image.id.0, cx.clients.clock.now());
-        record.images.record_build(reference, BuiltImage { id, parts, bases: BTreeMap::new(), at });
+        let recipe = recipe.as_ref().unwrap_or(source.recipe);
+        let built = recipe.built(image.id.0, BaseImages::new(), cx.clients.clock.now());
+        record.images.record_build(reference, built);
     }
     Ok(())
 }
@@ -56,7 +56,8 @@ fn is_news(
     (reference, image): (&str, &Image),
 ) -> Result<bool, Problem> {
     let id = image.id.as_str();
-    let past = record.service(&source.key).filter(|past| past.image == reference);
+    let ran = record.image_pairs().filter(|(name, _)| *name == reference);
+    let ran: Vec<&str> = ran.map(|(_, id)| id).collect();
     Ok(match (record.images.build_of(reference, id), source.builder) {
         // A build from the cache gives the same image, and only sets its name again.
         (Some(known), Builder::Operator) if known.parts != source.recipe.parts => {
@@ -66,30 +67,37 @@ fn is_news(
         (None, Builder::Operator) => true,
         // An image that never ran for this service may be of any age, and so may one that a
         // rollback has brought back.
-        (None, Builder::Renew) => past.is_some_and(|past| {
-            past.image_id != id || !record.images.built.contains_key(reference)
-        }),
+        (None, Builder::Renew) if ran.contains(&id) => !record.images.built.contains_key(reference),
+        (None, Builder::Renew) => !ran.is_empty(),
     })
 }
 
-/// The commit that was checked out before this pass. For an image that is `taken_over` and older
-/// than renew, it is the one that renew found: other services may have moved the branch since.
-fn checked_out(cx: &Context<'_>, taken_over: Option<&Image>) -> Result<Commit, Problem> {
+/// The commit that an image counts as built from: the one that was checked out before this pass.
+/// Other services may have moved the branch, so an older image goes by an older commit.
+fn origin(
+    cx: &Context<'_>,
+    record: &Record,
+    (reference, image): (&str, &Image),
+) -> Result<Commit, Problem> {
     let position = cx.worktree.position();
-    let is_older = taken_over.is_some_and(|image| image.created < commits::first_run(&cx.state));
-    let first = commits::first_head(&cx.state).filter(|id| is_older && *id != position.head.id);
-    let first = first.map_or(Ok(None), |id| cx.git.commit(&id))?;
-    Ok(first.or(position.before).unwrap_or(position.head))
+    let past = record.services().map(|(_, past)| past).find(|past| past.image_id == image.id.0);
+    let older = match past.filter(|_| !record.images.built.contains_key(reference)) {
+        Some(past) if past.first_seen.is_none() => Some(record.commit.clone()),
+        Some(_) if image.created < commits::first_run(&cx.state) => commits::first_head(&cx.state),
+        Some(_) | None => None,
+    };
+    let older = older.filter(|id| !id.is_empty()).map_or(Ok(None), |id| cx.git.commit(&id))?;
+    Ok(older.or(position.before).unwrap_or(position.head))
 }
 
-/// The parts of a build at another commit. `None` if they are those of the target, or unknown.
-fn parts_at(
+/// The recipe at another commit. `None` if it is that of the target, or unknown.
+fn recipe_at(
     cx: &Context<'_>,
     service: &Service,
     stacks: &Stacks,
     source: &Source<'_>,
     commit: &Commit,
-) -> Result<Option<BuildParts>, Problem> {
+) -> Result<Option<Recipe>, Problem> {
     let read = source.recipe.paths.values().chain(source.stack.resolved.tracked.keys());
     let paths: BTreeSet<String> = read.cloned().collect();
     if commit.tree == cx.target.tree
@@ -99,5 +107,9 @@ fn parts_at(
         return Ok(None);
     }
     let mut resolved = resolve_at(cx, service, source.stack, &stacks.env, commit)?;
-    Ok(resolved.recipes.remove(&source.key.service).map(|recipe| recipe.parts))
+    // A compose service that had no `build:` section runs an image that has nothing of this recipe.
+    let name = &source.key.service;
+    Ok(Model::new(&resolved.model)
+        .service(name)
+        .map(|_| resolved.recipes.remove(name).unwrap_or_default()))
 }

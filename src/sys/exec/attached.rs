@@ -39,14 +39,22 @@ impl MemoryFile {
 /// Fails if a program cannot be started.
 pub fn run_all(jobs: &[Job]) -> io::Result<u8> {
     let Some((last, before)) = jobs.split_last() else { return Ok(0) };
-    for job in before {
+    match wait_for_all(before)? {
+        0 => Err(command(last).exec()),
+        code => Ok(code),
+    }
+}
+
+/// As [`run_all`], but returns after the last job too.
+pub(crate) fn wait_for_all(jobs: &[Job]) -> io::Result<u8> {
+    for job in jobs {
         let status = command(job).status()?;
         if !status.success() {
             let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
             return Ok(u8::try_from(code).unwrap_or(u8::MAX));
         }
     }
-    Err(command(last).exec())
+    Ok(0)
 }
 
 /// The working directory stays, so that a person's relative paths keep their meaning.

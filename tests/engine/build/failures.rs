@@ -150,10 +150,9 @@ fn a_contained_service_builds_only_if_its_list_says_so() {
     );
     assert_eq!(n_builds(&sandbox), 0);
     shop::configure(&sandbox, json!({ "build": true, "contained": { "allow": ["build"] } }));
-    sandbox.host_pull();
+    sandbox.plan_then_sync(0);
     let validated = sandbox.renew(["validate"]).expect(0);
     assert!(!format!("{validated}").contains("unused_privilege"), "{validated}");
-    sandbox.plan_then_sync(0);
     assert_eq!(version(&sandbox), "1");
 }
 
@@ -170,4 +169,20 @@ fn a_missing_source_or_base_image_is_named() {
     sandbox.commit(&[("compose.yaml", STACK), ("web/Dockerfile", "FROM IMAGES/base:9")], "A typo");
     sandbox.plan_then_sync(2).trouble().says("image_not_found", &["needs its base image"], "");
     assert_eq!(version(&sandbox), "1");
+}
+
+#[test]
+fn a_rollback_restores_the_tags_that_the_old_image_had() {
+    let Some(sandbox) = shop::pushed(json!({ "build": true })) else { return };
+    let tagged = |tag| {
+        STACK.replace("./web", &format!("{{context: web, tags: [SANDBOX-x, 'SANDBOX-x:{tag}']}}"))
+    };
+    sandbox.commit(&[("compose.yaml", &tagged(1))], "Tags");
+    sandbox.renew(["sync"]).expect(0);
+    let bad = format!("{DOCKERFILE}CMD exit 3\n");
+    sandbox.commit(&[("compose.yaml", &tagged(2)), ("web/Dockerfile", &bad)], "Exits at once");
+    sandbox.renew(["sync"]).expect(2);
+    let good = text(&sandbox.container("web"), "/Image").to_owned();
+    let names = ["SANDBOX-x", "SANDBOX-x:1", "SANDBOX-x:2"];
+    assert_eq!(names.map(|name| image_id(&sandbox, name) == good), [true, true, false]);
 }

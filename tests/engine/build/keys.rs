@@ -118,3 +118,43 @@ fn init_turns_building_on() {
     assert!(format!("{output}").contains("`build:` in"), "{output}");
     sandbox.renew(["plan"]).expect(0).shows(&["web build+start missing"]);
 }
+
+#[test]
+fn a_pulled_image_does_not_pass_for_the_build_that_a_commit_adds() {
+    let Some(sandbox) = shop::pushed(json!({ "build": true })) else { return };
+    sandbox.publish("web:1");
+    sandbox.commit(
+        &[("compose.yaml", &STACK.replace("build: ./web", "image: 'IMAGES/web:1'"))],
+        "Pulled",
+    );
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.commit(
+        &[("compose.yaml", &STACK.replace("./web", "./web, image: 'IMAGES/web:1'"))],
+        "Built",
+    );
+    // As if another service had moved the branch.
+    sandbox.host_pull();
+    sandbox.plan_then_sync(0).assert_actions("db none settled\nweb recreate build");
+    assert_eq!(version(&sandbox), "1");
+}
+
+#[test]
+fn a_base_image_that_a_compose_service_pins_stays() {
+    let Some(sandbox) = shop::pushed(json!({ "build": true })) else { return };
+    let stack = STACK.replace("'IMAGES/db:1'", "'IMAGES/base:1', pull_policy: missing");
+    sandbox.commit(&[("compose.yaml", &stack)], "The base is the database");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.publish("base:1");
+    sandbox.settled();
+}
+
+#[test]
+fn a_new_definition_gets_the_image_of_its_commit_whatever_recreate_on_says() {
+    let Some(sandbox) = shop::running() else { return };
+    shop::configure(&sandbox, json!({ "build": true, "recreate_on": ["config"] }));
+    sandbox.commit(&[("web/version", "2")], "New code");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\nweb none settled");
+    sandbox.commit(&[("compose.yaml", &STACK.replace("./web", "./web, user: '7'"))], "A user");
+    sandbox.plan_then_sync(0).assert_actions("db none settled\nweb recreate config");
+    assert_eq!(version(&sandbox), "2");
+}

@@ -7,8 +7,8 @@ use crate::faults::killed_in_remedy::at_each_point;
 use crate::support::text;
 
 /// Kills the run that deploys version 2 with this Dockerfile. Two runs later the host has to be at
-/// the `expected` exit code and version. Returns false if the run has no such point.
-fn survives(point: Point, dockerfile: &str, expected: (i32, &str)) -> bool {
+/// the `expected` result and version. Returns false if the run has no such point.
+fn survives(point: Point, dockerfile: &str, expected: (&str, &str)) -> bool {
     let Some(sandbox) = shop::running() else { return false };
     let traps = Traps::install(&sandbox, None);
     sandbox.amend_config(|config| config["docker"] = serde_json::json!({ "host": traps.engine() }));
@@ -16,10 +16,15 @@ fn survives(point: Point, dockerfile: &str, expected: (i32, &str)) -> bool {
     sandbox.commit(&[("web/Dockerfile", dockerfile), ("web/version", "2")], "New code");
     let killed = traps.sync_with_fault(&sandbox, point);
     assert!(killed.reached || point.nth > 1, "{point}: nothing was killed\n{}", killed.output);
-    let [first, second] = [(); 2].map(|()| sandbox.renew(["sync"]));
+    let [first, second] = [(); 2].map(|()| sandbox.renew(["sync", "--json"]));
     let log = format!("{point}\n{}\n{first}\n{second}", killed.output);
 
-    assert_eq!((second.code, version(&sandbox).as_str()), expected, "{log}");
+    let report = second.json();
+    assert_eq!(
+        (text(&report, "/services/0/result"), version(&sandbox).as_str()),
+        expected,
+        "{log}"
+    );
     assert_eq!(sandbox.ids().remove("db"), db, "{log}");
     let runs = text(&sandbox.container("web"), "/Image").to_owned();
     assert_eq!(image_id(&sandbox, "SANDBOX-web"), runs, "{log}");
@@ -33,10 +38,12 @@ fn survives(point: Point, dockerfile: &str, expected: (i32, &str)) -> bool {
 
 #[test]
 fn a_build_is_deployed_after_any_kill() {
-    at_each_point(&|point| survives(point, DOCKERFILE, (0, "2")));
+    at_each_point(&|point| survives(point, DOCKERFILE, ("ok", "2")));
 }
 
 #[test]
 fn a_bad_build_is_rolled_back_after_any_kill() {
-    at_each_point(&|point| survives(point, &format!("{DOCKERFILE}CMD exit 3\n"), (2, "1")));
+    at_each_point(&|point| {
+        survives(point, &format!("{DOCKERFILE}CMD exit 3\n"), ("quarantined", "1"))
+    });
 }

@@ -90,3 +90,25 @@ fn a_push_takes_source_code_to_a_container() {
     sandbox.draft("web/Dockerfile", &format!("{DOCKERFILE}RUN echo syntax error; false"));
     sandbox.as_operator("push web1").expect(2).shows(&["build_failed", "syntax error"]);
 }
+
+#[test]
+fn a_failure_on_probation_is_rolled_back_beside_the_next_build_which_a_pause_ends() {
+    let Some(sandbox) = shop::running() else { return };
+    let good = text(&sandbox.container("web"), "/Image").to_owned();
+    let fragile = format!("{DOCKERFILE}CMD until [ -e /broken ]; do sleep 1; done; exit 3\n");
+    sandbox.commit(&[("web/Dockerfile", &fragile), ("web/version", "2")], "Fails later");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.commit(&[("web/Dockerfile", &format!("{DOCKERFILE}RUN sleep 600\n"))], "Slow");
+    sandbox.forget_started();
+    let sync = sandbox.start_renew(["sync"]);
+    wait_for_builds(&sandbox, 1);
+    sandbox.trigger(text(&sandbox.container("web"), "/Id"), "echo >/broken");
+    wait_for("the rollback", 300, || {
+        let runs_good =
+            |one: &serde_json::Value| one["Image"] == *good && one["State"]["Running"] == true;
+        sandbox.inspect("web").iter().any(runs_good).then_some(())
+    });
+    sandbox.renew(["pause", "app"]).expect(0);
+    sync.finish();
+    assert_eq!(version(&sandbox), "1");
+}

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use crate::decide::plan::{Fetch, ImageFact, Registry};
 use crate::docker::engine::ImageId;
+use crate::docker::reference::listed;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::build::{Build, OwnBases, take_builder};
-use crate::reconcile::images::prune::{ImagesBeforePull, listed};
+use crate::reconcile::images::prune::ImagesBeforePull;
 use crate::reconcile::images::pull::{Pulls, local_id};
 use crate::reconcile::images::tags::{name_publicly, private_name, tag};
 use crate::reconcile::observe::builds::names_here;
@@ -18,10 +19,7 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::stack::builds::{Source, Sources};
 use crate::reconcile::stack::containment::not_allowed;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
-use crate::state::BuiltImage;
-
-/// The id and the digests of each base image that a build uses.
-type Bases = BTreeMap<String, BTreeSet<String>>;
+use crate::state::BaseImages;
 
 /// The image to build.
 pub(super) struct Order<'a> {
@@ -38,8 +36,8 @@ pub(super) enum Phase {
     NotBegun,
     Pulling(Pulls, ImagesBeforePull),
     /// Waits for the builder since this monotonic time.
-    Queued(Bases, Duration),
-    Running(Bases, Box<Build>),
+    Queued(BaseImages, Duration),
+    Running(BaseImages, Box<Build>),
 }
 
 impl Phase {
@@ -115,8 +113,8 @@ impl Order<'_> {
         failed: &UnavailableImages,
         before: &ImagesBeforePull,
         record: &mut LockedRecord<'_>,
-    ) -> Result<Bases, Problem> {
-        let (mut bases, pulled) = (Bases::new(), self.bases_to_pull());
+    ) -> Result<BaseImages, Problem> {
+        let (mut bases, pulled) = (BaseImages::new(), self.bases_to_pull());
         for (name, own) in self.sources.bases_of(self.reference) {
             let fact = self.fact(own.unwrap_or(name));
             let names = match (own.and_then(|own| self.earlier.get(own)), failed.get(name)) {
@@ -148,7 +146,7 @@ impl Order<'_> {
     /// the `bases` that renew has built, which get them now.
     fn name_privately(
         &self,
-        bases: &Bases,
+        bases: &BaseImages,
         record: &mut LockedRecord<'_>,
     ) -> Result<(String, OwnBases), Problem> {
         let RunScope { cx, service, .. } = self.scope;
@@ -169,7 +167,7 @@ impl Order<'_> {
     fn record_result(
         &self,
         source: &Source<'_>,
-        bases: Bases,
+        bases: BaseImages,
         record: &mut LockedRecord<'_>,
     ) -> Result<String, Problem> {
         let (RunScope { cx, service, .. }, name) = (self.scope, &source.key.service);
@@ -181,23 +179,23 @@ impl Order<'_> {
                 "the next run builds it again",
             ));
         };
-        let id = match local_id(cx.clients, self.reference)? {
-            Some(public) if self.is_same(&new, &public)? => {
-                log::info!("{}: the image of {name} is the same as before", service.name);
-                // The section may have more tags now.
-                name_publicly(cx.clients, public.as_str(), (self.reference, source))?;
-                public.0
-            }
-            Some(_) | None => {
-                let names = source.section.tags().chain([self.reference.to_owned()]);
-                let own = record.images.pulled.entry(new.0.clone()).or_default();
-                own.extend(names.filter_map(|name| listed(&name)));
-                new.0
-            }
+        let same = match local_id(cx.clients, self.reference)? {
+            Some(public) if self.is_same(&new, &public)? => Some(public),
+            Some(_) | None => None,
         };
-        let (parts, at) = (source.recipe.parts.clone(), self.scope.now());
-        record.images.record_build(self.reference, BuiltImage { id: id.clone(), parts, bases, at });
-        record.store().map(|()| id)
+        let id = same.as_ref().unwrap_or(&new).as_str();
+        if same.is_none() || record.images.pulled.contains_key(id) {
+            let names = source.recipe.tags.iter().map(String::as_str).chain([self.reference]);
+            record.images.pulled.entry(id.to_owned()).or_default().extend(names.filter_map(listed));
+        }
+        let built = source.recipe.built(id.to_owned(), bases, self.scope.now());
+        record.images.record_build(self.reference, built);
+        if same.is_some() {
+            log::info!("{}: the image of {name} is the same as before", service.name);
+            // The section may have more tags now.
+            name_publicly(cx.clients, &record.images, self.reference, id)?;
+        }
+        record.store().map(|()| id.to_owned())
     }
 
     /// Returns true if two images are one. In the containerd store they may differ in their ids by

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Builder, Desired, ServiceKey, Waits};
+use crate::decide::plan::{Builder, Changes, Desired, ServiceKey, Waits};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::observe::builds::HeldImages;
@@ -24,7 +24,9 @@ pub(super) fn find(
     for stack in &desired.stacks {
         for (name, declared) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
-            if declared.policy.builder != Builder::Renew {
+            if declared.policy.builder != Builder::Renew
+                || declared.policy.changes == Changes::Observed
+            {
                 continue;
             }
             if waits.get(&key).is_none() {

@@ -1,0 +1,26 @@
+//! A copy of parts of the target commit as a clone has them. Unlike the export, it has no untracked
+//! files, so it may enter an image.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::Resolver;
+use crate::git::write_out::write_out;
+use crate::problem::Problem;
+
+/// Writes everything at and below `paths` into the new folder `root`.
+///
+/// # Errors
+/// Fails if a submodule, a large file or a filter is not available, or the folder cannot be written.
+pub fn write(
+    resolver: &Resolver<'_>,
+    paths: &BTreeSet<String>,
+    root: &Path,
+) -> Result<(), Problem> {
+    let (git, export) = (resolver.git, resolver.export()?);
+    let checked =
+        if paths.contains("") { export.top_level() } else { Vec::from_iter(paths.clone()) };
+    let remote = resolver.repository.map(|repository| repository.remote);
+    resolver.with_repair(&mut || export.prepare_mounts(git, remote, checked.iter()))?;
+    write_out(git, (resolver.tree(), export.listing()), paths, root)
+}
