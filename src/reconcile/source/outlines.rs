@@ -5,16 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::config::discover::StackFolder;
+use crate::decide::plan::ServiceKey;
 use crate::git::{EntryKind, Git, Listing, TreeEntry};
 use crate::problem::Problem;
-use crate::state::Record;
+use crate::state::{Record, ServiceRecord};
 use crate::sys::path::follow_links;
 use crate::text::yaml::Yaml;
 
 /// A larger compose file is not read.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// What the stack in each of some folders declares, as `service NAME` and `volume KEY`.
+/// What the stack in each of some folders declares, as `service NAME` and `volume KEY`, and each
+/// word of its files as `word TEXT`.
 #[derive(Default)]
 pub(super) struct Outlines(BTreeMap<String, BTreeSet<String>>);
 
@@ -37,7 +39,10 @@ impl Outlines {
             let outline = outlines.0.entry(folder.clone()).or_default();
             for file in stack.files.iter().map(|name| git.base().join(folder).join(name)) {
                 let Some(entry) = file_at(&file, listing, &links) else { continue };
-                let yaml = Yaml::read(&String::from_utf8_lossy(&git.content(entry)?));
+                let text = String::from_utf8_lossy(&git.content(entry)?).into_owned();
+                let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));
+                outline.extend(words.map(|word| format!("word {word}")));
+                let yaml = Yaml::read(&text);
                 outline.extend(yaml.keys(&["services"]).iter().map(|it| format!("service {it}")));
                 outline.extend(yaml.keys(&["volumes"]).iter().map(|it| format!("volume {it}")));
             }
@@ -46,15 +51,29 @@ impl Outlines {
     }
 
     /// Removes and returns the folder that shares the most names with a record, if any shares one.
+    /// Unrelated stacks share names such as `db`, so it also has to name most of the same programs.
     pub fn take_most_like(&mut self, record: &Record) -> Option<String> {
         let mut recorded: BTreeSet<String> =
             record.services().map(|(key, _)| format!("service {}", key.service)).collect();
         recorded.extend(record.projects.values().flat_map(|past| past.topology.keys().cloned()));
-        let shared = self.0.iter().map(|(folder, it)| (it.intersection(&recorded).count(), folder));
+        let programs: BTreeSet<String> = record.services().map(program).collect();
+        let alike =
+            self.0.iter().filter(|(_, it)| 2 * it.intersection(&programs).count() > programs.len());
+        let shared = alike.map(|(folder, it)| (it.intersection(&recorded).count(), folder));
         let folder = shared.filter(|(count, _)| *count > 0).max()?.1.clone();
         self.0.remove(&folder);
         Some(folder)
     }
+}
+
+/// The entry of an outline that stands for the program of a compose service: the last part of its
+/// image's repository, or its own name if compose has named the image.
+fn program((key, past): (ServiceKey, &ServiceRecord)) -> String {
+    if past.image == format!("{}-{}", key.project, key.service) {
+        return format!("service {}", key.service);
+    }
+    let name = past.image.rsplit('/').next().and_then(|name| name.split([':', '@']).next());
+    format!("word {}", name.unwrap_or_default())
 }
 
 /// The readable file at which a path of the tree ends.

@@ -205,6 +205,20 @@ fn a_folder_that_is_renamed_and_rewritten_at_once_waits_too() {
 }
 
 #[test]
+fn a_new_folder_with_another_program_does_not_continue_the_one_that_leaves() {
+    let Some(sandbox) = discovering(&json!({ "on_removed": "down" })) else { return };
+    sandbox.push_stacks(&[("polls", VOLUME)]);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.publish("mail:1");
+    sandbox.git(&sandbox.root().join("author"), &["rm", "-r", "apps/polls"]);
+    let notes = "# A text of its own, so that git sees no likeness.\n".repeat(20);
+    let text = format!("services:\n  post:\n    image: IMAGES/mail:1\n{VOLUME}{notes}");
+    sandbox.commit(&[("apps/post/compose.yaml", &text)], "Another program with a volume `data`");
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["post"]);
+}
+
+#[test]
 fn a_rename_goes_through_if_no_data_stays_behind() {
     let named = "    container_name: SANDBOX-only\n";
     let Some(sandbox) = running(&[("polls", named)]) else { return };
