@@ -130,7 +130,7 @@ impl Git<'_> {
         let count = format!("-{count}");
         let mut args = vec!["--literal-pathspecs", "log", &count, "--no-show-signature"];
         args.extend(["--format=%H %T", commit, "--"]);
-        args.extend(paths.iter().map(String::as_str));
+        args.extend(paths.iter().map(String::as_str).filter(|_| !paths.contains("")));
         let text = self.check(&args)?.text();
         let pairs = text.lines().filter_map(|line| line.split_once(' '));
         Ok(pairs.map(|(id, tree)| Commit::new(id, tree)).collect())

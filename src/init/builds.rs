@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::draft::Draft;
-use super::tree::{Tree, is_yaml};
+use super::tree::Tree;
+use crate::sys::path::is_yaml;
 
 /// Writes `build` into the defaults if a stack, or a file that it names, has a `build:` section.
 pub fn configure(tree: &Tree, draft: &mut Draft) {

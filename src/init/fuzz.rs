@@ -5,7 +5,7 @@ use crate::text::yaml::Yaml;
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "plain-yaml",
-    sources: &["init/yaml.rs"],
+    sources: &["text/yaml.rs"],
     words: &["name: ", "include:\n", "  - ", "[", "{", "|\n", "&a ", " # ", "\"", "'"],
     pace_us: 30,
     read: plain_yaml,

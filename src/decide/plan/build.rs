@@ -33,8 +33,8 @@ pub(super) fn drift(build: &BuildFact, has_stale: bool) -> Option<Decision> {
     (build.is_due || has_stale).then_some(decision)
 }
 
-/// Says in the `actions` of a report that an image which a person builds is older than its sources.
-/// Returns the words for those compose services whose action keeps another reason.
+/// Says in the `actions` of a report how a person builds an image that is missing or older than its
+/// sources. Returns the words for those compose services whose action keeps another reason.
 ///
 /// The planner does not know of this, so that such a compose service is still healed and changed.
 pub(crate) fn mark_unbuilt(
@@ -45,17 +45,19 @@ pub(crate) fn mark_unbuilt(
     let mut besides = BTreeMap::new();
     for action in actions {
         let Some(declared) = desired.service(&action.key()) else { continue };
+        let (service, name) = (&desired.service, &action.compose_service);
+        let remedy =
+            format!("run `renew compose {service} -- build {name}`, or set \"build\": true");
+        if action.reason == Reason::NeedsBuild {
+            action.detail = format!("{}: {remedy}", action.detail);
+            continue;
+        }
         let build = observed.images.get(&declared.image).and_then(|image| image.build.as_ref());
         let Some(build) = build.filter(|build| build.is_due) else { continue };
         if !declared.build || declared.replicas == 0 || declared.policy.builder == Builder::Renew {
             continue;
         }
-        let advice = format!(
-            "its image is older than {}: run `renew compose {} -- build {}`, or set \"build\": true",
-            build.changes.join(", "),
-            desired.service,
-            action.compose_service
-        );
+        let advice = format!("its image is older than {}: {remedy}", build.changes.join(", "));
         let is_idle = action.reason.is_in_sync() || action.reason == Reason::Completed;
         if action.step == Step::Nothing && is_idle {
             (action.reason, action.detail) = (Reason::NeedsBuild, advice);

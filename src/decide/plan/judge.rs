@@ -78,10 +78,7 @@ fn absent(service: &DesiredService, image: &ImageFact) -> Decision {
 }
 
 fn needs_build(service: &DesiredService) -> Decision {
-    let detail = format!(
-        "{} is not on this host: run `docker compose build`, or set \"build\": true",
-        service.image
-    );
+    let detail = format!("{} is not on this host", service.image);
     Decision::new(Step::Nothing, Reason::NeedsBuild, detail)
 }
 

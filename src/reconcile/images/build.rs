@@ -103,8 +103,9 @@ impl Build {
                 return Ok(());
             }
             Some(Ok(done)) => {
-                let resolution =
-                    format!("push a fix; in a clone, `docker compose build {name}` shows all");
+                let resolution = format!(
+                    "push a fix; in a fresh clone, without untracked files, `docker compose build {name}` shows all"
+                );
                 ("failed".to_owned(), done.complaint(), resolution)
             }
             Some(Err(ExecError::Deadline(_, limit, output))) => {

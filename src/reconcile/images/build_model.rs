@@ -113,7 +113,10 @@ impl Workspace<'_> {
         }
         let (name, shown) = (&self.source.key.service, declared.display());
         let message = match in_tree(declared, top) {
-            Some(path) => format!("{name} is built from {path}, which is not in the commit"),
+            Some(path) => {
+                self.cx.resolver.export()?.refuse_submodule(Path::new(&path))?;
+                format!("{name} is built from {path}, which is not in the commit")
+            }
             None if top.starts_with(real(declared)) => {
                 format!(
                     "{name} is built from {shown}, which has the untracked files of the repository"

@@ -49,15 +49,18 @@ impl ImagesBeforePull {
     }
 }
 
-/// Records the images that a change replaced, and removes those that no kept release uses.
+/// Records the images that a change replaced, and removes those that no kept release uses. The
+/// service has `n_archived` releases beside the current one.
 pub fn supersede(
     cx: &Context<'_>,
     service: &Service,
-    before: &Record,
+    (before, n_archived): (&Record, usize),
     record: &mut Record,
     observation: &Observation,
 ) {
-    let n_kept = service.keep_releases.saturating_sub(1);
+    // A pulled image can be had again by its digest. A built one has to stay with its release.
+    let has_builds = !record.images.built.is_empty();
+    let n_kept = if has_builds { n_archived } else { service.keep_releases.saturating_sub(1) };
     let has_changed = record.images.supersede(&before.projects, &record.projects, n_kept);
     remove_unneeded(cx, record, observation);
     if has_changed {

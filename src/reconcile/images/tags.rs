@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::build::take_builder;
 use super::pull::{local_id, parse};
 use crate::config::Service;
-use crate::decide::plan::{Action, ContainerState, Desired};
+use crate::decide::plan::{Action, ContainerState, Desired, Lifetime};
 use crate::docker::engine::EngineError;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
@@ -68,9 +68,13 @@ pub fn publish(
         let Some(id) = image.local_id.as_ref().filter(|_| image.is_untagged) else { continue };
         let is_used = |action: &Action| action.image.declared.as_ref() == Some(reference);
         let mut containers = observation.observed.containers.iter().filter(|container| {
-            let declared = desired.service(&container.key());
-            container.state != ContainerState::Absent
-                && declared.is_some_and(|declared| declared.image == *reference)
+            let declared = desired.service(&container.key()).filter(|it| it.image == *reference);
+            declared.is_some_and(|declared| match container.state {
+                ContainerState::Absent => false,
+                // A rollback leaves the container of a failed one-shot, for its output.
+                ContainerState::Exited(1..) => declared.lifetime == Lifetime::Lasting,
+                _ => true,
+            })
         });
         if actions.iter().any(|action| action.makes() && is_used(action))
             || containers.all(|container| container.image_id == *id)

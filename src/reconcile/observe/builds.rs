@@ -136,8 +136,9 @@ fn built_by_renew(
         Some(Err(_)) | None => false,
     };
     // Of several compose services with this image, one may be further behind than the others.
-    let running = record.image_pairs().filter(|(name, _)| *name == reference);
-    let running = running.filter_map(|(_, id)| record.images.build_of(reference, id));
+    let users =
+        record.services().filter(|(key, past)| past.image == reference || *key == source.key);
+    let running = users.filter_map(|(_, past)| record.images.build_of(&past.image, &past.image_id));
     let running = running.min_by_key(|built| built.at);
     let names: Vec<&String> = bases.values().flatten().collect();
     Ok(BuildFact {

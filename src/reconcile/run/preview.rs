@@ -1,5 +1,8 @@
 //! The dry run behind `renew plan`: the steps of a run up to the preflight. Changes nothing.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use super::checks::{self, Checks};
 use super::plan::Plan;
 use super::scope::RunScope;
@@ -14,10 +17,13 @@ use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::PredictedRun;
 use crate::reconcile::images::disk_space::failing_pulls;
 use crate::reconcile::images::images_to_pull;
+use crate::reconcile::model::build::CONTEXT;
+use crate::reconcile::model::inside;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::Stack;
+use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::stack::secrets::of_service;
 use crate::secrets;
 use crate::state::Record;
@@ -116,7 +122,33 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks, report: &mut Ser
             "{name} runs and is not active: none of its profiles is on; it is left alone"
         ));
     }
+    notes.extend(left_out_of_builds(scope, plan));
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));
     let moving = if checks.may_move { &checks.moving } else { &Moving::Nothing };
     notes.extend(worktree.local_work_notes(scope.service, &stacks.used_paths(scope.top()), moving));
+}
+
+/// Notes on the untracked files that compose reads and that a build by hand would have seen too.
+fn left_out_of_builds(scope: RunScope<'_>, plan: &Plan) -> BTreeSet<String> {
+    let (sources, mut notes) = (Sources::of(&plan.target.stacks, scope.service), BTreeSet::new());
+    for action in plan.actions.iter().filter(|action| action.builds()) {
+        let source = action.image.declared.as_ref().and_then(|image| sources.get_own(image));
+        let Some((source, context)) =
+            source.and_then(|it| Some((it, it.recipe.paths.get(CONTEXT)?)))
+        else {
+            continue;
+        };
+        let resolved = &source.stack.resolved;
+        for (file, _) in resolved.untracked.iter().filter(|(file, _)| file.is_file()) {
+            let path = inside(&file.to_string_lossy(), scope.top());
+            let path = path.filter(|it| {
+                Path::new(it).starts_with(context) && !resolved.tracked.contains_key(it)
+            });
+            let name = &source.key.service;
+            notes.extend(
+                path.map(|it| format!("{name} is built without {it}, which is not in git")),
+            );
+        }
+    }
+    notes
 }

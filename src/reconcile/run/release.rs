@@ -55,16 +55,16 @@ pub(super) fn store(
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
     number_release(scope, plan, old, applied, &mut new);
-    supersede(scope.cx, scope.service, old, &mut new, observation);
+    // A release on probation may still fail. Then the one before it is the last good one.
+    let n_kept = n_archived(scope) + usize::from(active_probation(scope, old).is_some());
+    supersede(scope.cx, scope.service, (old, n_kept), &mut new, observation);
     if !scope.is_beside_build {
         tags::tidy(scope.cx, &Sources::of(&target.stacks, scope.service), &mut new, observation);
     }
 
     let mut stored = scope.cx.state.store(old.lock, &new);
     if stored.is_ok() && new.release != old.release {
-        // A release on probation may still fail. Then the one before it is the last good one.
-        let spare = usize::from(active_probation(scope, old).is_some());
-        stored = releases::trim(&scope.cx.state, old.lock, n_archived(scope) + spare);
+        stored = releases::trim(&scope.cx.state, old.lock, n_kept);
     }
     shared_files::tell_others(scope, &new);
     report.add_error(stored.err());

@@ -151,6 +151,8 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
         used: target.stacks.paths(),
         ..Baseline::default()
     };
+    let recipes = target.stacks.list.iter().flat_map(|stack| stack.resolved.recipes.values());
+    baseline.used.extend(recipes.flat_map(|recipe| recipe.paths.values().cloned()));
     for (project, recorded) in &record.projects {
         for (name, service) in &recorded.services {
             let key = ServiceKey::new(project, name);

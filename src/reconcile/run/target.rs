@@ -245,7 +245,8 @@ impl Target {
         if waits.is_empty() {
             self.fallback = None;
         } else if *self.waits() != waits {
-            let held = held_images::find(scope, &self.desired, record, &waits)?;
+            let needs = &|key: &ServiceKey| self.dependencies_of(key);
+            let held = held_images::find(scope, &self.desired, record, &waits, needs)?;
             let stacks = self.stacks.with_recorded(record, &waits, |past, wait| {
                 // The apply step gives such an image its name back.
                 if held.get(&past.image) == Some(&past.image_id) {

@@ -11,7 +11,7 @@ use crate::decide::quarantine;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::source::target::short;
 use crate::reconcile::stack::Stacks;
-use crate::state::{Quarantine, Record, ServiceRecord};
+use crate::state::{Quarantine, Record};
 use crate::text::sanitize::short_id;
 
 /// The most quarantined compose services that one problem describes.
@@ -73,9 +73,9 @@ pub(super) fn of_failed(
 /// Lists the compose services that stay on the current release after a failed change, whatever git
 /// declares by now.
 pub(super) fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Wait)> {
-    record.services().filter(|_| record.went_back).filter_map(|(key, good)| {
+    record.services().filter(|_| record.went_back).filter_map(|(key, _)| {
         let entry = record.last_quarantine(&key).filter(|entry| entry.holds())?;
-        let wait = Wait::Quarantine(describe(entry, Some(good)));
+        let wait = Wait::Quarantine(describe(entry, record, &key));
         record.attempt(&key).is_none().then_some((key, wait))
     })
 }
@@ -137,7 +137,7 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
                     until: entry
                         .until
                         .map(|until| if is_due { DateTime::UNIX_EPOCH } else { until }),
-                    description: describe(entry, record.service(&key)),
+                    description: describe(entry, record, &key),
                 });
             }
         }
@@ -145,8 +145,9 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
     all
 }
 
-/// Describes an entry of the quarantine to the operator. `good` is the version that runs instead.
-fn describe(entry: &Quarantine, good: Option<&ServiceRecord>) -> String {
+/// Describes an entry of the quarantine to the operator.
+fn describe(entry: &Quarantine, record: &Record, key: &ServiceKey) -> String {
+    let good = record.service(key).filter(|good| !record.images.built.contains_key(&good.image));
     let since = entry.since.format("%Y-%m-%d %H:%M UTC");
     // A commit that merely happened to be the newest is not blamed.
     let commit = match good.filter(|good| entry.is_moved_tag(good)) {

@@ -119,20 +119,21 @@ fn the_name_stays_while_the_change_is_refused() {
 fn old_builds_are_pruned_and_a_kept_one_comes_back_without_a_build() {
     let Some(sandbox) = shop::running() else { return };
     let mut ids = vec![image_id(&sandbox, "SANDBOX-web")];
-    for version in ["2", "3"] {
+    for version in ["2", "3", "4"] {
         sandbox.commit(&[("web/version", version)], "New code");
         sandbox.renew(["sync"]).expect(0);
         ids.push(image_id(&sandbox, "SANDBOX-web"));
     }
     let exists = |id: &String| sandbox.try_docker(["image", "inspect", id]).code == 0;
-    assert_eq!(ids.iter().map(exists).collect::<Vec<_>>(), [false, true, true]);
+    // Release 2 is kept too, since 3 was still on probation.
+    assert_eq!(ids.iter().map(exists).collect::<Vec<_>>(), [false, true, true, true]);
 
     sandbox.forget_started();
-    sandbox.renew(["rollback", "app"]).expect(0);
+    sandbox.renew(["rollback", "app", "--to", "2"]).expect(0);
     assert_eq!([version(&sandbox), image_id(&sandbox, "SANDBOX-web")], ["2", &ids[1]]);
     sandbox.renew(["follow", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
-    assert_eq!([version(&sandbox), image_id(&sandbox, "SANDBOX-web")], ["3", &ids[2]]);
+    assert_eq!([version(&sandbox), image_id(&sandbox, "SANDBOX-web")], ["4", &ids[3]]);
     sandbox.commit(&[("web/version", "2")], "Revert");
     sandbox.plan_then_sync(0).assert_actions("db none settled\nweb recreate build");
     assert_eq!((image_id(&sandbox, "SANDBOX-web"), n_builds(&sandbox)), (ids[1].clone(), 0));
@@ -185,4 +186,23 @@ fn a_rollback_restores_the_tags_that_the_old_image_had() {
     let good = text(&sandbox.container("web"), "/Image").to_owned();
     let names = ["SANDBOX-x", "SANDBOX-x:1", "SANDBOX-x:2"];
     assert_eq!(names.map(|name| image_id(&sandbox, name) == good), [true, true, false]);
+}
+
+#[test]
+fn a_failed_migration_gives_the_shared_name_back() {
+    let Some(sandbox) = shop::pushed(json!({ "build": true })) else { return };
+    let stack = "x-app: &app {image: SANDBOX-app, build: web, network_mode: none}\nservices:\n  \
+        migrate: {<<: *app, command: [sh, /app/migrate]}\n  \
+        web: {<<: *app, restart: always, depends_on: {migrate: {condition: service_completed_successfully}}}\n";
+    sandbox.commit(&[("compose.yaml", stack), ("web/migrate", "true")], "With a migration");
+    sandbox.renew(["sync"]).expect(0);
+    let good = image_id(&sandbox, "SANDBOX-app");
+    sandbox.commit(&[("web/migrate", "false"), ("web/version", "2")], "It fails");
+    for _ in 0..2 {
+        sandbox.renew(["sync"]).expect(2);
+        assert_eq!([version(&sandbox), image_id(&sandbox, "SANDBOX-app")], ["1", &good]);
+    }
+    sandbox.commit(&[("web/migrate", "true")], "A fix");
+    sandbox.plan_then_sync(0).assert_actions("migrate recreate build\nweb recreate build");
+    assert_eq!(version(&sandbox), "2");
 }

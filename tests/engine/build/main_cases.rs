@@ -55,6 +55,7 @@ fn renew_builds_what_changed_and_follows_the_base_image() {
     sandbox.plan_then_sync(0).assert_actions("db none settled\nweb recreate build");
     sandbox.only_changed(&before, &["web"]);
     assert_eq!(version(&sandbox), "2");
+    sandbox.renew(["why", "app"]).shows(&["New code"]);
     sandbox.assert_up_and_sync_change_nothing();
 
     let before = sandbox.ids();

@@ -43,6 +43,7 @@ fn arguments_targets_and_shared_images(builder: Builder) {
         if version == "2" {
             sandbox.commit(&[("web/version", version)], "New code");
         }
+        sandbox.renew(["plan"]).expect(0).shows(&["web is built without .env"]);
         sandbox.forget_started();
         sandbox.renew_with(["sync"], &[builder.variable()]).expect(0);
         assert_eq!(n_builds(&sandbox), builds, "each image that changed is built once");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Builder, Changes, Desired, ServiceKey, Waits};
+use crate::decide::plan::{Builder, Changes, Desired, ServiceKey, Wait, Waits};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::observe::builds::HeldImages;
@@ -19,6 +19,7 @@ pub(super) fn find(
     desired: &Desired,
     record: &Record,
     waits: &Waits,
+    dependencies_of: &dyn Fn(&ServiceKey) -> BTreeSet<ServiceKey>,
 ) -> Result<HeldImages, Problem> {
     let (mut held, mut following) = (HeldImages::new(), BTreeSet::new());
     for stack in &desired.stacks {
@@ -30,8 +31,14 @@ pub(super) fn find(
                 continue;
             }
             if waits.get(&key).is_none() {
-                // Without containers it has no say in the image that others run.
-                following.extend((declared.replicas > 0).then_some(&declared.image));
+                // It never got the new image if it needs one that has failed, such as a migration.
+                let is_stopped_by = |other: &ServiceKey| {
+                    let ids = [other, &key].map(|it| record.service(it).map(|past| &past.image_id));
+                    waits.get(other).is_some_and(Wait::follows_failure) && ids[0] == ids[1]
+                };
+                let has_say =
+                    declared.replicas > 0 && !dependencies_of(&key).iter().any(is_stopped_by);
+                following.extend(has_say.then_some(&declared.image));
             } else if let Some(past) = record.service(&key).filter(|it| it.image == declared.image)
                 && let Ok(id) = Reference::parse(&past.image_id)
                 && scope.cx.clients.observed_image(&id)?.is_some()
