@@ -108,8 +108,9 @@ pub fn tidy(cx: &Context<'_>, sources: &Sources<'_>, record: &mut Record, after:
     let wanted = images.values().filter_map(|image| image.build.as_ref()?.image_id.as_deref());
     let wanted: BTreeSet<&str> = wanted.collect();
     let failed = record.quarantine.values().flat_map(|all| all.values().flatten());
-    let mut kept: BTreeSet<String> = record.needed_images().map(str::to_owned).collect();
-    kept.extend(failed.map(|entry| entry.target.image_id.clone()));
+    let failed: BTreeSet<&str> = failed.map(|entry| entry.target.image_id.as_str()).collect();
+    let mut kept: BTreeSet<String> =
+        record.needed_images().chain(failed.iter().copied()).map(str::to_owned).collect();
     kept.extend(images.values().filter_map(|image| image.local_id.clone()));
     record.images.built.retain(|_, all| {
         all.retain(|built| kept.contains(&built.id) || wanted.contains(built.id.as_str()));
@@ -119,7 +120,7 @@ pub fn tidy(cx: &Context<'_>, sources: &Sources<'_>, record: &mut Record, after:
         // The build of a killed run could still make its image.
         let _builder = take_builder(cx);
         record.images.private.retain(|name| {
-            let released = release(cx.clients, name, &wanted);
+            let released = release(cx.clients, name, &(&wanted - &failed));
             !released.inspect_err(|problem| log::debug!("{problem}")).unwrap_or(false)
         });
     }
