@@ -1,7 +1,9 @@
 //! Git's lock files: stale ones of a killed git are removed, and those in use are respected.
 
 use std::fs::{self, File, FileTimes};
+use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::time::{Duration, UNIX_EPOCH};
 
 use renew::git;
@@ -77,11 +79,16 @@ fn a_lock_that_somebody_has_open_stays() {
     let world = World::with(&[("a", "1")]);
     world.publish(&[("a", "2")]);
     let [path, ..] = paths(&world);
-    let held = lock(&path, 7000);
+    drop(lock(&path, 7000));
+    // A file of this process would also be open in each child that another test is just starting.
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-c", r#"exec 3<"$0" && echo && read -r line"#]).arg(&path);
+    let mut holder = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    holder.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
     let problem = fetch(&world).unwrap_err();
-    let holder = format!("process {}", std::process::id());
-    assert!(problem.message.contains(&holder), "{problem}");
-    drop(held);
+    assert!(problem.message.contains(&format!("process {}", holder.id())), "{problem}");
+    // This closes its input first.
+    holder.wait().unwrap();
     fetch(&world).unwrap();
 }
 
