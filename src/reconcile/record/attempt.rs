@@ -2,7 +2,6 @@
 
 use super::goal;
 use crate::decide::plan::{Action, Desired, ServiceKey, Step};
-use crate::docker::engine::State;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stacks;
@@ -29,7 +28,7 @@ pub fn begin(
         let Some(goal) = goal(stacks, desired, &observation.record, action, unmoved) else {
             continue;
         };
-        if let Some(serving) = serving_without_record(record, observation, &action.key()) {
+        if let Some(serving) = serving_without_record(record, observation, outset, &action.key()) {
             let project = begun.projects.entry(action.project.clone()).or_default();
             project.services.insert(action.compose_service.clone(), serving.clone());
             begun.provisional = !record.is_release();
@@ -60,9 +59,9 @@ pub fn begin(
 fn serving_without_record<'o>(
     record: &Record,
     observation: &'o Observation,
+    outset: &Outset,
     key: &ServiceKey,
 ) -> Option<&'o ServiceRecord> {
-    let runs = observation.containers_of(key).any(|container| container.state == State::Running);
     let is_unrecorded = record.service(key).is_none() && observation.unproven.contains(key);
-    observation.record.service(key).filter(|_| runs && is_unrecorded)
+    observation.record.service(key).filter(|_| outset.is_steady(key) && is_unrecorded)
 }

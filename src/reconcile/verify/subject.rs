@@ -55,6 +55,8 @@ pub struct Outset {
     at: DateTime<Utc>,
     /// The compose services that are about to change.
     changing: BTreeSet<ServiceKey>,
+    /// Those of them that run without crashing, whatever their health.
+    steady: BTreeSet<ServiceKey>,
     /// The compose services that ran well before their change, with the start of their containers.
     well_since: BTreeMap<ServiceKey, DateTime<Utc>>,
     /// The times of the changes that earlier runs made and did not verify.
@@ -75,16 +77,19 @@ impl Outset {
         dependencies: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
     ) -> Result<Outset, Problem> {
         let changing: BTreeSet<ServiceKey> = actions.iter().map(Action::key).collect();
-        let (at, mut well_since) = (clients.clock.now(), BTreeMap::new());
+        let at = clients.clock.now();
+        let (mut steady, mut well_since) = (BTreeSet::new(), BTreeMap::new());
         for key in &changing {
             if let Some(container) =
                 observation.containers_of(key).find(|c| c.state == State::Running)
                 && let Some(seen) = clients.engine()?.inspect(&container.id)?
                 && let (State::Running, Some(started)) = (seen.state, seen.started_at)
-                && seen.health.is_none_or(|health| health == HealthStatus::Healthy)
                 && (seen.restart_count == 0 || at - started > WELL_AFTER)
             {
-                well_since.insert(key.clone(), started);
+                steady.insert(key.clone());
+                if seen.health.is_none_or(|health| health == HealthStatus::Healthy) {
+                    well_since.insert(key.clone(), started);
+                }
             }
         }
         let mut earlier = BTreeMap::new();
@@ -93,7 +98,12 @@ impl Outset {
             earlier.extend(attempt.began.map(|began| (key.clone(), began)));
             well_since.extend(attempt.well_since.map(|since| (key.clone(), since)));
         }
-        Ok(Outset { at, changing, well_since, earlier, dependencies })
+        Ok(Outset { at, changing, steady, well_since, earlier, dependencies })
+    }
+
+    /// Returns true if a compose service that is about to change runs, and not between two crashes.
+    pub fn is_steady(&self, key: &ServiceKey) -> bool {
+        self.steady.contains(key)
     }
 
     /// The time of the change of a compose service, and the start of the version that ran well.

@@ -152,6 +152,22 @@ fn two_bad_first_commits_leave_the_container_for_inspection() {
 }
 
 #[test]
+fn a_first_commit_that_crashes_again_and_again_is_not_restored() {
+    let Some(sandbox) = host(&json!({ "verify": { "timeout": "9s", "soak": "8s" } })) else {
+        return;
+    };
+    // It runs most of the time.
+    push(&sandbox, &[&service("web", "sleep 4; exit 2", &[])]);
+    sync(&sandbox, 2, "failed");
+    wait_for("a restart", 60, || {
+        (sandbox.container("web")["State"]["Status"] == "running").then_some(())
+    });
+    push(&sandbox, &[&service("web", "exit 3", &[])]);
+    sync(&sandbox, 2, "failed");
+    assert_eq!(script_of(&sandbox, "web"), "exit 3");
+}
+
+#[test]
 fn a_failed_change_that_is_kept_after_a_migration_is_explained_in_every_run() {
     let Some(sandbox) = host(&quick()) else { return };
     let perms =
