@@ -8,6 +8,7 @@ use super::pull::{local_id, parse};
 use crate::config::Service;
 use crate::decide::plan::{Action, ContainerState, Desired, Lifetime};
 use crate::docker::engine::EngineError;
+use crate::docker::reference::{Named, Reference};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -29,12 +30,21 @@ pub fn private_name(cx: &Context<'_>, service: &Service, reference: &str) -> Str
 /// # Errors
 /// Fails if the name has no tag, or the engine refuses.
 pub fn tag(clients: &Clients<'_>, id: &str, name: &str) -> Result<(), Problem> {
-    let parsed = parse(name)?;
-    let Some(named) = parsed.named().filter(|named| named.digest().is_none()) else {
+    Ok(clients.engine()?.tag_image(id, &as_tag(name)?)?)
+}
+
+/// Reads a name that a built image is to get.
+///
+/// # Errors
+/// Fails if it is no name of an image, or has a digest.
+pub fn as_tag(name: &str) -> Result<Named, Problem> {
+    let parsed = Reference::parse(name).ok();
+    let named = parsed.as_ref().and_then(Reference::named).filter(|named| named.digest().is_none());
+    named.cloned().ok_or_else(|| {
         let message = format!("a built image cannot have the name {name}");
-        return Err(Problem::setup(Cause::ImageReference, message, "give it a name with a tag"));
-    };
-    Ok(clients.engine()?.tag_image(id, named)?)
+        let resolution = "write NAME or NAME:TAG in `image` and `build.tags`, or set the variable that is missing in it";
+        Problem::setup(Cause::ImageReference, message, resolution)
+    })
 }
 
 /// Gives a recorded image its public names: the `tags` that it was built with, and its reference.

@@ -54,8 +54,8 @@ impl Applying {
         Applying { todo, remaining: None }
     }
 
-    /// Carries out the actions and observes the result. If the attempt cannot be stored first, it
-    /// only starts stopped containers.
+    /// Carries out the actions and observes the result. If the attempt cannot be stored first, or a
+    /// built image cannot get its name, it only starts stopped containers.
     ///
     /// # Errors
     /// Fails if renew is asked to stop, or the engine does not answer.
@@ -79,7 +79,11 @@ impl Applying {
             let outgoing =
                 store_attempt(scope, plan, record, &mut self.todo, &applied.outset, report);
             let (desired, actions) = (&plan.target.desired, &self.todo.actions);
-            tags::publish(scope.cx, scope.service, desired, &plan.observation, actions)?;
+            let named = tags::publish(scope.cx, scope.service, desired, &plan.observation, actions);
+            if let Err(problem) = named {
+                self.todo.actions.retain(Action::starts_again);
+                report.add_error(Some(problem));
+            }
             if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
                 return Ok(());
             }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::shop::{self, Builder, DOCKERFILE, STACK, image_id, n_builds, private_names, version};
-use crate::support::{text, wait_for};
+use crate::support::{Front, Turn, text, wait_for};
 
 /// Takes long enough for any test to interrupt it.
 const ENDLESS: &str = "FROM IMAGES/base:1\nRUN echo begun; sleep 600\n";
@@ -204,5 +204,45 @@ fn a_failed_migration_gives_the_shared_name_back() {
     }
     sandbox.commit(&[("web/migrate", "true")], "A fix");
     sandbox.plan_then_sync(0).assert_actions("migrate recreate build\nweb recreate build");
+    assert_eq!(version(&sandbox), "2");
+}
+
+#[test]
+fn a_name_that_no_image_can_have_blocks_only_its_own_change() {
+    let Some(sandbox) = shop::running() else { return };
+    let with_digest = format!("./web, image: 'shop@sha256:{}', pull_policy: build", "a".repeat(64));
+    for (build, name) in [("{context: web, tags: ['shop:']}", "shop:"), (&with_digest, "shop@")] {
+        let stack = STACK.replace("./web", build);
+        sandbox.commit(&[("compose.yaml", &stack), ("web/version", name)], "A bad name");
+        sandbox.forget_started();
+        assert_ne!(sandbox.renew(["sync"]).code, 0);
+        sandbox.docker(["rm", "-f", text(&sandbox.container("db"), "/Id")]);
+        let output = sandbox.renew(["sync", "--json"]);
+        sandbox.runs(&["db", "web"]);
+        assert!(text(&output.json(), "/services/0/error/message").contains(name), "{output}");
+        assert_eq!((version(&sandbox).as_str(), n_builds(&sandbox)), ("1", 0));
+    }
+}
+
+#[test]
+fn a_stopped_container_is_started_while_the_engine_refuses_a_name() {
+    let Some(sandbox) = shop::running() else { return };
+    let (at, engine) = (sandbox.root().join("front.sock"), sandbox.engine_socket());
+    let front = Front::unix(&at, engine.as_ref(), |line, _| {
+        match line.contains("/tag?") && !line.contains("renew-build") {
+            true => Turn::Answer("HTTP/1.1 500 Full\r\n\r\n{\"message\":\"no space left\"}".into()),
+            false => Turn::Pass,
+        }
+    });
+    sandbox.commit(&[("web/version", "2")], "New code");
+    let host = format!("unix://{}", front.address);
+    let sync = || sandbox.renew_with(["sync", "--json"], &[("DOCKER_HOST", &host)]).expect(2);
+    sync();
+    sandbox.docker(["kill", text(&sandbox.container("db"), "/Id")]);
+    let output = sync();
+    assert!(output.stdout.contains("no space left"), "{output}");
+    sandbox.runs(&["db", "web"]);
+    assert_eq!(version(&sandbox), "1");
+    sandbox.renew(["sync"]).expect(0);
     assert_eq!(version(&sandbox), "2");
 }

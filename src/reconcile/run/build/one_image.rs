@@ -11,7 +11,7 @@ use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::build::{Build, OwnBases, take_builder};
 use crate::reconcile::images::prune::ImagesBeforePull;
 use crate::reconcile::images::pull::{Pulls, local_id};
-use crate::reconcile::images::tags::{name_publicly, private_name, tag};
+use crate::reconcile::images::tags::{as_tag, name_publicly, private_name, tag};
 use crate::reconcile::observe::builds::names_here;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::pull::record_pull_time;
@@ -63,6 +63,7 @@ impl Phase {
                     // Another compose service may want the image that this one must not build.
                     let desired = &order.plan.target.desired;
                     not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
+                    order.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
                     let pulls = Pulls::of(order.bases_to_pull(), UnavailableImages::new());
                     Phase::Pulling(pulls, ImagesBeforePull::list(cx.clients, service))
                 }
@@ -97,6 +98,11 @@ impl Phase {
 impl Order<'_> {
     fn fact(&self, reference: &str) -> Option<&ImageFact> {
         self.plan.observation.observed.images.get(reference)
+    }
+
+    /// The names that the image gets when it is deployed.
+    fn public_names<'s>(&'s self, source: &'s Source<'_>) -> impl Iterator<Item = &'s str> {
+        source.recipe.tags.iter().map(String::as_str).chain([self.reference])
     }
 
     /// The base images that are missing, or whose tags have moved.
@@ -185,7 +191,7 @@ impl Order<'_> {
         };
         let id = same.as_ref().unwrap_or(&new).as_str();
         if same.is_none() || record.images.pulled.contains_key(id) {
-            let names = source.recipe.tags.iter().map(String::as_str).chain([self.reference]);
+            let names = self.public_names(source);
             record.images.pulled.entry(id.to_owned()).or_default().extend(names.filter_map(listed));
         }
         let built = source.recipe.built(id.to_owned(), bases, self.scope.now());
