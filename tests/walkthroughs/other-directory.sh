@@ -29,7 +29,7 @@ shows /srv/stacks/shop/site docker inspect -f '{{.Mounts}}' shop-prod-web-1
 mkdir -p ~/stacks/apps/doco-cd
 git -C ~/stacks mv shop apps/shop
 echo 'services: {app: {image: doco-cd}}' >~/stacks/apps/doco-cd/compose.yaml
-echo 'TOKEN=ENC[AES256_GCM,data:eA==,type:str]' >~/stacks/apps/shop/.env.sops
+printf '%s=ENC[AES256_GCM,data:eA==,type:str]\n' TOKEN sops_mac >~/stacks/apps/shop/.env.sops
 systemctl stop renew
 push
 rm -r /srv/stacks /etc/renew/renew.json

@@ -212,7 +212,10 @@ fn slots_are_counted_and_a_lost_or_late_write_leaks_none() {
     hosts.renew("c", &["plan"]).expect(0);
     hosts.push("1", 0);
     for _ in 0..2 {
-        hosts.sync_all().into_iter().for_each(|output| drop(output.expect(0)));
+        // One after the other: a gets no answer to its write, and so could not repeat a lost race.
+        for host in HOSTS {
+            hosts.renew(host, &["sync"]).expect(0);
+        }
         assert_eq!((front.asked().len(), etcd.holders("app").len()), (asked + 2, 0));
     }
 }

@@ -36,16 +36,17 @@ fn pull_policy_decides_when_images_are_pulled() {
         ("always", "pull_policy: always"),
         ("missing", "pull_policy: missing"),
         ("never", "pull_policy: never"),
-        ("built", "pull_policy: build\n    build: ."),
+        ("built", "pull_policy: build\n    build: src"),
         ("plain", "labels: {}"),
-        ("shipped", "pull_policy: always\n    build: ."),
+        ("shipped", "pull_policy: always\n    build: src"),
     ] {
         sandbox.publish(&format!("{name}:1"));
         stack += &format!(
             "  {name}:\n    image: IMAGES/{name}:1\n    network_mode: none\n    {policy}\n"
         );
     }
-    sandbox.commit(&[("compose.yaml", &stack)], "Of each kind");
+    sandbox
+        .commit(&[("compose.yaml", &stack), ("src/Dockerfile", "FROM scratch\n")], "Of each kind");
     let run = sandbox.plan_then_sync(2);
     run.assert_actions(
         "
