@@ -56,6 +56,12 @@ impl Runs {
 
     /// Works until all runs wait or have ended. Returns the next wake-up, if there is one.
     pub fn advance(&mut self, cx: &Context<'_>) -> Option<Wakeup> {
+        // The doorbell may have rung for any run that waits for a lock.
+        if cx.clients.doorbell.is_some() {
+            for one in self.parked.iter_mut().filter(|one| one.wakeup.reason == WaitReason::Lock) {
+                one.wakeup.at = Duration::ZERO;
+            }
+        }
         loop {
             // Runs that are due go first: one of them may have to roll back.
             let now = cx.clients.clock.monotonic();
