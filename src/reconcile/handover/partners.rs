@@ -155,11 +155,11 @@ fn others<'p>(cx: &'p Context<'_>, own: &'p str) -> impl Iterator<Item = &'p Ser
     cx.config.here().filter(move |other| other.name.as_str() != own)
 }
 
-/// Returns the service whose record has the container's compose service, preferring `own`.
+/// Returns the service that has deployed the container's compose service, preferring `own`.
 fn owner(cx: &Context<'_>, own: &str, container: &Container) -> Option<String> {
     let key = container.key();
     let ownership = cx.worktree.ownership();
-    let owners = ownership.recorded_owners(&key);
+    let owners = ownership.container_owners(&key);
     owners.iter().find(|name| *name == own).or(owners.first()).cloned()
 }
 

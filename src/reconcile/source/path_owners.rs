@@ -18,6 +18,8 @@ pub struct Ownership {
     used: BTreeMap<String, BTreeSet<String>>,
     /// The services whose record has each compose service, in configuration order.
     recorded: Arc<BTreeMap<ServiceKey, Vec<String>>>,
+    /// The services that have begun to deploy each compose service, and have not verified it.
+    begun: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// The mounted files with which each service has failed.
     failed: Arc<BTreeMap<String, Vec<FailedFile>>>,
     /// The configuration file. It always follows the branch, so that a push can fix a broken one.
@@ -87,13 +89,19 @@ impl Ownership {
             if !record.quarantine.is_empty() {
                 all.set_failed(name, failed_files(name, &record));
             }
-            let Record { paths, projects, .. } = record;
+            let Record { paths, projects, attempts, .. } = record;
             let paths = if paths.is_empty() { folders(service, git.base()) } else { paths };
             all.add(name, paths);
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
                     Arc::make_mut(&mut all.recorded).entry(key).or_default().push(name.to_owned());
+                }
+            }
+            for (project, services) in attempts {
+                for compose_service in services.into_keys() {
+                    let key = ServiceKey::new(&project, &compose_service);
+                    Arc::make_mut(&mut all.begun).entry(key).or_default().push(name.to_owned());
                 }
             }
         }
@@ -105,7 +113,8 @@ impl Ownership {
     pub fn narrowed_to(&self, service: &str) -> Ownership {
         let used = [(service.to_owned(), self.paths(service))].into();
         let (recorded, failed) = (Arc::clone(&self.recorded), Arc::clone(&self.failed));
-        Ownership { used, recorded, failed, config: self.config.clone(), kept: BTreeSet::new() }
+        let (begun, config) = (Arc::clone(&self.begun), self.config.clone());
+        Ownership { used, recorded, begun, failed, config, kept: BTreeSet::new() }
     }
 
     /// The files with which services other than this one have failed.
@@ -133,6 +142,13 @@ impl Ownership {
     /// The services whose record has a compose service, in the order of the configuration.
     pub fn recorded_owners(&self, compose_service: &ServiceKey) -> &[String] {
         self.recorded.get(compose_service).map_or(&[], Vec::as_slice)
+    }
+
+    /// Like [`Ownership::recorded_owners`], or else the services whose first start of it is not
+    /// verified. Its containers exist by then.
+    pub(crate) fn container_owners(&self, compose_service: &ServiceKey) -> &[String] {
+        let owners = self.recorded.get(compose_service).or(self.begun.get(compose_service));
+        owners.map_or(&[], Vec::as_slice)
     }
 
     /// Adds the paths that a service uses at the target.

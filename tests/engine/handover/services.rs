@@ -114,6 +114,24 @@ fn a_port_is_kept_until_its_successor_can_be_created() {
     }
 }
 
+/// The container is in no release yet, and its service is its owner all the same.
+#[test]
+fn a_port_is_handed_over_from_an_unfinished_first_start() {
+    let Some(sandbox) = host(["two", "one"]) else { return };
+    let port = free_address().to_string();
+    push(&sandbox, "Begin", &vec![("a", &port, "", "")], &vec![("b", "", "", "")]);
+    sandbox.renew(["sync", "--service", "two"]).expect(0);
+    sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("15s"));
+    let sync = sandbox.start_renew(["sync", "--service", "one"]);
+    wait_for("a to run", 300, || (who_has(&sandbox, &port) == "a").then_some(()));
+    sync.kill_alone();
+    sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("0s"));
+    push(&sandbox, "It moves", &vec![("a", "", "", "")], &vec![("b", &port, "", "")]);
+    let run = sandbox.renew(["sync", "--service", "two"]).expect(0);
+    assert_eq!(who_has(&sandbox, &port), "b", "{run}");
+    sandbox.settled();
+}
+
 /// In a swap neither service can go first, so both stay as they are and report it.
 #[test]
 fn two_services_that_swap_ports_are_both_blocked() {
