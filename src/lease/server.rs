@@ -84,12 +84,11 @@ pub(super) fn shown(url: &LeaseUrl) -> String {
 }
 
 fn client(url: &LeaseUrl, entry: &SlotEntry) -> Result<Client, SlotError> {
-    let roots = match &entry.ca_file {
-        Some(path) => Some(read_pem(path)?),
-        None if url.is_encrypted() => read_pem(Path::new(SYSTEM_ROOTS)).ok(),
-        None => None,
+    let trust = match &entry.ca_file {
+        Some(path) => TlsTrust::Only(vec![read_pem(path)?]),
+        None if url.is_encrypted() => TlsTrust::of(Path::new(SYSTEM_ROOTS)),
+        None => TlsTrust::Public,
     };
-    let trust = roots.map_or(TlsTrust::Public, |roots| TlsTrust::Only(vec![roots]));
     Ok(match &entry.client_files {
         Some((chain, key)) => Client::tcp_as(&trust, &read_pem(chain)?, &read_pem(key)?)?,
         None => Client::tcp(&trust, Via::Direct)?,

@@ -2,6 +2,7 @@
 //! like any other, every wait and every body has a bound. It never follows, retries or logs
 //! anything.
 
+mod authorities;
 mod cidr;
 mod client;
 mod error;
@@ -16,8 +17,10 @@ mod polled;
 mod proxy;
 mod unix_transport;
 
+pub use authorities::SYSTEM_ROOTS;
+pub(crate) use authorities::authorities;
 pub use cidr::Cidr;
-pub use client::{Client, Http, SYSTEM_ROOTS, TlsTrust, Via};
+pub use client::{Client, Http, TlsTrust, Via};
 pub use error::HttpError;
 pub use line::OpenConnection;
 pub use message::{Head, Method, Request, Response, escape, escape_path};

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use crate::docker::engine::InsecureRegistries;
 use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::fs::read_bounded;
 use crate::sys::http::{Client, Head, Http, HttpError, Method, Request, Response, TlsTrust, Via};
 use crate::sys::mutex::locked;
 use crate::sys::trust::{self, Owners};
@@ -223,7 +222,7 @@ impl Routes {
             ways.push((Scheme::Http, TlsTrust::Public));
         } else {
             let mut files = self.own_certificates(&site.authority)?;
-            let system = read_bounded(&self.config.system_roots, CERTIFICATES_BYTES_MAX).ok();
+            let system = crate::sys::http::authorities(&self.config.system_roots);
             if files.is_empty() {
                 ways.push((Scheme::Https, TlsTrust::Public));
                 ways.extend(system.map(|file| (Scheme::Https, TlsTrust::Only(vec![file]))));

@@ -10,20 +10,14 @@ use ureq::typestate::AgentScope;
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
 
+use super::authorities::{SYSTEM_ROOTS, authorities};
 use super::error::{CONNECT_MAX, HttpError, error_from};
 use super::message::{Head, Method, Request, Response};
 use super::names::CachingResolver;
-use super::proxy::proxy_for;
+use super::proxy::{proxy_for, usable};
 use super::unix_transport::{BUFFER_BYTES, NoNames, UnixConnector};
 use crate::sys::env;
 use crate::sys::exec::Cancel;
-use crate::sys::fs::read_bounded;
-
-/// The system's bundle of certificate authorities, private ones included, on Debian, Alpine, Arch
-/// and their derivatives. Docker reads it too.
-pub const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
-/// No bundle of certificate authorities comes near this.
-const ROOTS_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// Sends requests. Tests have their own.
 pub trait Http: Send + Sync {
@@ -50,6 +44,14 @@ pub enum TlsTrust {
     Only(Vec<Vec<u8>>),
     /// Any certificate: encryption without authentication.
     Anyone,
+}
+
+impl TlsTrust {
+    /// The authorities in the file `roots`, normally [`SYSTEM_ROOTS`], or the built-in list if there
+    /// are none in it.
+    pub(crate) fn of(roots: &Path) -> TlsTrust {
+        authorities(roots).map_or(TlsTrust::Public, |bundle| TlsTrust::Only(vec![bundle]))
+    }
 }
 
 /// The use of proxies.
@@ -98,22 +100,16 @@ impl Client {
     /// # Errors
     /// None in practice; see [`Client::tcp`].
     pub fn tcp_with_roots(roots: &Path, via: Via) -> Result<Client, HttpError> {
-        if let Ok(file) = read_bounded(roots, ROOTS_BYTES_MAX)
-            && let Ok(client) = Client::tcp(&TlsTrust::Only(vec![file]), via)
-        {
-            return Ok(client);
-        }
-        Client::tcp(&TlsTrust::Public, via)
+        Client::tcp(&TlsTrust::of(roots), via)
     }
 
-    /// A client for services on the web. Like curl, it honours `SSL_CERT_FILE` and the proxy of the
+    /// A client for services on the web, with the system's authorities and the proxy of the
     /// environment.
     ///
     /// # Errors
     /// None in practice; see [`Client::tcp`].
     pub fn from_environment() -> Result<Client, HttpError> {
-        let roots = crate::sys::env::text("SSL_CERT_FILE").unwrap_or(SYSTEM_ROOTS.into());
-        Client::tcp_with_roots(Path::new(&roots), Via::Environment)
+        Client::tcp_with_roots(Path::new(SYSTEM_ROOTS), Via::Environment)
     }
 
     /// A client over the Unix socket at `path`; all its requests end when `cancel` is set.
@@ -162,10 +158,7 @@ impl Client {
         if self.via == Via::Environment
             && let Some(proxy) = proxy_for(&request.url, env::text)
         {
-            let proxy = ureq::Proxy::new(&proxy).map_err(|_| {
-                HttpError::Protocol("the proxy named by the environment is not a URL".to_owned())
-            })?;
-            config = config.proxy(Some(proxy));
+            config = config.proxy(Some(usable(&proxy)?));
         }
         Ok(config.build())
     }

@@ -3,7 +3,10 @@
 
 use std::net::IpAddr;
 
+use ureq::{Proxy, ProxyProtocol};
+
 use super::cidr::Cidr;
+use super::error::HttpError;
 use crate::text::url::UrlParts;
 
 /// The proxy for a request to `url`, or none. `var` reads the environment.
@@ -21,6 +24,22 @@ pub(super) fn proxy_for(url: &str, var: impl Fn(&str) -> Option<String>) -> Opti
         return None;
     }
     names.iter().find_map(|name| var(name))
+}
+
+/// Reads the address of a proxy. It may hold a password, so no error repeats it.
+pub(super) fn usable(address: &str) -> Result<Proxy, HttpError> {
+    let why = match Proxy::new(address) {
+        Ok(proxy) if matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https) => {
+            return Ok(proxy);
+        }
+        // ureq is built without SOCKS, and would panic.
+        Ok(_) => "is a SOCKS proxy, which renew cannot use",
+        Err(_) => "is not a URL",
+    };
+    Err(HttpError::Protocol(format!(
+        "the proxy named by the environment {why}; name an http proxy in HTTPS_PROXY and \
+         HTTP_PROXY, or the server in NO_PROXY"
+    )))
 }
 
 fn scheme_and_host(url: &str) -> Option<(&str, &str)> {
@@ -58,7 +77,19 @@ fn covers(entry: &str, host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::proxy_for;
+    use super::{proxy_for, usable};
+
+    #[test]
+    fn only_http_proxies_are_usable() {
+        for address in ["proxy", "proxy:3128", "http://u:p%40w@proxy/", "HTTPS://[::1]:1"] {
+            assert!(usable(address).is_ok(), "{address}");
+        }
+        for scheme in ["socks", "socks4", "socks4a", "socks5", "SOCKS5H", "ftp", "two words"] {
+            let error = usable(&format!("{scheme}://u:hunter2@proxy:1")).unwrap_err().to_string();
+            assert_eq!(error.contains("SOCKS"), scheme.starts_with(['s', 'S']), "{error}");
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+    }
 
     #[test]
     fn the_environment_decides() {
