@@ -3,11 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
-use super::handle::{CredentialSettings, Git};
+use super::handle::{CredentialSettings, Git, Token};
 use super::login::{helper_for, is_plain_host, quoted};
 use super::permissions::{self, Protection};
 use super::redact;
-use super::remote_url::{Transport, is_loopback, transport_of};
+use super::remote_url::{Transport, is_loopback, may_be_shown, transport_of, user_of};
 use crate::problem::{Cause, Problem};
 use crate::secrets::{self, Secrets};
 use crate::sys::files::Files;
@@ -27,8 +27,8 @@ pub struct CredentialFiles {
 /// A token is one line of text; the longest in use (signed JSON) stay well below this.
 const TOKEN_BYTES_MAX: u64 = 64 << 10;
 
-/// The user that a token is sent with when the URL names none: forges take any, and this is the
-/// one that GitHub asks of installation tokens.
+/// The user that a token is sent with when the URL names none. GitHub asks it of installation
+/// tokens, and most other tokens take any user.
 const TOKEN_USER: &str = "x-access-token";
 
 /// Adds credentials to the handle. With a token, this asks git for the URL of the remote.
@@ -72,13 +72,25 @@ pub(super) fn credentials_for(
     if let Some(token) = &access.token_file {
         permissions::check("repo.token_file", token, Protection::Secret, reader)?;
         check_token(git.files(), token)?;
-        credentials.settings = token_settings(url, token)?;
-        credentials.hint = Some(format!(
-            "check that the token in {} is valid and may read the repository",
-            token.display()
-        ));
+        let (settings, supplied) = token_settings(url, token)?;
+        (credentials.settings, credentials.token) = (settings, Some(supplied));
+        credentials.hint = Some(token_hint(url, token));
     }
     Ok(credentials)
+}
+
+/// The resolution for a token that the server refuses. It names the user that went with it.
+fn token_hint(url: &str, token: &Path) -> String {
+    let user = match user_of(url).filter(|user| !user.is_empty()) {
+        Some(user) if may_be_shown(user) => format!("the user {user}"),
+        Some(_) => "the user in the address".to_owned(),
+        None => format!("the user {TOKEN_USER} (or git's credential.username)"),
+    };
+    format!(
+        "check that the token in {} is valid and may read the repository; it is sent with {user}, \
+         and some tokens need their own: https://USER@host/path",
+        token.display()
+    )
 }
 
 /// Builds an ssh command that never prompts, reads no configuration and shares no connection
@@ -150,7 +162,7 @@ fn check_token(files: Files, path: &Path) -> Result<(), Problem> {
 }
 
 /// Builds the settings that make git read the token from its file, for the host of `url` only.
-fn token_settings(url: &str, token: &Path) -> Result<Vec<String>, Problem> {
+fn token_settings(url: &str, token: &Path) -> Result<(Vec<String>, Token), Problem> {
     let refused = |why: String| {
         let resolution = "use an https address, or remove repo.token_file";
         Err(Problem::setup(Cause::GitCredentials, why, resolution))
@@ -167,18 +179,12 @@ fn token_settings(url: &str, token: &Path) -> Result<Vec<String>, Problem> {
     let Some(path) = token.to_str() else {
         return refused(format!("the path {} is not UTF-8", token.display()));
     };
-    let answer = format!(
-        "test -n \"$u\" || echo username={TOKEN_USER}; \
-         printf password=; tr -d ' \\t\\r\\n' <{path}; echo",
-        path = quoted(path),
-    );
-    let [none, helper] = helper_for(protocol, &host, &answer);
-    Ok(vec![
-        none,
-        helper,
-        // The owner's configuration may have switched this off for some other use.
-        format!("http.{protocol}://{host}/.sslVerify=true"),
-    ])
+    let answer = format!("printf password=; tr -d ' \\t\\r\\n' <{}; echo", quoted(path));
+    let with_user = format!("test -n \"$u\" || echo username={TOKEN_USER}; {answer}");
+    let mut settings = helper_for(protocol, &host, &with_user).to_vec();
+    // The owner's configuration may have switched this off for some other use.
+    settings.push(format!("http.{protocol}://{host}/.sslVerify=true"));
+    Ok((settings, Token { server: Transport::Http { protocol, host }, answer }))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::listing::Listing;
 use super::locks::LOCK_FILE;
 use super::moves::{Move, Moves};
 use super::open::open;
-use super::remote_url::check_url;
+use super::remote_url::{BareUser, check_url};
 use super::settings::check_tree_path;
 use super::unreachable::{self, no_such_branch};
 use super::{checkout, differences, position, redact, tree};
@@ -98,7 +98,7 @@ pub fn create<'a>(
     deadline: Duration,
     exec: &'a dyn Exec,
 ) -> Result<Git<'a>, Problem> {
-    check_url(source.url)?;
+    check_url(source.url, BareUser::beside(access.token_file.as_ref()))?;
     let exists = dir.exists();
     let (identity, home) = if exists { owner_of(dir)? } else { (None, trust::home()) };
     check_tree_path(dir, identity)?;
@@ -125,7 +125,7 @@ pub fn default_branch(
     deadline: Duration,
     exec: &dyn Exec,
 ) -> Result<Option<String>, Problem> {
-    check_url(url)?;
+    check_url(url, BareUser::beside(access.token_file.as_ref()))?;
     let mut git = Git::new(exec, deadline, "/".into(), "/".into(), None, trust::home());
     git.credentials = access::credentials_for(&git, url, access)?;
     let text = git.run(&["ls-remote", "--symref", "--", url, "HEAD"])?.text();

@@ -15,7 +15,7 @@ use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree};
 use super::names::{flaw_of, is_plain};
 use super::objects::{is_id, parse_batch};
 use super::redact;
-use super::remote_url::{Transport, check_url, transport_of};
+use super::remote_url::{BareUser, Transport, check_url, transport_of};
 use super::signature::{openpgp_flaw, openpgp_is_good, split_signature, ssh_flaw};
 use super::status::settled;
 use super::submodules::fetch::resolved;
@@ -234,7 +234,7 @@ fn remote_address(input: &[u8]) -> Option<u64> {
         let is_hidden = behind(&shown).is_some_and(|behind| behind.starts_with("***@"));
         assert!(is_hidden, "{shown} tells a password");
     }
-    check_url(&url).ok()?;
+    check_url(&url, BareUser::Name).ok()?;
     // `transport_get` in git's transport.c.
     let is_of_scheme = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
     assert!(!url.trim_start_matches(is_of_scheme).starts_with("::"), "{url} names a program");

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::remote_url::{Transport, transport_of};
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Exec, Identity, Redirect};
@@ -38,11 +39,29 @@ pub(super) struct CredentialSettings {
     pub(super) ssh: Option<String>,
     /// Settings, each `name=value`.
     pub(super) settings: Vec<String>,
+    /// The token that `settings` supply.
+    pub(super) token: Option<Token>,
     /// The resolution to suggest when the remote denies access.
     pub(super) hint: Option<String>,
     /// The reason why configured credentials are unusable. The remote is not contacted without
     /// them.
     pub(super) unavailable: Option<Problem>,
+}
+
+impl CredentialSettings {
+    /// Returns the token if it is meant for the server of `url`.
+    pub(super) fn token_for(&self, url: &str) -> Option<&Token> {
+        self.token.as_ref().filter(|token| token.server == transport_of(url))
+    }
+}
+
+/// The token of `repo.token_file`.
+#[derive(Debug, Clone)]
+pub(super) struct Token {
+    /// The only server that gets it.
+    pub(super) server: Transport,
+    /// Shell code that prints it as the password of a credential helper.
+    pub(super) answer: String,
 }
 
 /// The options of a handle that follows submodules.

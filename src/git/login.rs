@@ -5,19 +5,21 @@
 
 use std::ffi::OsStr;
 
-use super::handle::Git;
+use super::handle::{Git, Token};
 use super::remote_url::{Transport, has_login, transport_of, user_of};
 use crate::sys::exec::Job;
 
 /// Far above the size of any hand-written configuration.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// The answer of the credential helper: the login that git reads from the URL, passed through pipes
+/// Shell code that reads the URL of a remote into `$url`. `REMOTE` stands for the name of the remote.
+const READ_URL: &str = "own='env -u GIT_CONFIG_PARAMETERS git -c core.askPass= -c credential.interactive=false'; \
+                        url=$($own ls-remote --get-url -- REMOTE)";
+
+/// The answer of the credential helper: the login that git reads from `$url`, passed through pipes
 /// only (git-credential(1)). A bare token is a user without a password, unless the owner's helpers
-/// know one. `REMOTE` stands for the name of the remote.
-const ANSWER: &str = "own='env -u GIT_CONFIG_PARAMETERS git -c core.askPass= -c credential.interactive=false'; \
-                      url=$($own ls-remote --get-url -- REMOTE); \
-                      printf 'url=%s\\n\\n' \"$url\" | $own credential fill 2>/dev/null || \
+/// know one.
+const ANSWER: &str = "printf 'url=%s\\n\\n' \"$url\" | $own credential fill 2>/dev/null || \
                       { u=${url#*://}; printf 'username=%s\\npassword=\\n' \"${u%%@*}\"; }";
 
 /// The changes to a git command that keep the login in its remote's URL out of the process list.
@@ -33,13 +35,7 @@ pub(super) struct Login {
 impl Login {
     /// Returns `None` if `url`, the URL of `remote`, has no login.
     pub(super) fn new(git: &Git<'_>, position: usize, remote: &str, url: &str) -> Option<Login> {
-        let (address, mut settings) = login_of(url, remote)?;
-        // `repo.token_file` takes precedence over a user without a password.
-        let configured = &git.credentials.settings;
-        let has_token = configured.iter().any(|entry| entry.starts_with("credential.helper=!"));
-        if has_token && user_of(url).is_some_and(|user| !user.contains(':')) {
-            settings.retain(|setting| !setting.starts_with("credential."));
-        }
+        let (address, settings) = login_of(url, remote, git.credentials.token_for(url))?;
         Some(Login { position, address, settings })
     }
 
@@ -75,16 +71,22 @@ pub(super) fn may_have_login(git: &Git<'_>) -> bool {
     })
 }
 
-/// Splits a URL into the address without its login, and the settings that supply the login.
-fn login_of(url: &str, remote: &str) -> Option<(String, Vec<String>)> {
+/// Splits a URL into the address without its login, and the settings that supply the login. A user
+/// without a password gets `token` for one.
+fn login_of(url: &str, remote: &str, token: Option<&Token>) -> Option<(String, Vec<String>)> {
     let Transport::Http { protocol, host } = transport_of(url) else { return None };
     let user = user_of(url)?;
     if !has_login(url) || !is_plain_host(&host) {
         return None;
     }
     let address = url.replacen(&format!("{user}@"), "", 1);
-    let mut settings =
-        helper_for(protocol, &host, &ANSWER.replace("REMOTE", &quoted(remote))).to_vec();
+    let answer = match token.filter(|_| !user.contains(':')) {
+        // Git takes the user from the URL, and decodes it.
+        Some(token) => format!("printf 'url=%s\\n' \"$url\"; {}", token.answer),
+        None => ANSWER.to_owned(),
+    };
+    let read_url = READ_URL.replace("REMOTE", &quoted(remote));
+    let mut settings = helper_for(protocol, &host, &format!("{read_url}; {answer}")).to_vec();
     if !address.contains('=') {
         // Otherwise the owner's `insteadOf` could put the login back.
         settings.push(format!("url.{address}.insteadOf={address}"));
@@ -130,7 +132,7 @@ mod tests {
             ("ssh://git:pw@h/x", None),
             ("git@h:x", None),
         ] {
-            let login = login_of(url, "origin");
+            let login = login_of(url, "origin", None);
             assert_eq!(login.as_ref().map(|(address, _)| address.as_str()), expected, "{url}");
             let output = login.map(|(_, settings)| settings.concat()).unwrap_or_default();
             assert!(!output.contains("ss1w") && !output.contains("ghp_"), "{output}");

@@ -4,6 +4,25 @@ use super::redact;
 use crate::problem::{Cause, Problem};
 use crate::text::url::UrlParts;
 
+/// No forge issues a shorter token.
+const TOKEN_CHARS_MIN: usize = 20;
+
+/// What a user without a password in an http URL is taken for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BareUser {
+    /// A name, because the token comes from `repo.token_file`.
+    Name,
+    /// A token, unless it reads like a name.
+    MayBeToken,
+}
+
+impl BareUser {
+    /// The meaning for a server that has this token, or none.
+    pub(super) fn beside<T>(token: Option<T>) -> BareUser {
+        token.map_or(BareUser::MayBeToken, |_| BareUser::Name)
+    }
+}
+
 /// The transport by which git reaches a remote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Transport {
@@ -47,12 +66,18 @@ pub(super) fn has_login(text: &str) -> bool {
     })
 }
 
+/// Returns true if a user may appear in a message: it is too short for a token, or reads like a name.
+pub(super) fn may_be_shown(user: &str) -> bool {
+    let unescaped = user.to_ascii_lowercase().replace("%2b", "+").replace("%40", "@");
+    !user.contains(':') && user.len() < TOKEN_CHARS_MIN || is_account(&unescaped)
+}
+
 /// Distinguishes an account name from a token: its parts are short, with digits only at their end.
 fn is_account(user: &str) -> bool {
     !user.contains(':')
         && user.split(|c: char| !c.is_alphanumeric()).all(|part| {
             let letters = part.trim_end_matches(|c: char| c.is_ascii_digit());
-            letters.chars().all(char::is_alphabetic) && part.len() < 20
+            letters.chars().all(char::is_alphabetic) && part.len() < TOKEN_CHARS_MIN
         })
 }
 
@@ -67,7 +92,7 @@ pub(super) fn is_loopback(host: &str) -> bool {
 }
 
 /// Refuses an address that git would take for an option or a program, or that carries a password.
-pub(super) fn check_url(url: &str) -> Result<(), Problem> {
+pub(super) fn check_url(url: &str, bare: BareUser) -> Result<(), Problem> {
     let bad = |why: &str, resolution: &str| {
         let message = format!("repo.url {} {why}", redact(url));
         Err(Problem::setup(Cause::RepoUrl, message, resolution))
@@ -80,11 +105,12 @@ pub(super) fn check_url(url: &str) -> Result<(), Problem> {
     if scheme.contains("::") {
         return bad("names a program as its transport", "use https, ssh or a path");
     }
-    if user_of(url).is_some_and(|user| user.contains(':')) || has_login(url) {
+    let has_password = user_of(url).is_some_and(|user| user.contains(':'));
+    if has_password || bare == BareUser::MayBeToken && has_login(url) {
         return bad(
             "has a password or a token in it, which git would write to .git/config",
-            "put it in a file that only you can read, and name that in repo.token_file; a name of an \
-             account belongs into git's own `credential.username`",
+            "put it in a file that only you can read, and name that in repo.token_file; the \
+             address may then name any user, without a password",
         );
     }
     Ok(())
@@ -92,7 +118,7 @@ pub(super) fn check_url(url: &str) -> Result<(), Problem> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Transport, check_url, is_loopback, transport_of};
+    use super::{BareUser, Transport, check_url, is_loopback, transport_of};
 
     #[test]
     fn the_transport_is_read_from_the_url() {
@@ -141,7 +167,7 @@ mod tests {
             "../x",
         ];
         for url in fine {
-            assert_eq!(check_url(url), Ok(()), "{url}");
+            assert_eq!(check_url(url, BareUser::MayBeToken), Ok(()), "{url}");
         }
         for url in [
             "",
@@ -152,9 +178,11 @@ mod tests {
             "https://me:hunter2@h/x",
             "https://hunter2hunter2@h/x",
         ] {
-            let problem = check_url(url).unwrap_err();
+            let problem = check_url(url, BareUser::MayBeToken).unwrap_err();
             assert_eq!(problem.cause.key(), "repo_url");
             assert!(!problem.to_string().contains("hunter2"), "{problem}");
+            let beside_a_token = check_url(url, BareUser::Name);
+            assert_eq!(beside_a_token.is_ok(), url == "https://hunter2hunter2@h/x", "{url}");
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::git::fetch::FETCH;
 use crate::git::handle::{DEPTH_MAX, Git, is_git_dir};
 use crate::git::objects::Commit;
 use crate::git::redact;
-use crate::git::remote_url::check_url;
+use crate::git::remote_url::{BareUser, check_url};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
@@ -57,7 +57,8 @@ pub(in crate::git) fn ensure_commit(
     let place = above.place.join(place);
     let address = resolved(&above.address, url)
         .ok_or_else(|| refusal(&format!("its address {url} leads nowhere from here"), fix))?;
-    check_url(&address).map_err(|problem| refusal(&problem.message, fix))?;
+    let bare = BareUser::beside(git.credentials.token_for(&address));
+    check_url(&address, bare).map_err(|problem| refusal(&problem.message, fix))?;
     if above.depth >= DEPTH_MAX {
         return Err(refusal("it is nested too deeply", "use fewer levels of submodules"));
     }

@@ -84,6 +84,20 @@ fn everything(site: &Site) -> Snapshot {
 }
 
 #[test]
+fn a_relative_submodule_gets_the_user_of_the_token() {
+    let site = Site::with(&[("shop/c.yml", "1")]);
+    let world = &site.world;
+    let web = Web::start(Behaviour::Serve(site.path(""), "k8s-deploy:hunter2"));
+    set_url(world, &web.url("remote.git").replace("://", "://k8s-deploy@"));
+    repository(world, "part", &[("x", "part 1")]);
+    world.git(&world.dev, &["submodule", "--quiet", "add", "../part.git", "shop/part"]);
+    world.publish_tree();
+    site.configure(json!({ "submodules": true, "token_file": token_file(world, "hunter2\n") }));
+    site.synced();
+    assert_eq!(world.read("shop/part/x"), "part 1");
+}
+
+#[test]
 fn submodules_come_from_relative_and_absolute_addresses() {
     let (site, web) = themed();
     let before = snapshot(&site.world.host);

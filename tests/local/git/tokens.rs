@@ -87,13 +87,46 @@ fn a_login_in_the_url_is_used_but_in_no_process_argument() {
 }
 
 #[test]
-fn the_user_in_the_address_stays() {
+fn the_user_in_the_address_is_sent_as_written_and_named_if_it_is_refused() {
+    for (user, sent) in [
+        ("deploy", "deploy:tok-of-user"),
+        ("k8s-deploy", "k8s-deploy:tok-of-user"),
+        ("gitlab%2Bdeploy-token-7", "gitlab+deploy-token-7:tok-of-user"),
+        ("x-bitbucket-api-token-auth", "x-bitbucket-api-token-auth:tok-of-user"),
+    ] {
+        let world = World::with(&[("a", "1")]);
+        let web = Web::start(Behaviour::Serve(world.root.path().to_path_buf(), sent));
+        let url = web.url("remote.git").replace("127.0.0.1", &format!("{user}@127.0.0.1"));
+        set_url(&world, &url);
+        let access = with_token(&token_file(&world, "tok-of-user"));
+        let git = open(&world, &access).unwrap();
+        let id = world.publish(&[("a", "2")]);
+        assert_eq!(git::fetch::preview(&git, "origin", "main").unwrap().target.id, id, "{user}");
+        git::fetch::remote_branch(&git, "origin", "main").unwrap();
+        let source = CloneSource { url: &url, remote: "up", branch: "main" };
+        let (dir, deadline) = (world.root.path().join("made"), Duration::from_secs(60));
+        git::clone::create(&source, &dir, &access, &|_| Ok(()), deadline, &world.exec).unwrap();
+        assert_eq!(web.seen().leaks, Vec::<String>::new(), "{user}");
+        token_file(&world, "expired");
+        let refused = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+        assert!(refused.resolution.contains(&format!("the user {user},")), "{refused}");
+    }
+}
+
+#[test]
+fn a_former_token_in_the_address_is_in_no_argument_or_message() {
+    const FORMER: &str = "ghp_0f1e2d3c4b5a69788796a5b4";
     let world = World::with(&[("a", "1")]);
-    let web = Web::start(Behaviour::Serve(world.root.path().to_path_buf(), "deploy:tok"));
-    set_url(&world, &web.url("remote.git").replace("127.0.0.1", "deploy@127.0.0.1"));
-    let file = token_file(&world, "tok");
-    git::fetch::remote_branch(&open(&world, &with_token(&file)).unwrap(), "origin", "main")
-        .unwrap();
+    let web = Web::start(Behaviour::Refuse);
+    set_url(&world, &web.url("remote.git").replace("127.0.0.1", &format!("{FORMER}@127.0.0.1")));
+    // The server searches the processes for the password.
+    let git = open(&world, &with_token(&token_file(&world, &FORMER[4..]))).unwrap();
+    let refused = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+    assert!(refused.resolution.contains("the user in the address"), "{refused}");
+    assert!(!refused.to_string().contains(FORMER), "{refused}");
+    let seen = web.seen();
+    assert!(seen.credentials[0].starts_with(FORMER));
+    assert_eq!(seen.leaks, Vec::<String>::new());
 }
 
 #[test]
@@ -111,6 +144,17 @@ fn a_token_is_not_sent_to_another_host() {
 }
 
 #[test]
+fn a_user_in_the_address_of_another_host_gets_no_token() {
+    let other = Web::start(Behaviour::Refuse);
+    let world = world_at(|_| "https://git.invalid/x.git".to_owned());
+    let git = open(&world, &with_token(&token_file(&world, TOKEN))).unwrap();
+    set_url(&world, &other.url("remote.git").replace("://", "://k8s-deploy@"));
+    let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+    assert_eq!(problem.cause.key(), "git_auth", "{problem}");
+    assert_eq!(other.seen().credentials, Vec::<String>::new());
+}
+
+#[test]
 fn a_token_that_is_refused_is_named_by_its_file_only() {
     let world = World::with(&[("a", "1")]);
     let web = Web::start(Behaviour::Refuse);
@@ -121,6 +165,7 @@ fn a_token_that_is_refused_is_named_by_its_file_only() {
             .unwrap_err();
     assert_eq!(problem.cause.key(), "git_auth");
     assert!(problem.resolution.contains("the token's file"), "{problem}");
+    assert!(problem.resolution.contains("the user x-access-token"), "{problem}");
     assert!(!problem.to_string().contains(TOKEN), "{problem}");
     assert_eq!(web.seen().credentials[0], SENT);
 }
