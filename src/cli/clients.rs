@@ -46,9 +46,10 @@ fn locate_docker(docker: &Docker) -> DockerPlace {
         },
         config_dir,
         auth_config: sys::env::text("DOCKER_AUTH_CONFIG"),
-        helper_env: ["DBUS_SESSION_BUS_ADDRESS", "XDG_RUNTIME_DIR"]
+        helper_env: sys::env::all()
             .into_iter()
-            .filter_map(|name| Some((name.into(), sys::env::var(name)?)))
+            // Only renew itself may speak to systemd for the unit.
+            .filter(|(name, _)| name != "NOTIFY_SOCKET")
             .chain([("HOME".into(), home.into())])
             .collect(),
     }

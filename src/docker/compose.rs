@@ -3,11 +3,13 @@
 
 mod build;
 mod options;
+mod plugin;
 mod temp_file;
 mod unresolved;
 mod up;
 
 pub use options::{DependencyScales, Existing, Scope, Up};
+pub use plugin::INSTALL;
 pub use temp_file::TempFile;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,16 +21,10 @@ use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::fs::Stamp;
-use crate::sys::trust::{self, Owners};
+use crate::sys::sha256::sha256;
 
-/// The folders in which the docker CLI looks for plugins, after its configuration directory
-/// (docker/cli `cli-plugins/manager`).
-const PLUGIN_DIRS: &[&str] = &[
-    "/usr/local/lib/docker/cli-plugins",
-    "/usr/local/libexec/docker/cli-plugins",
-    "/usr/lib/docker/cli-plugins",
-    "/usr/libexec/docker/cli-plugins",
-];
+/// The beginning of the version of a compose that was built without one.
+pub(crate) const UNVERSIONED: &str = "dev";
 
 /// A compose file with one bind mount that sets `create_host_path: false`.
 const NO_HOST_PATH: &[u8] = br#"{"services": {"one": {"image": "one", "volumes": [
@@ -52,22 +48,7 @@ impl<'a> Compose<'a> {
     /// Fails if this host has no compose v2 plugin, or a user other than root could have written
     /// the plugin or docker's configuration.
     pub fn find(host: &str, config_dir: &Path, exec: &'a dyn Exec) -> Result<Compose<'a>, Problem> {
-        let own = config_dir.join("cli-plugins");
-        let dirs = std::iter::once(own.clone()).chain(PLUGIN_DIRS.iter().map(PathBuf::from));
-        let there: Vec<PathBuf> =
-            dirs.map(|dir| dir.join("docker-compose")).filter(|path| path.is_file()).collect();
-        let program = match there.iter().find(|path| sys::fs::is_executable(path)) {
-            Some(program) => program.clone(),
-            None => return Err(not_usable(there.first(), config_dir)),
-        };
-        // Compose runs other plugins and the helpers that config.json names.
-        for path in [&program, &own, &config_dir.join("config.json")] {
-            trust::check(path, Owners::Root).map_err(|distrust| {
-                let message = format!("{} {}", path.display(), distrust.why);
-                let resolution = format!("{}, or set docker.config_dir", distrust.way_out());
-                Problem::setup(Cause::DockerConfigOpen, message, resolution)
-            })?;
-        }
+        let program = plugin::find(config_dir)?;
         let stamp = Stamp::of(&program);
         let (host, config_dir) = (host.to_owned(), config_dir.to_path_buf());
         Ok(Compose { exec, program, stamp, host, config_dir })
@@ -90,7 +71,7 @@ impl<'a> Compose<'a> {
         format!("{} {}", self.program.key_text(), self.stamp.key_text())
     }
 
-    /// The version, such as `2.26.1`.
+    /// The version, such as `2.26.1`, or `dev+1f0c93ab` for a build without one.
     ///
     /// # Errors
     /// Fails if it cannot be run, or is not version 2 or later.
@@ -107,9 +88,10 @@ impl<'a> Compose<'a> {
                 let line = version.lines().next().unwrap_or_default();
                 format!("{program} is docker compose {line}: version 2 or later is needed")
             }
-            // Without a version, an upgrade of compose would look like a change of every stack.
-            None if version == "dev" => {
-                format!("{program} was built without a version, and calls itself \"dev\"")
+            // The file stands in for the version. Otherwise an upgrade of compose would look like a
+            // change of every stack.
+            None if version == UNVERSIONED => {
+                return Ok(format!("{version}+{:.8}", sha256(&self.executable())));
             }
             None => format!("{program} is not docker compose: it does not report its version"),
         };
@@ -251,32 +233,4 @@ impl<'a> Compose<'a> {
 /// The folder that `~` and `$HOME` mean in a compose file.
 pub fn home() -> PathBuf {
     sys::env::var("HOME").map_or_else(|| "/root".into(), PathBuf::from)
-}
-
-/// The resolution for a missing or outdated plugin.
-pub const INSTALL: &str = "install the compose plugin: `apt install docker-compose-plugin` from docker's \
-                       repository, or `docker-compose` from Debian 13 on";
-
-/// Explains why no plugin can be run: it is not executable, it is version 1, or it is missing.
-fn not_usable(found: Option<&PathBuf>, config_dir: &Path) -> Problem {
-    if let Some(path) = found {
-        let path = path.display();
-        return Problem::engine(
-            Cause::ComposeMissing,
-            format!("the docker compose plugin {path} is not executable"),
-            format!("`chmod +x {path}`, or reinstall it"),
-        );
-    }
-    let old = sys::env::find_program("docker-compose").map_or_else(String::new, |path| {
-        format!("; {} is no plugin, and version 1 cannot be used", path.display())
-    });
-    Problem::engine(
-        Cause::ComposeMissing,
-        format!(
-            "there is no docker compose plugin: no `docker-compose` in {}, {}{old}",
-            config_dir.join("cli-plugins").display(),
-            PLUGIN_DIRS.join(", ")
-        ),
-        INSTALL,
-    )
 }

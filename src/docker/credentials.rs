@@ -185,7 +185,7 @@ impl Keychain {
         helper: &str,
         key: &str,
     ) -> Result<Option<RegistryAuth>, CredentialsError> {
-        if !helper.bytes().all(|b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-') {
+        if !helper.bytes().all(|b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b)) {
             return Err(CredentialsError::BadHelper(helper.to_owned()));
         }
         let program = format!("docker-credential-{helper}");
@@ -254,6 +254,7 @@ struct ConfigFile {
     auths: BTreeMap<String, Entry>,
     creds_store: Option<String>,
     cred_helpers: BTreeMap<String, String>,
+    cli_plugins_extra_dirs: Option<Vec<PathBuf>>,
 }
 
 /// An entry that `docker login` stores when there is no helper.
@@ -313,9 +314,25 @@ fn host_of(key: &str) -> &str {
 }
 
 /// docker's configuration directory when none is configured: `DOCKER_CONFIG`, or `.docker` below
-/// the home directory.
+/// the home directory. The docker of the snap has a home of its own, which counts if only that one
+/// has a `config.json`.
 pub fn default_config_dir(docker_config: Option<&Path>, home: &Path) -> PathBuf {
-    docker_config.map_or_else(|| home.join(".docker"), Path::to_owned)
+    let [usual, snap] = [".docker", "snap/docker/current/.docker"].map(|dir| home.join(dir));
+    let is_used = |dir: &Path| dir.join("config.json").exists();
+    match docker_config {
+        Some(dir) => dir.to_owned(),
+        None if !is_used(&usual) && is_used(&snap) => snap,
+        None => usual,
+    }
+}
+
+/// The absolute folders in `cliPluginsExtraDirs` of `config.json`. As for docker, a file that cannot
+/// be read names none.
+pub(super) fn extra_plugin_dirs(config_dir: &Path) -> Vec<PathBuf> {
+    let text = trust::read(&config_dir.join("config.json"), Owners::Root, CONFIG_BYTES_MAX);
+    let config = text.ok().and_then(|text| ConfigFile::parse("", &text).ok());
+    let dirs = config.and_then(|config| config.cli_plugins_extra_dirs).unwrap_or_default();
+    dirs.into_iter().filter(|dir| dir.is_absolute()).collect()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Checks the programs that renew drives: git, the engine and compose.
 
 use super::finding::{Finding, output_of};
-use crate::docker::compose::INSTALL;
+use crate::docker::compose::{INSTALL, UNVERSIONED};
 use crate::docker::engine::Info;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::Clients;
@@ -67,8 +67,10 @@ fn limits(info: &Info, host: &str) -> Vec<Problem> {
 pub fn compose(clients: &Clients<'_>) -> Vec<Finding> {
     let version = clients.compose().and_then(|compose| compose.version());
     let result = version.and_then(|version| match shortfall(&version, COMPOSE_OLDEST) {
-        None => Ok(format!("docker compose {version}")),
-        Some(why) => Err(Problem::engine(Cause::ComposeTooOld, format!("compose {why}"), INSTALL)),
+        Some(why) if !version.starts_with(UNVERSIONED) => {
+            Err(Problem::engine(Cause::ComposeTooOld, format!("compose {why}"), INSTALL))
+        }
+        _ => Ok(format!("docker compose {version}")),
     });
     vec![Finding::of("compose", result)]
 }

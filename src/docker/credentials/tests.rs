@@ -163,6 +163,13 @@ fn the_configuration_folder_is_found() {
     let (config, home) = (Path::new("/c"), Path::new("/h"));
     assert_eq!(default_config_dir(Some(config), home), config);
     assert_eq!(default_config_dir(None, home), Path::new("/h/.docker"));
+    let home = tempfile::tempdir().unwrap();
+    for name in ["snap/docker/current/.docker", ".docker"] {
+        let dir = home.path().join(name);
+        std::fs::create_dir_all(&dir).unwrap();
+        std::fs::write(dir.join("config.json"), "{}").unwrap();
+        assert_eq!(default_config_dir(None, home.path()), dir);
+    }
 }
 
 #[test]

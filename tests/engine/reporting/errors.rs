@@ -113,7 +113,6 @@ fn a_missing_or_unusable_compose_plugin_is_reported() {
     );
     for (script, reason, parts) in [
         ("#!/bin/sh\necho 1.29.2\n", "compose_too_old", ["1.29.2", "version 2"]),
-        ("#!/bin/sh\necho dev\n", "compose_too_old", [&place, "built without a version"]),
         ("#!/bin/sh\necho hello\n", "compose_too_old", [&place, "is not docker compose"]),
         ("#!/nonexistent/sh\n", "compose_missing", [&place, "cannot be run"]),
     ] {
