@@ -97,6 +97,7 @@ mod images {
 mod install {
     pub mod debian_package;
     pub mod docker_contexts;
+    pub mod host_settings;
     pub mod platforms;
     pub mod release;
     pub mod systemd_boot;
