@@ -147,7 +147,7 @@ static TABLE: &[ConfigField] = &[
     field("retention.bytes", FieldType::Size, Is("64MiB"), Acted,
         "space that events may take"),
     field("disk_floor", FieldType::Size, Is("1GiB"), Acted,
-        "no pull or build when less would be free under docker's root"),
+        "no pull or build when less would be free on the disk of docker's images"),
     field("push.listen", FieldType::Address, Nothing, Acted,
         "address and port on which the daemon takes `renew push`, like `0.0.0.0:8766`"),
     field("push.follow", FieldType::Choice(choice::PushFollow::WORDS), Described("`both` with a remote, else `push`"), Acted,

@@ -113,7 +113,7 @@ pub struct Config {
     pub heartbeat: Option<Heartbeat>,
     /// Limits for stored history.
     pub retention: Retention,
-    /// No pull when less would be free under docker's root, in bytes.
+    /// No pull when less would be free on the disk of docker's images, in bytes.
     pub disk_floor_bytes: u64,
     /// The listener for pushes, and their rank beside the branch.
     pub push: PushSettings,

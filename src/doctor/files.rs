@@ -75,14 +75,26 @@ fn usable_state(dir: &Path) -> Result<String, Problem> {
     }
 }
 
-/// Checks the free space under docker's root and the state directory.
+/// Checks the free space for docker's images and for the state directory.
 pub fn disks(host: Host<'_>) -> Vec<Finding> {
-    let images = host.clients.info().map(|info| {
+    let mut findings = Vec::new();
+    if let Some(info) = host.clients.info() {
         let resolution = "run `docker system df`, then `docker image prune`; or lower disk_floor";
-        disk(Path::new(&info.root_dir), host.config.disk_floor_bytes, resolution)
-    });
+        findings.push(disk(&info.image_folder(), host.config.disk_floor_bytes, resolution));
+        if info.known_image_folder().is_none() {
+            let message = format!(
+                "cannot find the folder in which containerd keeps the images; disk_floor watches {}",
+                info.root_dir
+            );
+            let resolution = "set `root` in /etc/containerd/config.toml to the folder in use, or \
+                              watch its disk yourself";
+            let problem = Problem::setup(Cause::DiskUnknown, message, resolution);
+            findings.push(Finding::warn("disk", problem));
+        }
+    }
     let state = existing(&host.config.state_dir);
-    images.into_iter().chain([disk(state, STATE_BYTES_MIN, &free_space(state))]).collect()
+    findings.push(disk(state, STATE_BYTES_MIN, &free_space(state)));
+    findings
 }
 
 fn disk(dir: &Path, floor: u64, resolution: &str) -> Finding {

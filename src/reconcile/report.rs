@@ -1,7 +1,6 @@
 //! The results of a pass, as values for the command line to print. Prints nothing itself.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 pub use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Action, ImagePair, ServiceKey};
@@ -31,7 +30,7 @@ pub struct Report {
     pub notes: Vec<String>,
     /// The upper bound of the planned downloads, if all registries reported sizes.
     pub pull_bytes: Option<u64>,
-    /// Bytes free under docker's root directory.
+    /// Bytes free on the disk of docker's images.
     pub free_bytes: Option<u64>,
 }
 
@@ -210,9 +209,8 @@ impl Report {
     /// unknown if a registry does not report it.
     pub fn measure(&mut self, clients: &Clients<'_>, images: &BTreeSet<String>) {
         self.pull_bytes = images.iter().map(|image| clients.pull_size(image)).sum();
-        self.free_bytes = clients
-            .info()
-            .and_then(|info| crate::sys::fs::free_bytes(Path::new(&info.root_dir)).ok());
+        self.free_bytes =
+            clients.info().and_then(|info| crate::sys::fs::free_bytes(&info.image_folder()).ok());
     }
 
     /// The kinds of trouble of all problems and refusals in the report.

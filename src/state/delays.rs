@@ -60,7 +60,7 @@ pub struct Delay {
 pub enum Awaited {
     /// The registry answers with the digest of the image.
     Registry,
-    /// At least this many bytes are free under docker's root.
+    /// At least this many bytes are free on the disk of docker's images.
     FreeBytes(u64),
 }
 

@@ -15,6 +15,9 @@ use super::wire::{
 use crate::docker::digest::Digest;
 use crate::sys::ports::{Port, Protocol};
 
+/// The row of `DriverStatus` by which an engine shows that it uses the containerd image store.
+const SNAPSHOTTER: [&str; 2] = ["driver-type", "io.containerd.snapshotter.v1"];
+
 impl From<Info> for types::Info {
     fn from(raw: Info) -> types::Info {
         let blocks = raw.registry_config.insecure_registry_cidrs.iter();
@@ -22,6 +25,10 @@ impl From<Info> for types::Info {
         types::Info {
             mirrors: raw.registry_config.mirrors,
             root_dir: raw.docker_root_dir,
+            store: match raw.driver_status.iter().any(|row| *row == SNAPSHOTTER) {
+                true => types::ImageStore::Containerd { socket: raw.containerd.address },
+                false => types::ImageStore::Classic,
+            },
             insecure_registries: types::InsecureRegistries {
                 named: named.map(|(name, config)| (name, config.secure)).collect(),
                 blocks: blocks.filter_map(|text| text.parse().ok()).collect(),

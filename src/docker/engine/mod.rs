@@ -8,6 +8,7 @@ mod error;
 mod events;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod image_folder;
 mod logs;
 mod pull;
 mod resources;

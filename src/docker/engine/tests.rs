@@ -125,6 +125,7 @@ fn info() {
     );
     let info = engine.info().unwrap();
     assert_eq!(info.root_dir, "/var/lib/docker");
+    assert!(info.containerd_store());
     assert_eq!(info.platform, Platform::from_machine("linux", "aarch64"));
     for (registry, insecure) in [
         ("docker.io", false),

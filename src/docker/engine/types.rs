@@ -25,8 +25,10 @@ pub use network::{AddressPool, Network, NetworkInspected};
 /// The engine and its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Info {
-    /// The folder that holds images and volumes.
+    /// The folder that holds volumes, and the images of the classic store.
     pub root_dir: String,
+    /// The keeper of the images.
+    pub(crate) store: ImageStore,
     /// The registries that need no trusted certificate.
     pub insecure_registries: InsecureRegistries,
     /// The URLs of the mirrors of docker.io, in the order in which the engine tries them.
@@ -49,6 +51,22 @@ pub struct Info {
     pub has_cdi: bool,
     /// The names of the CDI devices, if the engine reports them (API 1.50).
     pub cdi_devices: Option<BTreeSet<String>>,
+}
+
+impl Info {
+    /// Returns true if the engine uses the containerd image store.
+    pub fn containerd_store(&self) -> bool {
+        self.store != ImageStore::Classic
+    }
+}
+
+/// The keeper of an engine's images.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ImageStore {
+    /// The engine itself.
+    Classic,
+    /// The containerd at `socket`, which is empty before API 1.46.
+    Containerd { socket: String },
 }
 
 /// The registries that the engine is configured to trust without a certificate.

@@ -23,6 +23,8 @@ macro_rules! wire {
 
 wire!(Info {
     docker_root_dir: String,
+    driver_status: Vec<Vec<String>>,
+    containerd: Containerd,
     registry_config: RegistryConfig,
     #[serde(rename = "OSType")]
     os_type: String,
@@ -42,6 +44,8 @@ wire!(DeviceInfo {
     #[serde(rename = "ID")]
     id: String,
 });
+
+wire!(Containerd { address: String });
 
 wire!(Swarm { local_node_state: String });
 

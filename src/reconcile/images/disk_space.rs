@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::{UnavailableImages, images_to_pull};
 use crate::decide::plan::Action;
+use crate::docker::engine::Info;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -16,7 +17,7 @@ const PULL_BYTES_MAX: u64 = 64 << 30;
 const FREE_SPACE: &str = "see what takes the space with `docker system df` and free some \
                           (`docker image prune`, `docker builder prune`), or lower disk_floor";
 
-/// Checks that there is room to pull an image. Passes if docker's root directory is not visible.
+/// Checks that there is room to pull an image. Passes if the folder of the images is not visible.
 ///
 /// # Errors
 /// `disk_low`, when less than `disk_floor` would be left.
@@ -25,13 +26,13 @@ pub fn check_room(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
     if floor == 0 {
         return Ok(());
     }
-    let Some(root) = clients.info().map(|info| Path::new(&info.root_dir)) else { return Ok(()) };
-    let Ok(free) = crate::sys::fs::free_bytes(root) else { return Ok(()) };
+    let Some(root) = clients.info().map(Info::image_folder) else { return Ok(()) };
+    let Ok(free) = crate::sys::fs::free_bytes(&root) else { return Ok(()) };
     let refused =
         refused_size(free, floor, || clients.pull_size(image), || clients.missing_size(image));
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
-    Err(Problem::engine(Cause::DiskLow, refusal_message(image, root, pull, floor), FREE_SPACE))
+    Err(Problem::engine(Cause::DiskLow, refusal_message(image, &root, pull, floor), FREE_SPACE))
 }
 
 /// Checks that there is room to begin a build, whose size nobody knows.
@@ -40,12 +41,13 @@ pub fn check_room(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
 /// `disk_low`, when less than `disk_floor` is left.
 pub(super) fn check_floor(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
     let floor = cx.config.disk_floor_bytes;
-    let Some(root) = cx.clients.info().map(|info| &info.root_dir) else { return Ok(()) };
-    if !crate::sys::fs::free_bytes(Path::new(root)).is_ok_and(|free| free < floor) {
+    let Some(root) = cx.clients.info().map(Info::image_folder) else { return Ok(()) };
+    if !crate::sys::fs::free_bytes(&root).is_ok_and(|free| free < floor) {
         return Ok(());
     }
     let message = format!(
-        "{image} is not built: {root} has less free than disk_floor, which is {}",
+        "{image} is not built: {} has less free than disk_floor, which is {}",
+        root.display(),
         bytes(floor)
     );
     Err(Problem::engine(Cause::DiskLow, message, FREE_SPACE))
@@ -56,7 +58,7 @@ pub(super) fn check_floor(cx: &Context<'_>, image: &str) -> Result<(), Problem> 
 pub(super) fn size_and_spare(cx: &Context<'_>, image: &str) -> (u64, u64) {
     let floor = cx.config.disk_floor_bytes;
     let info = (floor > 0).then(|| cx.clients.info()).flatten();
-    let free = info.and_then(|info| crate::sys::fs::free_bytes(Path::new(&info.root_dir)).ok());
+    let free = info.and_then(|info| crate::sys::fs::free_bytes(&info.image_folder()).ok());
     let spare = free.map_or(u64::MAX, |free| free.saturating_sub(floor));
     let size = (1..PULL_BYTES_MAX).contains(&spare).then(|| cx.clients.pull_size(image));
     (size.flatten().unwrap_or(0), spare)
@@ -77,13 +79,14 @@ fn refusal_message(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> Str
     }
 }
 
-/// Adds docker's root directory and the image's size to a "disk full" problem; returns any other
+/// Adds the folder of the images and the image's size to a "disk full" problem; returns any other
 /// problem unchanged. It omits the free space, so that a repeated failure has the same message.
 pub fn add_disk_details(clients: &Clients<'_>, image: &str, problem: Problem) -> Problem {
     if problem.cause != Cause::DiskFull {
         return problem;
     }
-    let Some(root) = clients.info().map(|info| &info.root_dir) else { return problem };
+    let Some(root) = clients.info().map(Info::image_folder) else { return problem };
+    let root = root.display();
     let brings = clients.missing_size(image).map(|size| {
         format!("; its layers bring {} to {root}, and more once they are unpacked", bytes(size))
     });

@@ -168,7 +168,7 @@ fn has_come(clients: &Clients<'_>, image: &str, awaited: Awaited) -> bool {
 }
 
 fn free_under_docker(clients: &Clients<'_>) -> Option<u64> {
-    free_bytes(clients.info()?.root_dir.as_ref()).ok()
+    free_bytes(&clients.info()?.image_folder()).ok()
 }
 
 /// Removes from `before` the images that their registry `now` refuses for another cause, and
