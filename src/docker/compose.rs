@@ -8,6 +8,7 @@ mod temp_file;
 mod unresolved;
 mod up;
 
+pub(crate) use options::Launch;
 pub use options::{DependencyScales, Existing, Scope, Up};
 pub use plugin::INSTALL;
 pub use temp_file::TempFile;

@@ -5,6 +5,7 @@
 pub mod addresses;
 pub mod build;
 pub mod data;
+pub mod hooks;
 pub mod mounts;
 pub mod ports;
 pub mod private_paths;
@@ -194,6 +195,21 @@ impl<'m> Model<'m> {
     pub fn image(&self, name: &str, service: &Value) -> String {
         let declared = service["image"].as_str().map(str::to_owned);
         declared.unwrap_or_else(|| format!("{}-{name}", self.project()))
+    }
+
+    /// The references that compose needs to start a service, besides [`Model::image`]: the images
+    /// of its `pre_start` hooks and of its mounts.
+    #[cfg_attr(not(test), expect(dead_code, reason = "no pull asks for them yet"))]
+    pub fn helper_images(&self, name: &str, service: &Value) -> BTreeSet<String> {
+        let list = |key: &str| service[key].as_array().into_iter().flatten();
+        let of_hooks = list("pre_start").filter_map(|hook| hook["image"].as_str());
+        let mounted = list("volumes").filter(|mount| mount["type"] == "image");
+        // A source may name a service instead, and then means the image that is built for it.
+        let mounted = mounted
+            .filter_map(|mount| mount["source"].as_str())
+            .filter(|source| self.service(source).and_then(build::Section::of).is_none());
+        let own = self.image(name, service);
+        of_hooks.chain(mounted).filter(|image| *image != own).map(str::to_owned).collect()
     }
 
     /// The number of containers that a service declares.

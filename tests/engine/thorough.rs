@@ -86,6 +86,7 @@ mod handover {
 }
 mod heal {
     pub mod engine_events;
+    pub mod hooks;
     pub mod networks;
     pub mod stopped_on_purpose;
 }

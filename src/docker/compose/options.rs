@@ -69,3 +69,12 @@ pub enum Existing {
     /// Every named service is recreated.
     Replace,
 }
+
+/// The ways to make an existing container run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Launch {
+    /// Starts it, unless it runs.
+    Start,
+    /// Stops it within this time, and starts it.
+    Restart(Duration),
+}

@@ -1,9 +1,10 @@
-//! The forms of `docker compose up` that renew runs. None of them pulls or builds.
+//! The forms of `docker compose up`, `start` and `restart` that renew runs. None of them pulls or builds.
 
+use std::path::Path;
 use std::time::Duration;
 
 use super::Compose;
-use super::options::{DependencyScales, Existing, Scope, Up};
+use super::options::{DependencyScales, Existing, Launch, Scope, Up};
 use crate::problem::Problem;
 use crate::problem::foreign::compose::{recreated, touches_only};
 use crate::sys::exec::{Done, Job};
@@ -59,6 +60,29 @@ impl Compose<'_> {
         let done = self.exec.run(&self.scoped(scope, deadline).args(args)).ok()?;
         let names = recreated(&done.complaint());
         (done.ok() || !names.is_empty()).then_some(names)
+    }
+
+    /// Launches the containers of all services of `model`, which takes the place of the files of
+    /// `scope`. The child process is recorded in `record`.
+    ///
+    /// # Errors
+    /// As [`Compose::up`].
+    pub(crate) fn launch(
+        &self,
+        launch: Launch,
+        (scope, model): (Scope, String),
+        deadline: Duration,
+        record: &Path,
+    ) -> Result<Done, Problem> {
+        // An empty env file keeps compose from reading a `.env`.
+        let scope = Scope { files: vec!["-".into()], env_files: vec!["/dev/null".into()], ..scope };
+        let mut job = match launch {
+            Launch::Start => self.scoped(&scope, deadline).arg("start"),
+            Launch::Restart(grace) => self.scoped(&scope, deadline + grace).arg("restart"),
+        };
+        job.stdin = Some(model.into_bytes());
+        job.record = Some(record.to_path_buf());
+        self.exec.run(&job).map_err(|error| self.exec_problem(&error))
     }
 
     fn run_up(&self, job: Job, up: &Up<'_>) -> Result<Done, Problem> {

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use super::launch::Launcher;
+use crate::docker::compose::Launch;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -35,18 +37,18 @@ pub fn watching(
 /// # Errors
 /// Fails if the engine refuses or does not answer.
 pub fn dependent(
-    clients: &Clients<'_>,
+    launcher: &Launcher<'_>,
     which: &Container,
     replaced: Option<DateTime<Utc>>,
     grace: Duration,
 ) -> Result<bool, Problem> {
-    let engine = clients.engine()?;
+    let engine = launcher.clients.engine()?;
     // A listing gives the time of a creation in whole seconds.
     let limit = replaced.map(|at| at + TimeDelta::seconds(1));
     let seen = engine.inspect(&which.id)?;
     let is_stale = seen.is_some_and(|seen| seen.state == State::Running && seen.started_at < limit);
     if is_stale {
-        engine.restart(&which.id, grace)?;
+        launcher.launch(&which.id, Launch::Restart(grace))?;
     }
     Ok(is_stale)
 }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::batch::{self, Complaints, containers_of};
+use super::launch::Launcher;
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
 use super::{compose_up, networks, restart, signal};
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Reason, Sequence, Step};
-use crate::docker::compose::Existing;
+use crate::docker::compose::{Existing, Launch};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Blame, Problem, Trouble};
 use crate::reconcile::model::addresses::fixes_an_address;
@@ -60,6 +61,7 @@ impl StartedWave {
                 }
             };
             match done {
+                Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
                 Err(problem) if networks::lost_its_network(work, action, &problem) => {
                     by_compose.insert(name, (action, Existing::Replace));
                 }
@@ -167,16 +169,13 @@ fn announce(service: &str, action: &Action) {
 }
 
 fn start(work: &StackWork<'_>, action: &Action) -> Result<(), Problem> {
-    let engine = work.apply.clients.engine()?;
-    for id in action.containers.iter().map(|id| ContainerId(id.clone())) {
-        if action.restarts() {
-            let grace = work.stack.model().longest_stop(&[&action.compose_service]);
-            engine.restart(&id, grace)?;
-        } else {
-            engine.start(&id)?;
-        }
-    }
-    Ok(())
+    let Apply { clients, service, stacks, observation, state, .. } = *work.apply;
+    let launcher = Launcher { clients, service, stacks, observation, state };
+    let launch = match action.restarts() {
+        true => Launch::Restart(work.stack.model().longest_stop(&[&action.compose_service])),
+        false => Launch::Start,
+    };
+    action.containers.iter().try_for_each(|id| launcher.launch(&ContainerId(id.clone()), launch))
 }
 
 /// Fails the whole wave: the engine no longer answers, so its state is unknown.

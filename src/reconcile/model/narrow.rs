@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{Model, referred};
+use super::{Model, hooks, referred};
 
 impl Model<'_> {
     /// Returns the model with only the networks and volumes that the named services use. Compose
@@ -48,12 +48,12 @@ impl Model<'_> {
     /// to run hooks, and to copy in configs and secrets that are not files.
     pub fn is_simply_started(&self, name: &str) -> bool {
         let Some(service) = self.service(name) else { return false };
-        let hooked = ["pre_start", "post_start", "provider", "models"];
+        let is_provided = ["provider", "models"].iter().any(|key| service.get(*key).is_some());
         let needs_copy = ["configs", "secrets"].into_iter().any(|section| {
             let mut used = referred(&service[section]).into_iter();
             used.any(|source| self.top(section, &source)["file"].is_null())
         });
-        !needs_copy && !hooked.iter().any(|key| service.get(*key).is_some())
+        !needs_copy && !is_provided && !hooks::run_at_start(service)
     }
 }
 

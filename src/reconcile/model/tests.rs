@@ -179,3 +179,17 @@ fn a_reference_by_container_name_is_a_dependency() {
     });
     assert_eq!(waits(healthy, named), Some(Condition::Healthy), "what is declared counts");
 }
+
+#[test]
+fn the_images_of_hooks_and_mounts_are_helpers() {
+    let mount = |kind: &str, source: &str| json!({"type": kind, "source": source, "target": "/m"});
+    let web = json!({
+        "image": "web:1",
+        "pre_start": [{"image": "init:1"}, {"image": "web:1"}, {"command": ["x"]}],
+        "volumes": [mount("image", "assets:2"), mount("image", "site"), mount("volume", "data")],
+    });
+    let whole = json!({"services": {"web": web, "site": {"build": {"context": "."}}}});
+    let model = Model::new(&whole);
+    assert_eq!(Vec::from_iter(model.helper_images("web", &web)), ["assets:2", "init:1"]);
+    assert!(model.helper_images("site", &whole["services"]["site"]).is_empty());
+}

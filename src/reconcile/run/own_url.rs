@@ -15,6 +15,7 @@ use crate::decide::plan::{Action, Changes, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::health::HealthUrl;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::restart;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::report::STEP_LOG;
@@ -126,6 +127,13 @@ impl UrlCheck {
     }
 
     fn restart_stale(&mut self, scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
+        let launcher = Launcher {
+            clients: scope.cx.clients,
+            service: scope.service,
+            stacks: &plan.target.stacks,
+            observation: &plan.observation,
+            state: &scope.cx.state,
+        };
         for (container, replaced) in std::mem::take(&mut self.stale).into_values() {
             let (key, name) = (container.key(), &container.compose_service);
             let is_allowed = plan.target.desired.service(&key).map(|it| &it.policy.changes);
@@ -134,7 +142,7 @@ impl UrlCheck {
                 continue;
             }
             let grace = stack.model().longest_stop(&[name]);
-            match restart::dependent(scope.cx.clients, &container, replaced, grace) {
+            match restart::dependent(&launcher, &container, replaced, grace) {
                 Ok(true) => {
                     log::info!(target: STEP_LOG, "{}: restart {name} (local_url is silent)", scope.name());
                     applied.restarted.insert(key);
