@@ -8,6 +8,7 @@ use crate::config::{Config, Docker};
 use crate::docker::context;
 use crate::docker::credentials::default_config_dir;
 use crate::reconcile::{Clients, DockerPlace, EngineAddress};
+use crate::state::StateDir;
 use crate::sys;
 use crate::sys::clock::SystemClock;
 use crate::sys::exec::SystemExec;
@@ -15,7 +16,9 @@ use crate::sys::stop::Stop;
 
 /// The engine, registry and compose clients for `config`. `stop` cancels their work.
 pub fn clients<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Clients<'c> {
-    clients_at(clock, &config.docker, stop)
+    let mut clients = clients_at(clock, &config.docker, stop);
+    clients.fallback.state = Some(StateDir::at(&config.state_dir));
+    clients
 }
 
 /// The clients of a command that has no configuration.

@@ -29,10 +29,10 @@ const HELP: &str = "Usage: renew [--config PATH] doctor [--json] [--verbose]
 
 Checks what renew needs: git, the engine, compose, the working tree and its
 remote, each stack with its external networks and volumes, the state directory,
-free space, env files, peers, the clock and the unit. Also looks for what would
-work against it: other updaters, an old timer, override files that renew.json
-does not list. Each line is ok, warn or fail; the last two come with a way to
-fix it. Changes nothing.
+free space, env files, peers, the clock, the unit and the registries. Also looks
+for what would work against it: other updaters, an old timer, override files
+that renew.json does not list. Each line is ok, warn or fail; the last two come
+with a way to fix it. Changes nothing.
 
 Run it as the user that renew runs as.
 

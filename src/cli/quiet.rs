@@ -10,7 +10,7 @@ use super::render::is_news;
 use super::untrusted_text::one_line;
 use crate::decide::plan::Reason;
 use crate::decide::repeat::is_due;
-use crate::events::Lasting;
+use crate::events::{EventName, Lasting};
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::{Outcome, Report, ServiceReport};
 use crate::state::reported::{ReportedProblem, ReportedProblems};
@@ -80,6 +80,7 @@ fn compare(
             }
         }
     }
+    let unasked = new_unasked(report, &mut after, now);
     if audience == Audience::Attended {
         return (SyncOutput::All(Vec::new()), after);
     }
@@ -89,6 +90,7 @@ fn compare(
     });
     let prints = !resolved.is_empty()
         || any_due
+        || !unasked.is_empty()
         || report.problems.iter().any(|problem| problem.trouble == Trouble::Interrupted)
         || report.services.iter().any(made_progress);
     if !prints {
@@ -97,7 +99,29 @@ fn compare(
     after.extend(
         found.into_iter().map(|(key, entry)| (key, ReportedProblem { reported_at: now, ..entry })),
     );
+    after.extend(unasked);
     (SyncOutput::All(resolved), after)
+}
+
+/// Returns the images that are not followed and were not `reported` yet, keyed `SERVICE/IMAGE`, and
+/// forgets those that are followed again. Nothing is broken by them, so they are said only once.
+fn new_unasked(
+    report: &Report,
+    reported: &mut ReportedProblems,
+    now: DateTime<Utc>,
+) -> ReportedProblems {
+    let mut found = ReportedProblems::new();
+    for service in report.services.iter().filter(|service| service.remarks.is_some()) {
+        let prefix = format!("{}/", service.name);
+        for (image, failure) in service.unasked() {
+            let lasting =
+                Lasting::new(EventName::Stale, Cause::ImageUnknown.key(), &failure.why, "");
+            found.insert(format!("{prefix}{image}"), lasting.reported(now));
+        }
+        reported.retain(|key, _| !key.starts_with(&prefix) || found.contains_key(key));
+    }
+    found.retain(|key, _| !reported.contains_key(key));
+    found
 }
 
 /// All current problems, keyed by service or, for problems of the pass, by `~`, the reason and

@@ -14,6 +14,7 @@ use super::table::Table;
 use super::untrusted_text::{self, one_line};
 use crate::config::hints;
 use crate::decide::plan::{Action, Reason, Step};
+use crate::problem::Cause;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
 use crate::state::history::{self, ContainerEvidence};
 use crate::status::time;
@@ -238,6 +239,11 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
             let names: Vec<&str> = service.tried.iter().map(|it| &*it.compose_service).collect();
             line += &format!(" in part; done without a failure: {}", names.join(", "));
         }
+        match service.unasked().len() {
+            0 => {}
+            1 => line += ", but 1 image is not followed",
+            count => line += &format!(", but {count} images are not followed"),
+        }
         write_line(out, &line)?;
         let is_explained = [Outcome::Paused, Outcome::Unverified, Outcome::Failed].map(Some);
         if is_explained.contains(&service.result) || service.actions.iter().any(is_news) {
@@ -296,12 +302,28 @@ pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Re
         true => write_groups(err, &items, Detail::Full, subject)?,
         false => write_groups(err, &items, detail, |names| names.join(", "))?,
     }
+    write_groups(err, &unasked(report), Detail::Full, subject)?;
     for service in &report.services {
         for line in last_output::lines(&service.evidence, "  ") {
             writeln!(err, "{line}")?;
         }
     }
     Ok(())
+}
+
+/// The images whose tags could not be checked: one item for each service and cause.
+fn unasked(report: &Report) -> Vec<Item<'_>> {
+    let mut items = Vec::new();
+    for service in &report.services {
+        for same in classes(service.unasked(), |a, b| a.1 == b.1) {
+            let images: Vec<&str> = same.iter().map(|(image, _)| image.as_str()).collect();
+            let (cause, failure) = (Cause::ImageUnknown.to_string(), &same[0].1);
+            let message = format!("cannot ask for {}: {}", images.join(", "), failure.why);
+            let (service, remedy) = (Some(service.name.as_str()), failure.resolution);
+            items.push(Item { cause, service, message, remedy });
+        }
+    }
+    items
 }
 
 /// Names the services that share a problem, or counts them.

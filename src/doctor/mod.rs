@@ -10,6 +10,7 @@ mod jobs;
 mod leases;
 mod peers;
 mod push;
+mod registries;
 mod repository;
 mod rivals;
 mod runners;
@@ -25,15 +26,16 @@ pub use rivals::updaters;
 pub(crate) use runners::stopping_jobs;
 pub use runners::{old_timers, runner_of};
 
+use std::cell::RefCell;
+
 use crate::config::Config;
 use crate::reconcile::Clients;
 
 /// The checks that need no configuration, in order.
 const TOOLS: &[fn(&Clients<'_>) -> Vec<Finding>] = &[tools::git, tools::engine, tools::compose];
 
-/// The other checks, in order.
+/// The checks between those of the repository and of the registries, in order.
 const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
-    repository::check,
     files::state,
     files::disks,
     files::env_files,
@@ -52,7 +54,12 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
 pub fn examine(clients: &Clients<'_>, config: Option<&Config>, report: &mut dyn FnMut(Finding)) {
     let host = config.map(|config| Host { config, clients });
     let tools = TOOLS.iter().flat_map(|check| check(clients));
+    let images = RefCell::default();
+    let repository =
+        host.iter().flat_map(|host| repository::check(*host, &mut images.borrow_mut()));
     let others = CHECKS.iter().flat_map(|check| host.map(check).unwrap_or_default());
+    let registries = host.iter().flat_map(|host| registries::check(host.clients, images.take()));
+    let others = repository.chain(others).chain(registries);
     let fleet = std::iter::once_with(push::fleet).flatten();
     let findings = tools.chain(others).chain(fleet).take_while(|_| !clients.cancel.is_set());
     findings.filter(|it| config.is_none_or(|config| !is_acknowledged(it, config))).for_each(report);

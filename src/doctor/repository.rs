@@ -1,5 +1,6 @@
 //! Checks the working tree, its remote and the stacks of the newest commit. Moves no file or branch.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 
 use super::files::try_write;
@@ -11,8 +12,8 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::{self, Commits, short};
 use crate::text::sanitize::shell_word;
 
-/// Runs the checks that need the repository.
-pub fn check(host: Host<'_>) -> Vec<Finding> {
+/// Runs the checks that need the repository, and adds the images that its stacks follow to `images`.
+pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
     let Host { config, clients } = host;
     let git = match reconcile::open_for_plan(clients, config, DEADLINE) {
         Ok(git) => git,
@@ -26,6 +27,9 @@ pub fn check(host: Host<'_>) -> Vec<Finding> {
     match reconcile::inspect(clients, &impatient) {
         Ok(inspection) => {
             let is_fetched = inspection.fetch_error.is_none();
+            let services = inspection.services.iter().flat_map(|(_, facts)| facts);
+            let resolved = services.flat_map(|facts| &facts.stacks);
+            images.extend(resolved.flat_map(|stack| stack.followed.iter().cloned()));
             let external = external::check(host, &inspection);
             findings.push(remote(config, &git, inspection.fetch_error));
             match inspection.refused {

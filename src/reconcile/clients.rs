@@ -1,6 +1,7 @@
 //! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
 pub mod engine_snapshot;
+mod fallback;
 pub mod freshness;
 mod lookup_failure;
 pub mod process_cache;
@@ -33,11 +34,14 @@ use crate::sys::doorbell::Doorbell;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::overlap::overlap;
 use crate::sys::stop::Stop;
+use fallback::Fallback;
 use freshness::{Freshness, Sharing};
 use process_cache::ProcessCache;
 use remote::RemoteRequests;
 
-pub use lookup_failure::LookupFailure;
+pub(crate) use fallback::Patience;
+pub use lookup_failure::{LookupFailure, LookupFailureKind};
+pub(crate) use registries::Asker;
 
 /// The location of docker, from the configuration and the environment.
 #[derive(Debug, Clone, Default)]
@@ -141,6 +145,8 @@ pub struct Clients<'a> {
     /// The registries that timed out. Unused if there is a process cache, which has its own list.
     silences: RefCell<Silences>,
     digests: RefCell<BTreeMap<Named, Result<Digest, LookupFailure>>>,
+    /// The lookups that the engine makes where renew's client fails.
+    pub(crate) fallback: Fallback,
     /// The tags that were pulled without a request for their digest, and not observed since.
     just_pulled: RefCell<Vec<Named>>,
     /// The ids of the containers that renew itself stops, in order to replace them.
@@ -174,6 +180,7 @@ impl<'a> Clients<'a> {
             registry: OnceCell::new(),
             silences: RefCell::default(),
             digests: RefCell::default(),
+            fallback: Fallback::default(),
             just_pulled: RefCell::default(),
             own_stops: RefCell::default(),
             sizes: RefCell::default(),

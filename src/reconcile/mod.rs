@@ -45,6 +45,7 @@ mod takeover;
 mod verify;
 mod wait;
 
+pub(crate) use clients::Asker;
 pub use clients::process_cache::ProcessCache;
 pub use clients::{Clients, DockerPlace, EngineAddress, Urgency};
 pub use engine_events::{FaultListener, listen_to_engine};

@@ -4,6 +4,7 @@ pub mod builds;
 pub mod condition;
 pub mod crash_loop;
 pub mod definition;
+mod down;
 pub mod elsewhere;
 pub mod engine_outage;
 pub mod incidents;
@@ -149,6 +150,8 @@ pub fn observe(
             lost_networks,
         });
     }
+    let running = fallback.map_or(desired, |(fallback, _)| fallback);
+    clients.fallback.patience.set(down::patience(running, &facts, &record, clients.clock.now()));
     let sources = Sources::of(stacks, service);
     let (mut images, bases) = (BTreeMap::new(), builds::bases(service, &sources));
     if let Some((fallback, _)) = fallback {

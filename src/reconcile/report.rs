@@ -162,6 +162,11 @@ impl ServiceReport {
             .then(|| Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice))
     }
 
+    /// The images whose tags could not be checked, with the reasons.
+    pub(crate) fn unasked(&self) -> &[(String, LookupFailure)] {
+        self.remarks.as_ref().map_or(&[], |remarks| &remarks.unasked)
+    }
+
     /// Hides secrets, so that the report can be stored, printed and logged. Every field is named,
     /// so that a new one does not compile until its secrets have been considered.
     #[must_use]
@@ -170,8 +175,9 @@ impl ServiceReport {
         let Baseline { from, commit, used, untracked, edited, images, grown } = self.baseline;
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
         let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures }| {
-            let unasked = unasked.into_iter().map(|(image, LookupFailure { why, resolution })| {
-                (hide(&image), LookupFailure { why: hide(&why), resolution })
+            let unasked = unasked.into_iter().map(|(image, failure)| {
+                let LookupFailure { why, resolution, kind } = failure;
+                (hide(&image), LookupFailure { why: hide(&why), resolution, kind })
             });
             let exposures = exposures.iter().map(|warning| hide(warning)).collect();
             Remarks { unasked: unasked.collect(), inactive, exposures }

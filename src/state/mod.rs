@@ -33,6 +33,7 @@ pub mod pause;
 mod projects;
 pub mod pushed;
 mod quarantine;
+pub(crate) mod rationed_digests;
 mod read_cache;
 mod record;
 pub mod releases;

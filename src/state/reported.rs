@@ -31,7 +31,8 @@ pub struct ReportedProblem {
     pub reported_at: DateTime<Utc>,
 }
 
-/// Reported problems by service; those of the pass as a whole by `~` and their key.
+/// Reported problems by service; those of the pass as a whole by `~` and their key; images that are
+/// not followed by `SERVICE/IMAGE`.
 pub type ReportedProblems = BTreeMap<String, ReportedProblem>;
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -91,6 +91,7 @@ mod heal {
     pub mod stopped_on_purpose;
 }
 mod images {
+    pub mod engine_settings;
     pub mod prune;
     pub mod pull;
     pub mod registries;

@@ -53,7 +53,8 @@ impl Registry {
         Registry::with(dir, host, more)
     }
 
-    fn with(dir: &Path, host: &str, more: String) -> Registry {
+    /// Starts a registry at an address of this host, with `more` lines below `http:` and after it.
+    pub fn with(dir: &Path, host: &str, more: String) -> Registry {
         let (dir, host) = (dir.to_owned(), host.to_owned());
         let mut registry = Registry {
             dir,

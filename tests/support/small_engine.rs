@@ -147,6 +147,12 @@ impl Sandbox {
         self.on_an_engine_from(INIT, mebibytes, config);
     }
 
+    /// The same, after the shell commands `prelude` have run in the engine's namespaces.
+    #[track_caller]
+    pub fn on_an_engine_after(&mut self, prelude: &str, mebibytes: u64, config: &Value) {
+        self.on_an_engine_from(&format!("{prelude}\n{INIT}"), mebibytes, config);
+    }
+
     /// The same, started by the script `init`, which gets the engine's folder and the sandbox's id.
     #[track_caller]
     pub fn on_an_engine_from(&mut self, init: &str, mebibytes: u64, config: &Value) {

@@ -4,6 +4,7 @@
 use serde::de::DeserializeOwned;
 
 use super::client::parse_version;
+use super::distribution::read_answer;
 use super::events::{event, parse_events};
 use super::logs::unframed;
 use super::pull::Layers;
@@ -20,6 +21,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "problem/foreign/hints.rs",
             "docker/engine/convert.rs",
             "docker/engine/client.rs",
+            "docker/engine/distribution.rs",
             "docker/engine/types.rs",
             "docker/engine/wire.rs",
         ],
@@ -65,7 +67,9 @@ fn answer(input: &[u8]) -> Option<u64> {
     let images = all::<wire::Image, Image>(input);
     let networks = all::<wire::Network, NetworkInspected>(input);
     let message = wire::message_in(input);
-    let words = (diagnose(&message), parse_version(&message));
+    let image = Reference::parse("registry.example/web:1").unwrap();
+    let digests = [200, 500].map(|status| read_answer(Some(status), input, image.named().unwrap()));
+    let words = (diagnose(&message), parse_version(&message), digests);
     let found = (infos, containers, inspected, images, networks);
     match found {
         (None, None, None, None, None) => None,

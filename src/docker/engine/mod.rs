@@ -4,6 +4,7 @@
 mod client;
 mod containers;
 mod convert;
+mod distribution;
 mod error;
 mod events;
 #[cfg(test)]
@@ -19,6 +20,7 @@ mod view;
 mod wire;
 
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
+pub(crate) use distribution::DigestLookup;
 pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub(crate) use events::{Ending, ending, signal_times};

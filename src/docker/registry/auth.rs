@@ -99,9 +99,12 @@ impl TokenServer {
             let why = format!("its token server {realm:?} {why}");
             Err(RegistryError::denied(name, &why).uncertain())
         };
-        let Some((site, path)) = split_url(realm) else { return refuse("is not a URL") };
+        let Some((mut site, path)) = split_url(realm) else { return refuse("is not a URL") };
         let insecure = routes.is_insecure(registry);
         let same_host = site.host() == registry.host();
+        if same_host {
+            site.trust = registry.trust.clone();
+        }
         match site.scheme {
             Some(Scheme::Https) => {}
             _ if insecure && same_host && routes.is_insecure(&site) => {}

@@ -14,8 +14,10 @@ pub(super) const HUB_HOST: &str = "registry-1.docker.io";
 pub(super) struct Endpoint {
     /// The host and scheme.
     pub site: Site,
-    /// The part of its paths before `/v2/`.
-    pub prefix: String,
+    /// The part of its paths before the repository, which usually ends with `/v2`.
+    pub api: String,
+    /// The end of its paths, with the question mark; usually empty.
+    pub query: String,
     /// The name for messages. Docker stores credentials under it.
     pub name: String,
 }
@@ -36,16 +38,17 @@ impl Endpoint {
 pub(super) fn endpoints(registry: &str, mirrors: &[String]) -> Vec<Endpoint> {
     let (host, mirrors) = if registry == HUB { (HUB_HOST, mirrors) } else { (registry, &[][..]) };
     let mut all: Vec<Endpoint> = mirrors.iter().filter_map(|url| mirror(url)).collect();
-    all.push(Endpoint { site: Site::new(host), prefix: String::new(), name: registry.to_owned() });
+    let (site, name) = (Site::new(host), registry.to_owned());
+    all.push(Endpoint { site, api: "/v2".to_owned(), query: String::new(), name });
     all
 }
 
 /// Parses the URL of a mirror. The scheme defaults to https.
-fn mirror(url: &str) -> Option<Endpoint> {
+pub(super) fn mirror(url: &str) -> Option<Endpoint> {
     let whole = if url.contains("://") { url.to_owned() } else { format!("https://{url}") };
     let (site, path) = split_url(&whole)?;
-    let prefix = path.trim_end_matches('/').to_owned();
-    Some(Endpoint { name: site.authority.clone(), site, prefix })
+    let api = format!("{}/v2", path.trim_end_matches('/'));
+    Some(Endpoint { name: site.authority.clone(), site, api, query: String::new() })
 }
 
 #[cfg(test)]
@@ -69,18 +72,18 @@ mod tests {
         let mirrors = mirrors.map(str::to_owned);
         let shown = |registry: &str| -> Vec<String> {
             let all = endpoints(registry, &mirrors).into_iter();
-            all.map(|one| format!("{} {}{}", one.name, one.site.authority, one.prefix)).collect()
+            all.map(|one| format!("{} {}{}", one.name, one.site.authority, one.api)).collect()
         };
         assert_eq!(
             shown("docker.io"),
             [
-                "10.0.0.1:5000 10.0.0.1:5000",
-                "mirror.example mirror.example",
-                "a.example a.example/hub",
-                "docker.io registry-1.docker.io",
+                "10.0.0.1:5000 10.0.0.1:5000/v2",
+                "mirror.example mirror.example/v2",
+                "a.example a.example/hub/v2",
+                "docker.io registry-1.docker.io/v2",
             ]
         );
-        assert_eq!(shown("ghcr.io"), ["ghcr.io ghcr.io"]);
+        assert_eq!(shown("ghcr.io"), ["ghcr.io ghcr.io/v2"]);
     }
 
     /// A client of an engine with these mirrors.

@@ -88,11 +88,13 @@ impl RegistryError {
     }
 
     /// Combines the errors of all endpoints. Like the engine, it reports the last one. If that
-    /// endpoint was unreachable, the unreachable mirrors are named too.
+    /// endpoint was unreachable, the unreachable mirrors are named too. Its refusal is not the last
+    /// word while a mirror is unreachable: the engine may get the image from there.
     pub(super) fn combine(name: &Named, mut failed: Vec<RegistryError>) -> RegistryError {
         let Some(last) = failed.pop() else {
             return RegistryError::unexpected(name, "there is no registry or mirror to ask");
         };
+        failed.retain(|error| matches!(error, RegistryError::Unreachable { .. }));
         let mirrors = failed.iter().filter_map(|error| match error {
             RegistryError::Unreachable { registry, why, .. } => Some(format!("{registry}: {why}")),
             _ => None,
@@ -103,6 +105,8 @@ impl RegistryError {
                 let why = format!("{why}; nor can its mirrors ({})", mirrors.join("; "));
                 RegistryError::Unreachable { registry, why, silent }
             }
+            RegistryError::NotFound(_) => failed.pop().unwrap_or(last),
+            last if !mirrors.is_empty() => last.uncertain(),
             last => last,
         }
     }

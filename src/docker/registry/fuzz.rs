@@ -22,6 +22,13 @@ pub(crate) const PARSERS: &[Parser] = &[
         read: manifest,
     },
     Parser {
+        name: "hosts-toml",
+        sources: &["docker/registry/hosts.rs"],
+        words: &["[host.\"", "server = ", "capabilities = [", "skip_verify = true"],
+        pace_us: 5,
+        read: |input| seen(&super::hosts::parse(&text(input))?),
+    },
+    Parser {
         name: "registry-head",
         sources: &[
             "docker/registry/auth.rs",

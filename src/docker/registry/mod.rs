@@ -2,6 +2,7 @@
 //! layers, and uses a HEAD request where that is enough.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use crate::docker::credentials::Credentials;
 use crate::docker::digest::Digest;
 use crate::docker::engine::Platform;
 use crate::docker::reference::Named;
+use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::http::{Method, Request, Response};
 use crate::sys::mutex::locked;
 
@@ -18,6 +20,7 @@ mod endpoint;
 mod error;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod hosts;
 mod manifest;
 mod route;
 
@@ -35,6 +38,12 @@ pub const CERTS_DIR: &str = "/etc/docker/certs.d";
 const REDIRECTS_MAX: usize = 3;
 /// The time limit of a probe: enough for one TLS handshake across the world.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pauses before a request that met a rate limit is repeated. Some registries (ghcr.io) refuse
+/// single requests out of a bucket that all their clients share.
+pub(crate) const RETRY_PAUSES: [Duration; 2] =
+    [Duration::from_millis(100), Duration::from_millis(400)];
+/// The longest `Retry-After` that is waited for on the spot.
+const SHORT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A short-lived client for registries. It caches routes and tokens without expiry, and replaces a
 /// token only when it is refused.
@@ -47,6 +56,20 @@ pub struct RegistryClient {
     /// The results of the requests since the last [`RegistryClient::take_contacts`].
     contacts: Mutex<Vec<RegistryContact>>,
     mirrors: Vec<String>,
+    /// The folder with the `hosts.toml` files, if the engine obeys them.
+    hosts_dir: Option<PathBuf>,
+}
+
+/// The part of the way of a pull that the engine's lookup of a digest takes too. It knows no
+/// `hosts.toml`, and in older engines only the first mirror that is up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EngineReach {
+    /// There is only the registry itself.
+    Whole,
+    /// A mirror may have what the engine does not find.
+    Partial,
+    /// Pulls go elsewhere.
+    Nothing,
 }
 
 /// The result of one request, as far as it matters for back-off.
@@ -76,6 +99,7 @@ impl RegistryClient {
     pub fn new(config: RegistryConfig, credentials: Arc<dyn Credentials>) -> RegistryClient {
         RegistryClient {
             mirrors: Vec::new(),
+            hosts_dir: None,
             routes: Routes::new(config),
             credentials,
             tokens: Mutex::default(),
@@ -90,6 +114,39 @@ impl RegistryClient {
         self.mirrors = urls.to_vec();
         self.routes.set_mirrors(urls);
         self
+    }
+
+    /// Obeys the `hosts.toml` files below `dir`, as an engine with the containerd store does.
+    #[must_use]
+    pub(crate) fn with_hosts_in(self, dir: Option<PathBuf>) -> RegistryClient {
+        RegistryClient { hosts_dir: dir, ..self }
+    }
+
+    /// Returns how much of the way to an image the engine's lookup covers.
+    pub(crate) fn engine_reach(&self, name: &Named) -> EngineReach {
+        let is_registry = |endpoint: &Endpoint| endpoint.name == name.registry();
+        match self.endpoints(name).as_slice() {
+            [only] if is_registry(only) => EngineReach::Whole,
+            all if all.iter().any(is_registry) => EngineReach::Partial,
+            _ => EngineReach::Nothing,
+        }
+    }
+
+    fn endpoints(&self, name: &Named) -> Vec<Endpoint> {
+        let usual = endpoints(name.registry(), &self.mirrors);
+        match &self.hosts_dir {
+            Some(dir) => hosts::endpoints(dir, name, usual),
+            None => usual,
+        }
+    }
+
+    /// Gives a registry that was unreachable a probe before its next request.
+    pub(crate) fn probe_again(&self, registry: &str) {
+        if let Some(reason) = locked(&self.skipped).get_mut(registry)
+            && let SkipReason::Silent(why) = reason
+        {
+            *reason = SkipReason::Unprobed(std::mem::take(why));
+        }
     }
 
     /// Skips a registry that timed out earlier. Requests to it fail with `why`.
@@ -178,8 +235,11 @@ impl RegistryClient {
     /// (moby `distribution/pull_v2.go`, `continueOnError`).
     fn manifest(&self, method: Method, name: &Named) -> Result<Response, RegistryError> {
         let mut failed = Vec::new();
-        for endpoint in endpoints(name.registry(), &self.mirrors) {
-            match self.manifest_at(method, name, &endpoint) {
+        let mut endpoints = self.endpoints(name).into_iter().peekable();
+        while let Some(endpoint) = endpoints.next() {
+            // No mirror is waited for: the next endpoint can answer at once.
+            let pauses = if endpoints.peek().is_some() { &[][..] } else { &RETRY_PAUSES };
+            match self.manifest_at(method, name, &endpoint, pauses) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => failed.push(error),
             }
@@ -187,12 +247,14 @@ impl RegistryClient {
         Err(RegistryError::combine(name, failed))
     }
 
-    /// Requests a manifest from one endpoint, unless that endpoint is skipped.
+    /// Requests a manifest from one endpoint, unless that endpoint is skipped. A short rate limit
+    /// is waited out once for each of the `pauses`.
     fn manifest_at(
         &self,
         method: Method,
         name: &Named,
         endpoint: &Endpoint,
+        pauses: &[Duration],
     ) -> Result<Response, RegistryError> {
         let registry = endpoint.name.clone();
         // Locked during the request, so that other threads wait for its result.
@@ -209,7 +271,17 @@ impl RegistryClient {
             }
             Some(SkipReason::Unprobed(_)) | None => {
                 skipped.remove(&registry);
-                self.ask_for_manifest(method, name, endpoint)
+                let mut answer = self.ask_for_manifest(method, name, endpoint);
+                for pause in pauses {
+                    let Err(RegistryError::RateLimited { retry_after, .. }) = answer else { break };
+                    let wanted = retry_after.unwrap_or_default();
+                    if wanted > SHORT_WAIT_MAX {
+                        break;
+                    }
+                    SystemClock::default().sleep(wanted.max(*pause));
+                    answer = self.ask_for_manifest(method, name, endpoint);
+                }
+                answer
             }
         };
         let mut contact =
@@ -296,7 +368,8 @@ impl RegistryClient {
 }
 
 fn manifest_path(name: &Named, endpoint: &Endpoint) -> String {
-    format!("{}/v2/{}/manifests/{}", endpoint.prefix, name.repository(), name.target())
+    let Endpoint { api, query, .. } = endpoint;
+    format!("{api}/{}/manifests/{}{query}", name.repository(), name.target())
 }
 
 #[cfg(test)]

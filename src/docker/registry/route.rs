@@ -39,6 +39,17 @@ pub(super) struct Site {
     pub authority: String,
     /// The only permitted scheme, if a URL named one.
     pub scheme: Option<Scheme>,
+    /// What a `hosts.toml` says of its certificate.
+    pub trust: SiteTrust,
+}
+
+/// The trust in a site beyond the engine's general settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum SiteTrust {
+    /// The authorities in these files count too.
+    Also(Vec<PathBuf>),
+    /// It needs no verified certificate.
+    Blind,
 }
 
 /// The first part of a URL.
@@ -50,7 +61,7 @@ pub(super) enum Scheme {
 
 impl Site {
     pub(super) fn new(authority: &str) -> Site {
-        Site { authority: authority.to_owned(), scheme: None }
+        Site { authority: authority.to_owned(), scheme: None, trust: SiteTrust::Also(Vec::new()) }
     }
 
     /// The host without its port, in lower case.
@@ -79,7 +90,7 @@ pub(super) fn split_url(url: &str) -> Option<(Site, String)> {
     }
     let path = tail.split('#').next().unwrap_or_default();
     let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
-    Some((Site { authority: authority.to_owned(), scheme: Some(scheme) }, path))
+    Some((Site { scheme: Some(scheme), ..Site::new(authority) }, path))
 }
 
 /// Returns the target of a redirect, provided that it is an https URL.
@@ -130,7 +141,7 @@ impl Routes {
 
     /// Returns true if credentials may go to this site without a verified certificate.
     pub(super) fn is_insecure(&self, site: &Site) -> bool {
-        self.config.insecure.contains(&site.authority)
+        site.trust == SiteTrust::Blind || self.config.insecure.contains(&site.authority)
     }
 
     /// Sends a request whose URL is only a path, over the cached route or the first permitted one
@@ -151,7 +162,7 @@ impl Routes {
     ) -> Result<Response, HttpError> {
         let insecure = verification == Verification::Waived;
         // An unverified route must not be reused where verification is required.
-        let key = format!("{verification:?} {:?} {}", site.scheme, site.authority);
+        let key = format!("{verification:?} {site:?}");
         let known = locked(&self.known).get(&key).cloned();
         if let Some(route) = known {
             return route.send(site, request);
@@ -196,7 +207,7 @@ impl Routes {
         };
         let below = Request { url: path, ..request.clone() };
         if site.authority.eq_ignore_ascii_case(&from.authority) {
-            return self.send(&site, &below);
+            return self.send(&Site { trust: from.trust.clone(), ..site }, &below);
         }
         match self.send_with(&site, Verification::Required, &below) {
             Err(HttpError::Tls(why)) => {
@@ -221,8 +232,8 @@ impl Routes {
             ways.push((Scheme::Https, TlsTrust::Anyone));
             ways.push((Scheme::Http, TlsTrust::Public));
         } else {
-            let mut files = self.own_certificates(&site.authority)?;
             let system = crate::sys::http::authorities(&self.config.system_roots);
+            let mut files = self.own_certificates(site)?;
             if files.is_empty() {
                 ways.push((Scheme::Https, TlsTrust::Public));
                 ways.extend(system.map(|file| (Scheme::Https, TlsTrust::Only(vec![file]))));
@@ -237,20 +248,23 @@ impl Routes {
     }
 
     /// The certificate authorities that docker keeps for this registry.
-    fn own_certificates(&self, authority: &str) -> Result<Vec<Vec<u8>>, HttpError> {
-        let Ok(entries) = fs::read_dir(self.config.certs_dir.join(authority)) else {
-            return Ok(Vec::new());
-        };
-        let mut files = Vec::new();
-        for entry in entries.flatten() {
-            let path = entry.path();
-            if path.extension().is_some_and(|extension| extension == "crt") {
-                let read = trust::read(&path, Owners::Root, CERTIFICATES_BYTES_MAX);
-                files.push(read.map_err(|cause| unreadable(&path, &cause.into()))?);
-            }
+    fn own_certificates(&self, site: &Site) -> Result<Vec<Vec<u8>>, HttpError> {
+        let mut paths = authorities_in(&self.config.certs_dir.join(&site.authority));
+        if let SiteTrust::Also(more) = &site.trust {
+            paths.extend_from_slice(more);
         }
-        Ok(files)
+        let read = |path: &PathBuf| {
+            trust::read(path, Owners::Root, CERTIFICATES_BYTES_MAX)
+                .map_err(|cause| unreadable(path, &cause.into()))
+        };
+        paths.iter().map(read).collect()
     }
+}
+
+/// Lists the `*.crt` files of a folder, which need not exist.
+pub(super) fn authorities_in(dir: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == "crt")).collect()
 }
 
 fn unreadable(path: &Path, cause: &std::io::Error) -> HttpError {

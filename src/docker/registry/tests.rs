@@ -4,6 +4,7 @@ use std::io::Write;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
@@ -155,6 +156,23 @@ fn a_rate_limited_registry_is_not_asked_again() {
         assert!(found.unwrap_err().to_string().contains("17 s"));
     }
     assert_eq!(log.lines(), ["HEAD /v2/a/manifests/t"], "it is not asked again");
+}
+
+#[test]
+fn a_short_rate_limit_is_waited_out_twice() {
+    for (refusals, asked) in [(1, 3), (2, 4), (3, 3)] {
+        let count = AtomicUsize::new(0);
+        let (port, log) = fake::tcp(move |_, out| match count.fetch_add(1, SeqCst) < refusals {
+            true => answer(out, 429, &[], ""),
+            false => answer(out, 200, &[("Docker-Content-Digest", Digest::of(b"").as_str())], ""),
+        });
+        let client = client(Wallet(None));
+        for image in ["a:t", "b:t"] {
+            let found = client.digest(&name(&format!("127.0.0.1:{port}/{image}")));
+            assert_eq!(found.is_ok(), refusals < 3, "{refusals}: {found:?}");
+        }
+        assert_eq!(log.lines().len(), asked, "{refusals}");
+    }
 }
 
 #[test]

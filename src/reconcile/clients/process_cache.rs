@@ -28,6 +28,36 @@ pub struct ProcessCache {
     silences: Mutex<Silences>,
     /// The monotonic time at which each registry last timed out.
     timeouts: Mutex<BTreeMap<String, Duration>>,
+    /// The registries that have answered the engine's last lookup, or are being tried.
+    through_engine: Mutex<BTreeMap<String, Reached>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reached {
+    NotYet,
+    Lately,
+}
+
+/// A lookup through the engine that may take long. It counts as failed unless it succeeds.
+pub(super) struct Trial<'c> {
+    cache: &'c ProcessCache,
+    registry: &'c str,
+    result: Option<Reached>,
+}
+
+impl Trial<'_> {
+    /// Ends it with an answer of the registry.
+    pub(super) fn succeed(mut self) {
+        self.result = Some(Reached::Lately);
+    }
+}
+
+impl Drop for Trial<'_> {
+    fn drop(&mut self) {
+        let mut all = locked(&self.cache.through_engine);
+        all.remove(self.registry);
+        all.extend(self.result.map(|result| (self.registry.to_owned(), result)));
+    }
 }
 
 #[derive(Debug)]
@@ -78,6 +108,17 @@ impl ProcessCache {
     /// Gives access to the list of registries that timed out.
     pub fn with_silences<T>(&self, access: impl FnOnce(&mut Silences) -> T) -> T {
         access(&mut locked(&self.silences))
+    }
+
+    /// Permits a long wait for the engine, unless another run is just finding out whether the
+    /// registry answers it at all: a silent one must not occupy every worker.
+    pub(super) fn begin_trial<'c>(&'c self, registry: &'c str) -> Option<Trial<'c>> {
+        let mut all = locked(&self.through_engine);
+        if all.get(registry) == Some(&Reached::NotYet) {
+            return None;
+        }
+        all.entry(registry.to_owned()).or_insert(Reached::NotYet);
+        Some(Trial { cache: self, registry, result: None })
     }
 
     /// Records that a registry timed out at the monotonic time `now`.
@@ -132,6 +173,17 @@ mod tests {
         shared.store_digest("r/web:1".to_owned(), Some("i1"), s(10), digest.clone());
         shared.store_digest("r/db:1".to_owned(), None, s(10 + 24 * 3600), digest);
         assert_eq!(ask(Some("i1"), 11), None, "forgotten");
+    }
+
+    #[test]
+    fn one_run_waits_for_a_registry_until_it_has_answered_the_engine() {
+        let shared = ProcessCache::default();
+        let first = shared.begin_trial("r").unwrap();
+        assert!(shared.begin_trial("r").is_none() && shared.begin_trial("other").is_some());
+        drop(first);
+        shared.begin_trial("r").unwrap().succeed();
+        let both = [shared.begin_trial("r"), shared.begin_trial("r")];
+        assert!(both.iter().all(Option::is_some));
     }
 
     #[test]

@@ -5,23 +5,31 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Clients, LookupFailure};
+use super::{Clients, LookupFailure, LookupFailureKind, fallback};
 use crate::decide::scheduler::Trigger;
 use crate::docker::credentials::{Credentials, Keychain, RegistryAuth};
 use crate::docker::digest::Digest;
-use crate::docker::engine::{PullError, PullFailure};
+use crate::docker::engine::{Info, PullError, PullFailure};
 use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{CERTS_DIR, RegistryClient, RegistryConfig, RegistryError};
 use crate::problem::Problem;
-use crate::state::Silences;
+use crate::state::{Silence, Silences};
+use crate::sys;
 use crate::sys::http::SYSTEM_ROOTS;
 
 /// The time limit of a registry request. A longer one would delay healing in the same run. A slower
-/// registry is skipped for a while.
-const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
+/// registry is left to the engine for a while.
+pub(super) const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The number of local images of a repository that are searched for reusable layers.
 const NEIGHBOURS_MAX: usize = 4;
+
+/// The client that a registry has answered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Asker {
+    Renew,
+    Engine,
+}
 
 impl Clients<'_> {
     /// Returns the digest of a tag, requested once in a pass. An answer in the process cache is
@@ -61,6 +69,7 @@ impl Clients<'_> {
     /// Forgets the digest of a tag that was pulled. One from the process cache may be much older.
     pub fn note_pull(&self, image: &str) {
         let Ok(Reference::Named(named)) = Reference::parse(image) else { return };
+        fallback::keep(self, &named, None);
         if !self.digests.borrow().contains_key(&named) {
             self.just_pulled.borrow_mut().push(named.clone());
         }
@@ -83,19 +92,34 @@ impl Clients<'_> {
         if let (Some((shared, _)), Ok(digest)) = (&self.shared, &answer) {
             shared.store_digest(image.to_string(), here, now, digest.clone());
         }
-        Ok(answer?)
+        answer
     }
 
-    /// Returns true if the registry answers for an image now. Does not count as a pull on docker.io.
+    /// Returns true if the registry answers for an image now.
     pub fn registry_lists(&self, image: &str) -> bool {
         let Ok(Reference::Named(named)) = Reference::parse(image) else { return false };
         self.pull_auth(&named).is_ok() && self.request_digest(&named).is_ok()
     }
 
-    fn request_digest(&self, image: &Named) -> Result<Digest, RegistryError> {
+    /// Finds out which client gets the digest of an image.
+    pub(crate) fn asker_for(&self, image: &Named) -> Result<Asker, LookupFailure> {
+        let Err(own) = self.own_request(image) else { return Ok(Asker::Renew) };
+        fallback::after(self, image, own).map(|_| Asker::Engine)
+    }
+
+    /// Asks with renew's client, and then through the engine. Only the latter counts as a pull on
+    /// docker.io, and is rationed.
+    fn request_digest(&self, image: &Named) -> Result<Digest, LookupFailure> {
+        self.own_request(image).or_else(|own| fallback::after(self, image, own))
+    }
+
+    fn own_request(&self, image: &Named) -> Result<Digest, RegistryError> {
         let asked = self.clock.monotonic();
         let answer = self.registry().digest(image);
         self.record_contacts(asked);
+        if let Ok(_) | Err(RegistryError::NotFound(_)) = answer {
+            fallback::record_request(self, image.registry(), None);
+        }
         answer
     }
 
@@ -123,17 +147,30 @@ impl Clients<'_> {
         }
     }
 
+    /// The back-offs that this pass respects. One that an operator triggered tries again.
+    pub(super) fn backoffs(&self) -> Vec<Silence> {
+        if self.trigger == Trigger::Wanted.name() || self.urgency.skips_backoff() {
+            return Vec::new();
+        }
+        self.with_silences(|all| all.resting(self.clock.now()).cloned().collect())
+    }
+
+    /// Ends the back-off of a registry, or lengthens it after a timeout with this message.
+    pub(super) fn record_request(&self, registry: &str, silent: Option<&str>) {
+        let now = self.clock.now();
+        self.with_silences(|all| {
+            // A probe during the back-off is no try, so it can only end it.
+            let was_probe = all.resting(now).any(|known| known.registry == registry);
+            if !was_probe || silent.is_none() {
+                all.record_request(registry, silent, now);
+            }
+        });
+    }
+
     /// Records the timeouts and rate limits of requests that began at `asked`.
     fn record_contacts(&self, asked: Duration) {
-        let now = self.clock.now();
         for contact in self.registry().take_contacts() {
-            self.with_silences(|all| {
-                // A probe during the back-off is no try, so it can only end it.
-                let was_probe = all.resting(now).any(|known| known.registry == contact.registry);
-                if !was_probe || contact.silent.is_none() {
-                    all.record_request(&contact.registry, contact.silent.as_deref(), now);
-                }
-            });
+            self.record_request(&contact.registry, contact.silent.as_deref());
             if let (Some((shared, _)), Some(_)) = (&self.shared, &contact.silent) {
                 shared.note_timeout(&contact.registry, self.clock.monotonic());
             }
@@ -144,17 +181,23 @@ impl Clients<'_> {
     }
 
     /// Returns the problem that a pull is certain to meet: a missing image or denied access. With
-    /// `None` the pull may still fail. Does not count as a pull on docker.io.
+    /// `None` the pull may still fail.
     pub fn refusal(&self, image: &str) -> Option<Problem> {
         let reference = Reference::parse(image).ok()?;
         let named = reference.named()?;
         if let Err(problem) = self.pull_auth(named) {
             return Some(problem);
         }
-        let failure = match self.request_digest(named) {
-            Err(RegistryError::NotFound(_)) => PullFailure::NotFound("404".to_owned()),
-            Err(RegistryError::Denied { why, certain: true, .. }) => PullFailure::Denied(why),
-            Ok(_) | Err(_) => return None,
+        let own = self.own_request(named).err()?;
+        let why = match &own {
+            RegistryError::NotFound(_) => String::new(),
+            RegistryError::Denied { why, certain: true, .. } => why.clone(),
+            _ => return None,
+        };
+        let failure = match fallback::after(self, named, own).err()?.kind {
+            LookupFailureKind::NotFound => PullFailure::NotFound("404".to_owned()),
+            LookupFailureKind::Denied => PullFailure::Denied(why),
+            LookupFailureKind::RateLimited | LookupFailureKind::Unanswered => return None,
         };
         Some(PullError { reference: named.to_string(), failure }.into())
     }
@@ -195,7 +238,7 @@ impl Clients<'_> {
         self.registry().pull_size(reference.named()?, platform, &here).ok()
     }
 
-    fn registry(&self) -> &RegistryClient {
+    pub(super) fn registry(&self) -> &RegistryClient {
         let client = self.registry.get_or_init(|| self.new_registry_client());
         if let Some((shared, _)) = &self.shared {
             // Another run may have met a rate limit a moment ago.
@@ -209,26 +252,22 @@ impl Clients<'_> {
     fn new_registry_client(&self) -> RegistryClient {
         let info = self.info();
         let insecure = info.map(|info| info.insecure_registries.clone());
+        let hosts_dir = info.is_some_and(Info::containerd_store).then(|| certs_dir(info));
         let config = RegistryConfig {
             insecure: insecure.unwrap_or_default(),
-            certs_dir: PathBuf::from(CERTS_DIR),
+            certs_dir: certs_dir(info),
             system_roots: PathBuf::from(SYSTEM_ROOTS),
             timeout: REGISTRY_TIMEOUT,
         };
-        let client = RegistryClient::new(config, Arc::new(self.keychain()));
+        let client =
+            RegistryClient::new(config, Arc::new(self.keychain())).with_hosts_in(hosts_dir);
         let client = client.with_mirrors(info.map_or(&[], |info| info.mirrors.as_slice()));
-        // A run that an operator triggered tries silent registries again.
-        if self.trigger != Trigger::Wanted.name() && !self.urgency.skips_backoff() {
-            let now = self.clock.now();
-            self.with_silences(|all| {
-                for silent in all.resting(now) {
-                    if self.may_probe(&silent.registry) {
-                        client.probe_first(&silent.registry, &silent.why);
-                    } else {
-                        client.skip_silent(&silent.registry, &silent.why);
-                    }
-                }
-            });
+        for silent in self.backoffs() {
+            if self.may_probe(&silent.registry) {
+                client.probe_first(&silent.registry, &silent.why);
+            } else {
+                client.skip_silent(&silent.registry, &silent.why);
+            }
         }
         client
     }
@@ -256,6 +295,16 @@ impl Clients<'_> {
     pub fn pull_auth(&self, image: &Named) -> Result<Option<RegistryAuth>, Problem> {
         Ok(self.keychain().find(image.registry())?)
     }
+}
+
+/// The engine's folder of settings for registries. A rootless one has it among those of its user,
+/// who is also renew's (moby `registry.CertsDir`).
+fn certs_dir(info: Option<&Info>) -> PathBuf {
+    if !info.is_some_and(|info| info.is_rootless && !info.is_podman) {
+        return PathBuf::from(CERTS_DIR);
+    }
+    let named = sys::env::var("XDG_CONFIG_HOME").filter(|dir| !dir.is_empty());
+    named.map_or_else(|| sys::trust::home().join(".config"), PathBuf::from).join("docker/certs.d")
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::reconcile::report::Commits;
 use crate::reconcile::resolve::decrypt::decrypt;
 use crate::reconcile::stack::providers::{made_by, taken_by};
 use crate::reconcile::stack::secrets::of_service;
-use crate::reconcile::stack::{Stack, Stacks};
+use crate::reconcile::stack::{Stack, Stacks, policy};
 use crate::secrets;
 
 /// The repository and its stacks as the next sync would find them.
@@ -49,6 +49,8 @@ pub struct StackFacts {
     pub makes: BTreeSet<String>,
     /// The external resources that it needs, in the same form.
     pub takes: BTreeSet<String>,
+    /// The images that follow a registry.
+    pub followed: BTreeSet<String>,
     /// The variables that nothing sets.
     pub unset: Vec<String>,
     /// The problem of values that are still encrypted.
@@ -77,6 +79,16 @@ fn needed_by(stack: &Stack) -> BTreeSet<String> {
     needed
 }
 
+fn followed(service: &Service, stack: &Stack) -> BTreeSet<String> {
+    let (model, mut images) = (stack.model(), BTreeSet::new());
+    for (name, declared) in model.services() {
+        if declared["build"].is_null() && policy::fetch(service, name, declared).follows() {
+            images.insert(model.image(name, declared));
+        }
+    }
+    images
+}
+
 fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     secrets::know(of_service(service));
     let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, None, cx.clients)?;
@@ -93,6 +105,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         services: stack.resolved.services.clone(),
         makes: made_by(stack),
         takes: needed_by(stack),
+        followed: followed(service, stack),
         unset: stack.resolved.warnings.clone(),
         encrypted: stack.encrypted(),
     });

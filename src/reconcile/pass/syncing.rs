@@ -76,6 +76,7 @@ impl Pass {
         clients: &Clients<'_>,
         request: &PassRequest<'_>,
     ) -> Result<Synced, Wakeup> {
+        clients.fallback.may_write.set(true);
         let mut turn = self.take_turn(clients, request);
         let synced = loop {
             match turn {

@@ -28,7 +28,16 @@ impl PolledResponse {
     /// # Errors
     /// Fails if the server does not accept the request.
     pub fn post(socket: &Path, path: &str, headers: &[(&str, String)]) -> io::Result<Self> {
-        let mut head = format!("POST {path} HTTP/1.1\r\nHost: engine\r\nContent-Length: 0\r\n");
+        PolledResponse::send(socket, &format!("POST {path}"), headers)
+    }
+
+    /// Like [`PolledResponse::post`], with a GET.
+    pub(crate) fn get(socket: &Path, path: &str, headers: &[(&str, String)]) -> io::Result<Self> {
+        PolledResponse::send(socket, &format!("GET {path}"), headers)
+    }
+
+    fn send(socket: &Path, line: &str, headers: &[(&str, String)]) -> io::Result<Self> {
+        let mut head = format!("{line} HTTP/1.1\r\nHost: engine\r\nContent-Length: 0\r\n");
         head.push_str(concat!("User-Agent: renew/", env!("CARGO_PKG_VERSION"), "\r\n"));
         for (name, value) in headers {
             head.extend([name, ": ", value, "\r\n"]);

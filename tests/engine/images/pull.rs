@@ -141,11 +141,13 @@ fn a_silent_registry_is_reported_and_probed_until_it_is_back() {
     sandbox.publish("web:1");
     let began = Instant::now();
     sandbox.renew(["sync"]).expect(0);
-    // Three seconds for the registry; the rest is for a slow machine.
-    assert!(began.elapsed() < Duration::from_secs(12), "{:?}", began.elapsed());
+    // Three seconds for renew's client and thirty for the engine; the rest is for a slow machine.
+    assert!(began.elapsed() < Duration::from_secs(45), "{:?}", began.elapsed());
     assert!(front.unanswered() > 0, "it was asked");
     assert_eq!(needs_human(&sandbox), Vec::<Value>::new(), "a single failure is not reported");
+    let began = Instant::now();
     sandbox.renew(["sync"]).expect(0);
+    assert!(began.elapsed() < Duration::from_secs(12), "only a probe: {:?}", began.elapsed());
     let told = needs_human(&sandbox);
     let image = sandbox.fill(&format!("{}/SANDBOX/web:1", front.address));
     assert_eq!(told[0]["reason"], "image_unknown", "{told:?}");
@@ -163,6 +165,22 @@ fn a_silent_registry_is_reported_and_probed_until_it_is_back() {
     assert!(!backoff.exists(), "the first answer ends the back-off");
     sandbox.settled();
     assert_eq!(needs_human(&sandbox), Vec::<Value>::new());
+}
+
+#[test]
+fn a_silent_registry_does_not_keep_one_replica_down() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let front = Front::tcp(&sandbox.registry_address(), |_, _| Turn::Pass);
+    sandbox.publish("web:1");
+    sandbox.commit(&[("compose.yaml", &(stack_via(&front, "1") + "    scale: 2\n"))], "web");
+    sandbox.plan_then_sync(0);
+    front.be_silent(true);
+    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][1]]);
+    let began = Instant::now();
+    sandbox.renew(["sync"]).expect(0);
+    // Three seconds for renew's client and two for the engine, which by itself waits for 25.
+    assert!(began.elapsed() < Duration::from_secs(24), "{:?}", began.elapsed());
+    assert_eq!(sandbox.ids()["web"].len(), 2);
 }
 
 #[test]

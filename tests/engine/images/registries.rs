@@ -13,11 +13,11 @@ use crate::support::{Front, Registry, Sandbox, Turn, certificates, wait_for};
 use crate::{THREE, three_running};
 
 /// `u:hunter2`.
-const BASIC: &str = "dTpodW50ZXIy";
+pub const BASIC: &str = "dTpodW50ZXIy";
 /// bcrypt of `hunter2`, for the user `u`.
 const HTPASSWD: &str = "u:$2y$05$abcdefghijklmnopqrstuuoXuKqgZXLiJqzfmMXDDhSFPIvxV7t8.\n";
 
-fn answer(status: &str, headers: &str, body: &str) -> Turn {
+pub fn answer(status: &str, headers: &str, body: &str) -> Turn {
     Turn::Answer(format!(
         "HTTP/1.1 {status}\r\n{headers}Content-Type: application/json\r\nContent-Length: {}\r\n\
          Connection: close\r\n\r\n{body}",
@@ -42,7 +42,7 @@ fn deploy_via(front: &Front, sandbox: &Sandbox) {
 }
 
 /// Writes the sandbox's configuration file of docker.
-fn docker_config(sandbox: &Sandbox, config: &serde_json::Value) {
+pub fn docker_config(sandbox: &Sandbox, config: &serde_json::Value) {
     fs::write(sandbox.root().join("docker/config.json"), config.to_string()).expect("a config");
 }
 
@@ -148,7 +148,7 @@ fn a_real_registry_works_with_a_password_and_a_private_authority() {
 }
 
 /// The address of this host on docker's bridge.
-fn address_off_loopback(sandbox: &Sandbox) -> String {
+pub fn address_off_loopback(sandbox: &Sandbox) -> String {
     let format = "{{(index .IPAM.Config 0).Subnet}}";
     let subnet = sandbox.docker(["network", "inspect", "bridge", "--format", format]);
     let (network, _) = subnet.rsplit_once('.').expect("an address");
@@ -158,18 +158,18 @@ fn address_off_loopback(sandbox: &Sandbox) -> String {
     socket.local_addr().expect("an address").ip().to_string()
 }
 
-/// Installs the authority of a registry in /etc/docker/certs.d. A guard process removes it when this is
+/// Installs a file for a registry in /etc/docker/certs.d. A guard process removes it when this is
 /// dropped, or when the test process dies.
-struct Trust(std::process::Child);
+pub struct Trust(std::process::Child);
 
 impl Trust {
-    fn of(registry: &str, authority: &std::path::Path) -> Trust {
-        let script = "mkdir -p \"$1\" && cp \"$2\" \"$1/ca.crt\" && echo ready; trap '' TERM; \
+    pub fn of(registry: &str, file: &std::path::Path) -> Trust {
+        let script = "mkdir -p \"$1\" && cp \"$2\" \"$1\" && echo ready; trap '' TERM; \
                       cat >/dev/null; \
                       rm -rf \"$1\"; rmdir /etc/docker/certs.d 2>/dev/null";
         let mut guard = Command::new("/bin/sh")
             .args(["-c", script, "guard", &format!("/etc/docker/certs.d/{registry}")])
-            .arg(authority)
+            .arg(file)
             .stdin(std::process::Stdio::piped())
             .stdout(std::process::Stdio::piped())
             .spawn()
@@ -220,10 +220,12 @@ fn a_token_is_fetched_from_the_registrys_own_server() {
 }
 
 #[test]
-fn a_hostile_token_server_gets_no_credentials() {
+fn a_hostile_token_server_hears_only_from_the_engine() {
     let Some(sandbox) = Sandbox::open() else { return };
     let hostile = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
-    let trap = Front::tcp("127.0.0.1:1", |_, head| {
+    let (tell, heard) = std::sync::mpsc::channel();
+    let trap = Front::tcp("127.0.0.1:1", move |_, head| {
+        let _ = tell.send(head.to_owned());
         let shown = head.contains("authorization");
         answer("200 OK", "", if shown { r#"{"token":"shown"}"# } else { r#"{"token":"bare"}"# })
     });
@@ -243,7 +245,10 @@ fn a_hostile_token_server_gets_no_credentials() {
     sandbox.plan_then_sync(0).assert_actions("web none unknown");
     let (_, detail) = planned(&sandbox);
     assert!(detail.contains("without encryption"), "{detail}");
-    assert!(trap.asked().is_empty(), "it gets no request: {:?}", trap.asked());
+    // The engine goes there as it does for any `docker pull`.
+    let heads: Vec<String> = heard.try_iter().collect();
+    let is_engines = |head: &String| head.contains("user-agent: docker/");
+    assert!(heads.iter().all(is_engines), "renew sends it no request: {heads:?}");
     sandbox.only_changed(&before, &[]);
 }
 
@@ -364,6 +369,29 @@ fn a_rate_limited_registry_is_asked_once_a_pass() {
         web  recreate  image
     ",
     );
+    sandbox.settled();
+}
+
+#[test]
+fn a_short_rate_limit_does_not_starve_the_images_behind_it() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let count = std::sync::atomic::AtomicUsize::new(0);
+    let front = Front::tcp(&sandbox.registry_address(), move |_, head| {
+        let is_own = head.starts_with("head") && head.contains("user-agent: renew");
+        match is_own && count.fetch_add(1, std::sync::atomic::Ordering::SeqCst) % 2 == 1 {
+            true => answer("429 Too Many Requests", "", ""),
+            false => Turn::Pass,
+        }
+    });
+    let publish = || ["cache:1", "db:1", "web:1"].map(|image| sandbox.publish(image));
+    publish();
+    let stack = THREE.replace("IMAGES", &format!("{}/SANDBOX", front.address));
+    sandbox.commit(&[("compose.yaml", &stack)], "Three");
+    sandbox.plan_then_sync(0);
+    let before = sandbox.ids();
+    publish();
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &["cache", "db", "web"]);
     sandbox.settled();
 }
 

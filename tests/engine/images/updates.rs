@@ -4,6 +4,29 @@ use crate::support::Sandbox;
 use crate::{THREE, three_running};
 
 #[test]
+fn an_image_that_cannot_be_followed_is_said_once_and_always_to_a_person() {
+    let Some(sandbox) = three_running() else { return };
+    let said = || {
+        let output = sandbox.renew(["sync"]).expect(0);
+        output.stdout + &output.stderr
+    };
+    let image = sandbox.fill("IMAGES/web:1");
+    for _outage in 0..2 {
+        sandbox.registry_down();
+        let first = said();
+        assert!(first.contains("app: cannot ask for") && first.contains(&image), "{first}");
+        assert_eq!(said(), "");
+        let shown = sandbox.on_terminal((200, 40), "sync", &[]).expect(0);
+        shown.shows(&["app: ok, but 3 images are not followed", "cannot be reached"]);
+        sandbox.renew(["doctor"]).expect(0).shows(&["warn registry", "image_unknown"]);
+        sandbox.registry_up();
+        assert_eq!(said(), "");
+    }
+    let answers = format!("ok registry {} answers", sandbox.registry_address());
+    sandbox.renew(["doctor"]).expect(0).shows(&[&answers]);
+}
+
+#[test]
 fn a_new_tag_in_git_recreates_that_service_only() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
 use crate::reconcile::clients::process_cache::ProcessCache;
-use crate::reconcile::clients::{Clients, DockerPlace, EngineAddress};
+use crate::reconcile::clients::{Clients, DockerPlace, EngineAddress, LookupFailureKind as Kind};
 use crate::sys::clock::SystemClock;
 use crate::sys::exec::SystemExec;
 use crate::sys::http::fake::{self, Asked, answer};
@@ -22,6 +22,7 @@ fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Cli
     fake::unix(&socket, move |asked: &Asked, out: &mut dyn Write| match asked.line.as_str() {
         "GET /_ping" => answer(out, 200, &[("Api-Version", "1.41")], "OK"),
         line if line.ends_with("/info") => answer(out, 200, &[], &about),
+        line if line.contains("/distribution/") => lookup(line, out),
         _ => answer(out, 404, &[], "{}"),
     });
     let stop = Stop::default();
@@ -33,6 +34,19 @@ fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Cli
         helper_env: Vec::new(),
     };
     Clients::new(Arc::new(exec), clock, stop, place)
+}
+
+/// The engine's lookups, in the words of a real one. The repository says what happens.
+fn lookup(line: &str, out: &mut dyn Write) {
+    let found = serde_json::json!({ "Descriptor": { "digest": Digest::of(b"x").as_str() } });
+    let (status, message) = match line.split(['/', ':', '@']).nth(5).unwrap_or_default() {
+        "open" => return answer(out, 200, &[], &found.to_string()),
+        "gone" => (404, "manifest unknown: manifest unknown"),
+        "secret" => (401, "unauthorized: authentication required"),
+        "busy" => (500, "toomanyrequests: slow down"),
+        _ => (500, "x509: certificate signed by unknown authority"),
+    };
+    answer(out, status, &[], &serde_json::json!({ "message": message }).to_string());
 }
 
 fn name(text: &str) -> Named {
@@ -75,6 +89,33 @@ fn registry(asked: &Asked, out: &mut dyn Write) {
             answer(out, 200, &[], &made_for("amd64").to_string());
         }
         _ => answer(out, 404, &[], ""),
+    }
+}
+
+#[test]
+fn the_engine_has_the_last_word_except_on_a_missing_image_or_a_rate_limit() {
+    let (dir, clock) = (tempfile::tempdir().unwrap(), SystemClock::default());
+    let host = host(&clock, dir.path(), serde_json::json!({}));
+    for (own, repository, expected, is_refused) in [
+        (418, "open", None, false),
+        (403, "open", None, false),
+        (404, "open", Some(Kind::NotFound), true),
+        (429, "open", Some(Kind::RateLimited), false),
+        (500, "gone", Some(Kind::NotFound), false),
+        (403, "gone", Some(Kind::NotFound), true),
+        (500, "secret", Some(Kind::Denied), false),
+        (500, "busy", Some(Kind::RateLimited), false),
+        (403, "other", Some(Kind::Unanswered), false),
+    ] {
+        let wait: &[_] = if own == 429 { &[("Retry-After", "60")] } else { &[] };
+        let (port, _) = fake::tcp(move |_, out| answer(out, own, wait, ""));
+        let tag = format!("127.0.0.1:{port}/{repository}:1");
+        for image in [name(&tag), name(&tag).at(&Digest::of(b"x"))] {
+            let found = host.registry_digest(&image, None, Duration::ZERO);
+            assert_eq!(found.err().map(|failure| failure.kind), expected, "{own} {image}");
+        }
+        assert_eq!(host.registry_lists(&tag), expected.is_none(), "{own} {tag}");
+        assert_eq!(host.refusal(&tag).is_some(), is_refused, "{own} {tag}");
     }
 }
 

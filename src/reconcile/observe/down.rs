@@ -1,0 +1,58 @@
+//! Finds out if a container waits to be healed, so that no slow registry is waited for.
+
+use chrono::{DateTime, Utc};
+
+use crate::decide::plan::{
+    Changes, ContainerFact, ContainerState, Desired, DesiredService, Heal, Lifetime, ServiceKey,
+};
+use crate::reconcile::clients::Patience;
+use crate::state::{DelayKey, Record};
+
+/// Returns the patience that the containers allow. One that renew will not start now does not
+/// count: it may stay down for long, and a new image may be its cure.
+pub(super) fn patience(
+    desired: &Desired,
+    facts: &[ContainerFact],
+    record: &Record,
+    now: DateTime<Utc>,
+) -> Patience {
+    let rests = |key: DelayKey<'_>| record.delays.find(key).is_some_and(|delay| now < delay.until);
+    for stack in &desired.stacks {
+        for (name, declared) in &stack.services {
+            let key = ServiceKey::new(&stack.project, name);
+            let states = facts.iter().filter(|fact| fact.belongs_to(&key)).map(|fact| fact.state);
+            if record.service(&key).is_some()
+                && !rests(DelayKey::Service(&key))
+                && !rests(DelayKey::Image(&declared.image))
+                && lacks_a_replica(declared, states)
+            {
+                return Patience::Short;
+            }
+        }
+    }
+    Patience::Long
+}
+
+fn lacks_a_replica(
+    declared: &DesiredService,
+    states: impl Iterator<Item = ContainerState>,
+) -> bool {
+    if declared.lifetime == Lifetime::OneShot || declared.policy.changes == Changes::Observed {
+        return false;
+    }
+    let (mut up, mut crashed) = (0, 0);
+    for state in states {
+        match state {
+            ContainerState::Running | ContainerState::Paused | ContainerState::Suspended(_) => {
+                up += 1
+            }
+            ContainerState::Exited(_) => crashed += 1,
+            ContainerState::Stopped(_) | ContainerState::Absent | ContainerState::Rerun(_) => {}
+        }
+    }
+    match declared.policy.heal {
+        Heal::All => crashed > 0 || up < declared.replicas,
+        Heal::Crashed => crashed > 0,
+        Heal::Nothing => false,
+    }
+}
