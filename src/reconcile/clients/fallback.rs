@@ -12,6 +12,7 @@ use crate::docker::digest::Digest;
 use crate::docker::engine::{DigestLookup, PullFailure};
 use crate::docker::reference::{HUB, Named, Reference};
 use crate::docker::registry::{EngineReach, RETRY_PAUSES, RegistryError};
+use crate::problem::Problem;
 use crate::state::StateDir;
 use crate::state::rationed_digests::{self, Answer};
 
@@ -47,27 +48,42 @@ pub(crate) struct Fallback {
     failed: RefCell<BTreeMap<String, (Patience, LookupFailure)>>,
 }
 
-/// Asks the engine for the digest of an image, if it may know better than `own`, the error of
-/// renew's client.
-pub(super) fn after(
-    clients: &Clients<'_>,
-    image: &Named,
-    own: RegistryError,
-) -> Result<Digest, LookupFailure> {
-    let reach = clients.registry().engine_reach(image);
-    let is_final = matches!(
-        own,
-        RegistryError::NotFound(_)
-            | RegistryError::RateLimited { .. }
-            | RegistryError::Credentials(_)
-    );
-    // podman does not have this request.
-    if is_final || reach == EngineReach::Nothing || clients.info().is_none_or(|it| it.is_podman) {
-        return Err(own.into());
+impl Clients<'_> {
+    /// Asks the engine for the digest of an image, if it may know better than `own`, the error of
+    /// renew's client.
+    pub(super) fn ask_engine(
+        &self,
+        image: &Named,
+        own: RegistryError,
+    ) -> Result<Digest, LookupFailure> {
+        let reach = self.registry().engine_reach(image);
+        let is_final = matches!(
+            own,
+            RegistryError::NotFound(_)
+                | RegistryError::RateLimited { .. }
+                | RegistryError::Credentials(_)
+        );
+        // podman does not have this request.
+        if is_final || reach == EngineReach::Nothing || self.info().is_none_or(|it| it.is_podman) {
+            return Err(own.into());
+        }
+        let answer =
+            if image.registry() == HUB { ask_rationed(self, image) } else { ask(self, image) };
+        answer.map_err(|engine| combine(own, engine, reach))
     }
-    let answer =
-        if image.registry() == HUB { ask_rationed(clients, image) } else { ask(clients, image) };
-    answer.map_err(|engine| combine(own, engine, reach))
+
+    /// Stores or drops the rationed digest of an image.
+    pub(super) fn keep_rationed(&self, image: &Named, answer: Option<Answer>) {
+        let Fallback { state, may_write, .. } = &self.fallback;
+        if let Some(state) = state.as_ref().filter(|_| may_write.get() && image.registry() == HUB) {
+            rationed_digests::set(state, &image.listed(), answer, self.clock.now());
+        }
+    }
+
+    /// Ends the engine's back-off for a registry, or lengthens it if the engine found it `silent`.
+    pub(super) fn record_engine_request(&self, registry: &str, silent: Option<&str>) {
+        self.record_request(&backoff_name(registry), silent);
+    }
 }
 
 /// Describes the failure of both clients.
@@ -98,25 +114,12 @@ fn ask_rationed(clients: &Clients<'_>, image: &Named) -> Result<Digest, LookupFa
         return Ok(digest);
     }
     let digest = ask(clients, image)?;
-    keep(clients, image, Some(Answer { digest: digest.to_string(), here, asked }));
+    clients.keep_rationed(image, Some(Answer { digest: digest.to_string(), here, asked }));
     if patience(clients) == Patience::Long {
         // One lost request of renew's client must not cost a pull for each image behind it.
         clients.registry().probe_again(image.registry());
     }
     Ok(digest)
-}
-
-/// Stores or drops the rationed digest of an image.
-pub(super) fn keep(clients: &Clients<'_>, image: &Named, answer: Option<Answer>) {
-    let Fallback { state, may_write, .. } = &clients.fallback;
-    if let Some(state) = state.as_ref().filter(|_| may_write.get() && image.registry() == HUB) {
-        rationed_digests::set(state, &image.listed(), answer, clients.clock.now());
-    }
-}
-
-/// Ends the engine's back-off for a registry, or lengthens it if the engine found it `silent`.
-pub(super) fn record_request(clients: &Clients<'_>, registry: &str, silent: Option<&str>) {
-    clients.record_request(&backoff_name(registry), silent);
 }
 
 /// The engine has a back-off of its own: a registry may be too slow for renew's client only.
@@ -144,7 +147,7 @@ fn ask(clients: &Clients<'_>, image: &Named) -> Result<Digest, LookupFailure> {
     let failure = match answer {
         Ok(digest) => {
             trial.into_iter().flatten().for_each(|trial| trial.succeed());
-            record_request(clients, registry, None);
+            clients.record_engine_request(registry, None);
             return Ok(digest);
         }
         Err(failure) => failure,
@@ -157,7 +160,7 @@ fn ask(clients: &Clients<'_>, image: &Named) -> Result<Digest, LookupFailure> {
     let failure = describe(failure, image);
     let is_silent = is_slow && failure.kind == Kind::Unanswered && !clients.cancel.is_set();
     if is_silent {
-        record_request(clients, registry, Some(&failure.why));
+        clients.record_engine_request(registry, Some(&failure.why));
     }
     if let Some(patience) = if is_silent { Some(Patience::Long) } else { holds_for } {
         failed.borrow_mut().insert(registry.to_owned(), (patience, failure.clone()));
@@ -183,7 +186,7 @@ fn request_with_retries(
 }
 
 fn request(clients: &Clients<'_>, image: &Named, most: Patience) -> Result<Digest, PullFailure> {
-    let other = |problem: crate::problem::Problem| PullFailure::Other(problem.message.clone());
+    let other = |problem: Problem| PullFailure::Other(problem.message.clone());
     let auth = clients.pull_auth(image).map_err(other)?;
     let mut lookup = DigestLookup::start(clients.engine().map_err(other)?, image, auth.as_ref())?;
     let began = clients.clock.monotonic();

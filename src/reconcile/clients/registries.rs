@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Clients, LookupFailure, LookupFailureKind, fallback};
+use super::{Clients, LookupFailure, LookupFailureKind};
 use crate::decide::scheduler::Trigger;
 use crate::docker::credentials::{Credentials, Keychain, RegistryAuth};
 use crate::docker::digest::Digest;
@@ -69,7 +69,7 @@ impl Clients<'_> {
     /// Forgets the digest of a tag that was pulled. One from the process cache may be much older.
     pub fn note_pull(&self, image: &str) {
         let Ok(Reference::Named(named)) = Reference::parse(image) else { return };
-        fallback::keep(self, &named, None);
+        self.keep_rationed(&named, None);
         if !self.digests.borrow().contains_key(&named) {
             self.just_pulled.borrow_mut().push(named.clone());
         }
@@ -104,13 +104,13 @@ impl Clients<'_> {
     /// Finds out which client gets the digest of an image.
     pub(crate) fn asker_for(&self, image: &Named) -> Result<Asker, LookupFailure> {
         let Err(own) = self.own_request(image) else { return Ok(Asker::Renew) };
-        fallback::after(self, image, own).map(|_| Asker::Engine)
+        self.ask_engine(image, own).map(|_| Asker::Engine)
     }
 
     /// Asks with renew's client, and then through the engine. Only the latter counts as a pull on
     /// docker.io, and is rationed.
     fn request_digest(&self, image: &Named) -> Result<Digest, LookupFailure> {
-        self.own_request(image).or_else(|own| fallback::after(self, image, own))
+        self.own_request(image).or_else(|own| self.ask_engine(image, own))
     }
 
     fn own_request(&self, image: &Named) -> Result<Digest, RegistryError> {
@@ -118,7 +118,7 @@ impl Clients<'_> {
         let answer = self.registry().digest(image);
         self.record_contacts(asked);
         if let Ok(_) | Err(RegistryError::NotFound(_)) = answer {
-            fallback::record_request(self, image.registry(), None);
+            self.record_engine_request(image.registry(), None);
         }
         answer
     }
@@ -194,7 +194,7 @@ impl Clients<'_> {
             RegistryError::Denied { why, certain: true, .. } => why.clone(),
             _ => return None,
         };
-        let failure = match fallback::after(self, named, own).err()?.kind {
+        let failure = match self.ask_engine(named, own).err()?.kind {
             LookupFailureKind::NotFound => PullFailure::NotFound("404".to_owned()),
             LookupFailureKind::Denied => PullFailure::Denied(why),
             LookupFailureKind::RateLimited | LookupFailureKind::Unanswered => return None,

@@ -21,7 +21,9 @@ pub(super) fn patience(
         for (name, declared) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
             let states = facts.iter().filter(|fact| fact.belongs_to(&key)).map(|fact| fact.state);
-            if record.service(&key).is_some()
+            // A server without a restart policy counts as a one-shot too, but never completes.
+            let is_one_shot = declared.lifetime == Lifetime::OneShot;
+            if record.service(&key).is_some_and(|past| !(is_one_shot && past.completed))
                 && !rests(DelayKey::Service(&key))
                 && !rests(DelayKey::Image(&declared.image))
                 && lacks_a_replica(declared, states)
@@ -37,7 +39,7 @@ fn lacks_a_replica(
     declared: &DesiredService,
     states: impl Iterator<Item = ContainerState>,
 ) -> bool {
-    if declared.lifetime == Lifetime::OneShot || declared.policy.changes == Changes::Observed {
+    if declared.policy.changes == Changes::Observed {
         return false;
     }
     let (mut up, mut crashed) = (0, 0);
