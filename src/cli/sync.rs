@@ -38,7 +38,7 @@ const DRY_RUN: Flag =
 /// Acts past windows and back-offs.
 pub const NOW: Flag = Flag::switch(
     "--now",
-    "wait neither for a window nor for a back-off; a pause, a hold, a quarantine and the health gate still count",
+    "wait for no window, back-off or image_min_age; a pause, a hold, a quarantine and the health gate still count",
 );
 
 const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--now] [--json]

@@ -222,6 +222,8 @@ static TABLE: &[ConfigField] = &[
         "`registry` asks for the digest behind a moving tag; `local` looks at local images only").overridable(),
     field("services[].image_check_every", FieldType::duration(0), Is("10m"), Acted,
         "the daemon asks for one image at most this often, unless a run is requested; `sync` asks every time"),
+    field("services[].image_min_age", FieldType::duration(0), Is("0s"), Acted,
+        "a moved tag is taken only after this host has seen one digest behind it for this long").overridable(),
     field("services[].build", FieldType::Bool, Is("false"), Acted,
         "build the images that have a `build:` section, from the commit being deployed").overridable(),
     field("services[].remove_orphans", FieldType::Bool, Is("false"), Acted,

@@ -8,7 +8,7 @@ use crate::config::read::{Found, Reader};
 use crate::config::value::choice::{
     EnvRestart, FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, UpdateOrder,
 };
-use crate::config::value::name;
+use crate::config::value::{duration, name};
 use crate::decide::plan::{Builder, Policy, RecreateOn};
 
 /// The settings that apply to one compose service.
@@ -35,6 +35,9 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
         env_restart: reader
             .optional("env_restart", EnvRestart::parse)
             .unwrap_or(base.planner.env_restart),
+        image_min_age: reader
+            .optional("image_min_age", duration::parse)
+            .unwrap_or(base.planner.image_min_age),
         builder: match reader.flag("build") {
             Some(true) => Builder::Renew,
             Some(false) => Builder::Operator,

@@ -58,6 +58,19 @@ impl ServiceTarget {
         !self.absent && same && image.is_none_or(|image| self.has_image(declared, &image))
     }
 
+    /// Returns true if git declares this target, and the compose service keeps its image.
+    fn is_kept(
+        &self,
+        key: &ServiceKey,
+        desired: &Desired,
+        images: Option<&BTreeMap<String, ImageFact>>,
+    ) -> bool {
+        let Some((declared, images)) = desired.service(key).zip(images) else { return false };
+        let image = images.get(&declared.image).filter(|image| image.kept.contains_key(key));
+        image.is_some_and(|image| self.has_image(declared, &image.seen_by(key)))
+            && self.is(Some(declared), None)
+    }
+
     /// Returns true if the image that would run is the failed one. The registry's image counts if
     /// it is newer. Where an image is unknown its reference decides: another one has to be pulled,
     /// so that the run learns what it names, or why it cannot be had. A built image goes by its key,
@@ -92,7 +105,8 @@ pub fn waits(
             let newest = all.iter().rfind(|failure| {
                 failure.with.is_some() == companions
                     && failure.until.is_none_or(|until| now < until)
-                    && failure.target.is(desired.service(key), images)
+                    && (failure.target.is(desired.service(key), images)
+                        || failure.target.is_kept(key, desired, images))
                     && failure.with.as_ref().is_none_or(|key| waits.contains_key(key))
             });
             if let Some(failure) = newest {

@@ -159,7 +159,7 @@ causes! {
     (Owner::Registry, Blame::None, Retry::Later) {
         ImageNotFound = "image_not_found", ImagePlatform = "image_platform",
         PullDenied = "pull_denied", PullRateLimited = "pull_rate_limited",
-        ImageUnknown = "image_unknown",
+        ImageUnknown = "image_unknown", ImageTooNew = "image_too_new",
     }
     (Owner::Engine, Blame::None, Retry::Later) {
         EngineNotRunning = "engine_not_running", EngineDenied = "engine_denied",

@@ -41,7 +41,7 @@ use remote::RemoteRequests;
 
 pub(crate) use fallback::Patience;
 pub use lookup_failure::{LookupFailure, LookupFailureKind};
-pub(crate) use registries::Asker;
+pub(crate) use registries::{Asker, NEIGHBOURS_MAX};
 
 /// The location of docker, from the configuration and the environment.
 #[derive(Debug, Clone, Default)]
@@ -102,7 +102,7 @@ impl EngineAddress {
 pub struct Urgency {
     /// Time of the request. The pass waits for no back-off that began earlier.
     pub asked_at: Option<DateTime<Utc>>,
-    /// True if changes are made outside their windows too.
+    /// True if changes are made outside their windows too, and with images of any age.
     pub ignores_windows: bool,
 }
 
@@ -151,7 +151,8 @@ pub struct Clients<'a> {
     just_pulled: RefCell<Vec<Named>>,
     /// The ids of the containers that renew itself stops, in order to replace them.
     pub(crate) own_stops: RefCell<BTreeSet<String>>,
-    sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
+    /// The download size of each reference that this pass has asked about.
+    pub(crate) sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
 }
 
 impl<'a> Clients<'a> {

@@ -3,10 +3,13 @@
 pub mod build;
 mod build_model;
 pub mod disk_space;
+pub mod local;
+pub mod order;
 pub mod prune;
 pub mod pull;
 mod pull_permits;
 pub mod retain;
+mod sizes;
 pub mod tags;
 
 use std::collections::{BTreeMap, BTreeSet};

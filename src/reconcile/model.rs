@@ -199,7 +199,6 @@ impl<'m> Model<'m> {
 
     /// The references that compose needs to start a service, besides [`Model::image`]: the images
     /// of its `pre_start` hooks and of its mounts.
-    #[cfg_attr(not(test), expect(dead_code, reason = "no pull asks for them yet"))]
     pub fn helper_images(&self, name: &str, service: &Value) -> BTreeSet<String> {
         let list = |key: &str| service[key].as_array().into_iter().flatten();
         let of_hooks = list("pre_start").filter_map(|hook| hook["image"].as_str());

@@ -1,5 +1,6 @@
 //! Asks the engine and the registries about containers and images. Changes and decides nothing.
 
+pub(crate) mod aging;
 pub mod builds;
 pub mod condition;
 pub mod crash_loop;
@@ -7,34 +8,33 @@ pub mod definition;
 mod down;
 pub mod elsewhere;
 pub mod engine_outage;
+mod images;
 pub mod incidents;
 pub mod interrupted;
 pub mod mounts;
 pub mod networks;
+mod origin;
 pub mod sharing;
 pub mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use crate::config::{ImageCheck, Service};
+use crate::config::Service;
 use crate::decide::plan::{
-    ContainerFact, ContainerState, Definition, Desired, Fetch, ImageFact, Join, Mount, Observed,
-    Registry, ServiceKey,
+    ContainerFact, ContainerState, Definition, Desired, Join, Mount, Observed, ServiceKey,
 };
-use crate::docker::digest::Digest;
-use crate::docker::engine::{Container, Image, State};
-use crate::docker::reference::Reference;
+use crate::docker::engine::{Container, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::Sources;
 use crate::state::{Record, ServiceRecord};
+use aging::Aging;
 use builds::HeldImages;
 use definition::made_from;
+use images::ImageSurvey;
 use sharing::Joins;
 
 /// The state of a service's containers and images at one moment.
@@ -153,13 +153,17 @@ pub fn observe(
     let running = fallback.map_or(desired, |(fallback, _)| fallback);
     clients.fallback.patience.set(down::patience(running, &facts, &record, clients.clock.now()));
     let sources = Sources::of(stacks, service);
-    let (mut images, bases) = (BTreeMap::new(), builds::bases(service, &sources));
+    let aging = Aging::of(desired, &sources);
+    let survey = ImageSurvey { clients, service, aging: &aging, containers: &containers };
+    let mut images = BTreeMap::new();
     if let Some((fallback, _)) = fallback {
-        let none = BTreeMap::new();
-        images = image_facts(clients, service, (fallback, &none), &containers, &record)?;
+        images = survey.facts(fallback, &BTreeMap::new(), &record)?;
         mounts::add_image_volumes(clients, fallback, &facts, &record, &mut images)?;
     }
-    images.extend(image_facts(clients, service, (desired, &bases), &containers, &record)?);
+    images.extend(survey.facts(desired, &builds::bases(service, &sources), &record)?);
+    images::find_lacking_platforms(clients, desired, &record, &mut images)?;
+    origin::note(&mut record, &images);
+    aging.apply(clients, &facts, &mut record, &mut images)?;
     builds::compare(clients, &sources, &record, &mut images)?;
     builds::stage(&sources, desired, fallback.map(|(_, held)| held), &mut images);
     mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
@@ -213,140 +217,4 @@ fn definition_of(
         return Definition::Known;
     }
     made_from(cx, stacks, container, joins)
-}
-
-/// The local and the registry state of every image that `desired` declares, and of the `bases`.
-fn image_facts(
-    clients: &Clients<'_>,
-    service: &Service,
-    (desired, bases): (&Desired, &BTreeMap<&str, ImageCheck>),
-    containers: &[Container],
-    record: &Record,
-) -> Result<BTreeMap<String, ImageFact>, Problem> {
-    let mut wanted: BTreeMap<&str, bool> = BTreeMap::new();
-    let now = clients.clock.now();
-    for declared in desired.stacks.iter().flat_map(|stack| stack.services.values()) {
-        let due = match declared.policy.fetch {
-            Fetch::Follow => true,
-            Fetch::Every(period) => record.images.is_due(&declared.image, period, now),
-            Fetch::Missing | Fetch::Never => false,
-        };
-        *wanted.entry(&declared.image).or_default() |= due && !declared.build;
-    }
-    // A compose service that runs a base image decides if its tag may move.
-    for (name, check) in bases {
-        wanted.entry(name).or_insert(*check == ImageCheck::Registry);
-    }
-    let mut parsed: BTreeMap<&str, Reference> = BTreeMap::new();
-    for name in wanted.keys() {
-        // An invalid reference counts as a missing image. The action that needs it reports it.
-        if let Ok(reference) = Reference::parse(name) {
-            parsed.insert(name, reference);
-        }
-    }
-    let references: Vec<Reference> = parsed.values().cloned().collect();
-    let mut local = BTreeMap::new();
-    // A listing makes the engine go through all its images, which pays only for several at once.
-    if references.len() > 1 && clients.round.engine_look().is_none() {
-        local = clients.engine()?.images(&references)?;
-    } else {
-        for reference in references {
-            let image = clients.observed_image(&reference)?;
-            local.insert(reference, image);
-        }
-    }
-    let mut facts = BTreeMap::new();
-    for (name, is_due) in wanted {
-        let reference = parsed.get(name);
-        let image = reference.and_then(|r| local.get(r)).and_then(Option::as_ref);
-        // The digest of a missing image matters only if it could be a quarantined one, or a base.
-        let ask = is_due
-            && (image.is_some() || !record.quarantine.is_empty() || bases.contains_key(name));
-        // An image that waits for a lease slot may have failed elsewhere and been replaced since.
-        let is_waiting = service.lease.is_some()
-            && containers_declaring(name, desired, containers)
-                .any(|container| image.is_some_and(|image| image.id != container.image_id));
-        let age_max = if is_waiting { Duration::ZERO } else { service.image_check_every };
-        let (registry, meant) = match reference.filter(|_| ask) {
-            Some(reference) => compare_with_registry(clients, age_max, reference, image),
-            None => (Registry::NotAsked, None),
-        };
-        let local_id = image.map(|image| image.id.0.clone());
-        // A digest that an earlier pull did not deliver is not available to this engine.
-        let withheld = local_id.as_ref().zip(meant.as_ref()).is_some_and(|(here, meant)| {
-            registry == Registry::Newer && record.images.is_withheld(name, meant, here, now)
-        });
-        let registry = if withheld { Registry::Same } else { registry };
-        let aliases = match image {
-            Some(image) => {
-                aliases(clients, image, containers_declaring(name, desired, containers))?
-            }
-            None => BTreeSet::new(),
-        };
-        let digests = image.map(|image| image.repo_digests.iter().cloned().collect());
-        let digests = digests.unwrap_or_default();
-        let fact =
-            ImageFact { local_id, aliases, digests, registry, meant, ..ImageFact::default() };
-        facts.insert(name.to_owned(), fact);
-    }
-    Ok(facts)
-}
-
-/// The containers of the compose services that declare an image.
-fn containers_declaring<'c>(
-    image: &'c str,
-    desired: &'c Desired,
-    containers: &'c [Container],
-) -> impl Iterator<Item = &'c Container> {
-    containers.iter().filter(move |container| {
-        let stacks = desired.stacks.iter().filter(|stack| stack.project == container.project);
-        let mut services =
-            stacks.filter_map(|stack| stack.services.get(&container.compose_service));
-        services.any(|service| service.image == image)
-    })
-}
-
-/// Other image ids of containers that were created from one of the manifests of `image`.
-/// Makes no request if all ids equal that of `image`.
-fn aliases<'c>(
-    clients: &Clients<'_>,
-    image: &Image,
-    containers: impl Iterator<Item = &'c Container>,
-) -> Result<BTreeSet<String>, Problem> {
-    let others: Vec<(&Container, &Digest)> = containers
-        .filter(|container| container.image_id != image.id)
-        .filter_map(|container| Some((container, container.image_manifest_digest.as_ref()?)))
-        .collect();
-    if others.is_empty() {
-        return Ok(BTreeSet::new());
-    }
-    let manifests = clients.engine()?.manifests(&image.id)?;
-    let same = others.into_iter().filter(|(_, digest)| manifests.contains(digest));
-    Ok(same.map(|(container, _)| container.image_id.0.clone()).collect())
-}
-
-/// Compares a moving tag with its registry, and returns the digest that it has there. An image
-/// without a registry digest was built or loaded locally and does not follow a registry.
-fn compare_with_registry(
-    clients: &Clients<'_>,
-    age_max: Duration,
-    reference: &Reference,
-    image: Option<&Image>,
-) -> (Registry, Option<String>) {
-    let Some(named) = reference.named().filter(|_| reference.is_moving()) else {
-        return (Registry::NotAsked, None);
-    };
-    if image.is_some_and(|image| image.repo_digests.is_empty()) || clients.take_just_pulled(named) {
-        return (Registry::NotAsked, None);
-    }
-    let name = named.familiar_name();
-    let local_id = image.map(|image| image.id.0.as_str());
-    match clients.registry_digest(named, local_id, age_max) {
-        Ok(digest) => {
-            let is_local = image.is_some_and(|image| image.has_digest(&name, &digest));
-            let registry = if is_local { Registry::Same } else { Registry::Newer };
-            (registry, Some(format!("{name}@{digest}")))
-        }
-        Err(unknown) => (Registry::Unknown(unknown.why), None),
-    }
 }

@@ -52,6 +52,9 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     let stopped = deployment.observation.record.stopped.clone();
     let left_down = deployment.observation.record.left_down.clone();
     let mut record = Record { projects, attempts, stopped, left_down, ..old.clone() };
+    let seen = &deployment.observation.record.images;
+    record.images.tags.clone_from(&seen.tags);
+    record.images.from_registry.clone_from(&seen.from_registry);
     for (stack, desired) in deployment.stacks.list.iter().zip(&deployment.desired.stacks) {
         let project = record.projects.entry(desired.project.clone()).or_default();
         let existed = deployment.observation.record.projects.get(&desired.project);

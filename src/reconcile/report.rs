@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Action, ImagePair, ServiceKey};
 use crate::events::{EventName, Lasting};
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
 use crate::state::history::ContainerEvidence;
@@ -133,7 +133,8 @@ impl ServiceReport {
         ServiceReport { result: Some(result), error: Some(problem), ..ServiceReport::new(name) }
     }
 
-    /// The problem that an operator should hear of: the error, or else the refused changes.
+    /// The problem that an operator should hear of: the error, the refused changes, or a tag that
+    /// moves too often to age.
     pub fn lasting(&self) -> Option<Lasting> {
         let result = self.result.unwrap_or(Outcome::Failed);
         if let Some(problem) = &self.error {
@@ -157,9 +158,12 @@ impl ServiceReport {
         if stuck.is_empty() && result == Outcome::Refused {
             stuck.push("a change is refused".to_owned());
         }
+        if stuck.is_empty() {
+            let restless = self.warnings.iter().find(|it| it.cause == Cause::ImageTooNew)?;
+            return Some(Lasting { name: EventName::Stale, ..Lasting::of(restless, result) });
+        }
         let advice = format!("see `renew plan --service {}`", self.name);
-        (!stuck.is_empty())
-            .then(|| Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice))
+        Some(Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice))
     }
 
     /// The images whose tags could not be checked, with the reasons.

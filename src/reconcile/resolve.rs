@@ -258,6 +258,7 @@ impl<'a> Resolver<'a> {
             is_redirected: detour.is_taken(),
             hides_label_files: hides_label_files(&export.compose_text(&opened), view),
             recipes,
+            default_platform: env.default_platform(&spec.folder_in(self.git.top()), &texts),
             secrets: secrets::in_model(&model, &texts),
             unset: self.unset_uses(spec, &detour, view, &all_texts, &unset)?,
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),

@@ -92,6 +92,12 @@ impl Stack {
         self.model().project()
     }
 
+    /// The platform for which compose pulls the image of a compose service; else that of the host.
+    pub(crate) fn platform_of<'s>(&'s self, declared: &'s Value) -> Option<&'s str> {
+        let own = declared["platform"].as_str().filter(|platform| !platform.is_empty());
+        own.or(self.resolved.default_platform.as_deref())
+    }
+
     /// The unset variables that git's definition of a compose service uses.
     pub fn unset_in(&self, name: &str) -> &[UnsetVariable] {
         self.resolved.unset.get(name).map(Vec::as_slice).unwrap_or_default()

@@ -80,6 +80,9 @@ pub struct Resolved {
     /// The sources of each compose service that has a `build:` section.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub recipes: BTreeMap<String, Recipe>,
+    /// `DOCKER_DEFAULT_PLATFORM`, if an env file of the stack sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_platform: Option<String>,
     /// The warnings that compose printed.
     pub warnings: Vec<String>,
     /// The unset variables that each compose service uses.

@@ -135,12 +135,14 @@ impl Delay {
 
     /// Returns the stored failure while the back-off for this target lasts.
     pub fn problem(&self, target: &str, now: DateTime<Utc>) -> Option<Problem> {
-        if !self.has_target(target) || !self.lasts(now) {
-            return None;
-        }
+        (self.has_target(target) && self.lasts(now)).then(|| self.last_problem())
+    }
+
+    /// The stored failure, also after the back-off.
+    pub(crate) fn last_problem(&self) -> Problem {
         let StoredProblem { reason, message, resolution } = self.failure.clone();
         let trouble = if self.setup { Trouble::Setup } else { Trouble::Engine };
-        Some(Problem::new(trouble, Cause::from_key(&reason), message, resolution))
+        Problem::new(trouble, Cause::from_key(&reason), message, resolution)
     }
 
     /// Describes the time of the next try, and the command that tries now.

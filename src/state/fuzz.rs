@@ -9,8 +9,8 @@ use chrono::{DateTime, Utc};
 use super::{ComposeFilesByService, Record, StateDir};
 use crate::fuzz::{Parser, folder, seen};
 use crate::state::{
-    History, anchors, clean_tree, commits, footprint, known_services, local_work, pass_problems,
-    pause, releases, reported, silent_registries, skipped,
+    History, anchors, clean_tree, commits, footprint, known_services, local_work, manifests,
+    pass_problems, pause, releases, reported, silent_registries, skipped,
 };
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
@@ -26,6 +26,7 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
         "state/footprint.rs",
         "state/pause.rs",
         "state/local_work.rs",
+        "state/manifests.rs",
         "state/record.rs",
         "state/releases.rs",
         "state/reported.rs",
@@ -44,11 +45,12 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
 }];
 
 /// The files of a state directory, with one service.
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "accepted",
     "anchors/shop.json",
     "cache/clean-tree",
     "cache/head",
+    "cache/manifests~.json",
     "cache/shop.0.json",
     "cache/unchanged",
     "entries.json",
@@ -97,6 +99,7 @@ fn state_file(input: &[u8]) -> Option<u64> {
     let others = (
         pass_problems::load(&state).ok(),
         reported::load(&state),
+        manifests::find::<serde_json::Value>(&state, "key"),
         clean_tree::load(&state, ""),
         (footprint::load_unchanged(&state, ""), footprint::all(&state).count()),
         known_services::former(&state, Path::new("/srv/renew.json"), &ComposeFilesByService::new()),

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::builds::BuiltImage;
 use super::file::is_zero;
 use super::projects::Projects;
+use super::seen_tags::SeenTag;
 use crate::decide::backoff::STALE;
 use crate::decide::plan::ServiceKey;
 
@@ -36,6 +37,12 @@ pub struct Images {
     /// The private names that builds may have left. Written before a build begins.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub private: BTreeSet<String>,
+    /// The ids of those images in the containerd store that are known to come from a registry.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub from_registry: BTreeSet<String>,
+    /// The tags that `image_min_age` applies to, by reference.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tags: BTreeMap<String, SeenTag>,
 }
 
 /// A pull that delays the next one: `pull_policy` sets a period, or the pull did not bring the
@@ -95,12 +102,7 @@ impl Images {
 
     /// Returns true if no image is recorded.
     pub fn is_empty(&self) -> bool {
-        self.pulled.is_empty()
-            && self.previous.is_empty()
-            && self.retained.is_empty()
-            && self.fetched.is_empty()
-            && self.built.is_empty()
-            && self.private.is_empty()
+        *self == Images::default()
     }
 
     /// The sources of an image that was built for a reference.

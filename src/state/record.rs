@@ -247,6 +247,15 @@ mod tests {
     }
 
     #[test]
+    fn observed_tags_are_part_of_the_first_format() {
+        let golden = include_str!("../../tests/golden/service-record-v1-tags.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        assert!(record.images.tags["registry.example/web:1"].awaited_since.is_some());
+        assert!(record.images.from_registry.contains("sha256:aa"));
+        assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
+    }
+
+    #[test]
     fn builds_are_part_of_the_first_format() {
         let golden = include_str!("../../tests/golden/service-record-v1-built.json");
         let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();

@@ -66,6 +66,8 @@ mod heal {
     pub mod containers;
 }
 mod images {
+    pub mod aging_host;
+    pub mod min_age;
     pub mod updates;
 }
 mod install {

@@ -91,9 +91,14 @@ mod heal {
     pub mod stopped_on_purpose;
 }
 mod images {
+    pub mod aging_host;
     pub mod engine_settings;
+    pub mod made_here;
+    pub mod min_age_cases;
+    pub mod platform;
     pub mod prune;
     pub mod pull;
+    pub mod quotas;
     pub mod registries;
 }
 mod install {

@@ -21,7 +21,10 @@ pub fn action_for(
 ) -> Action {
     let past = memory.service(key);
     let containers = observed.present(key);
-    let image = observed.images.get(&service.image).cloned().unwrap_or_default();
+    let mut image = observed.image_of(key, &service.image).unwrap_or_default().into_owned();
+    if image.lacks.contains(&service.policy.platform) {
+        image.local_id = None;
+    }
     let decision = if containers.is_empty() {
         absent(service, &image)
     } else {
@@ -157,7 +160,9 @@ fn image_drift(
     match (&image.local_id, &image.registry) {
         (None, _) if service.build => None,
         (None, _) => {
-            let detail = format!("{} is not on this host yet", service.image);
+            let platform = service.policy.platform.as_ref().map(|it| format!(" for {it}"));
+            let (image, platform) = (&service.image, platform.unwrap_or_default());
+            let detail = format!("{image}{platform} is not on this host yet");
             Some(Decision::new(Step::Recreate, Reason::Image, detail).pulling(true))
         }
         (Some(_), Registry::Newer) if service.policy.fetch.follows() => {

@@ -10,6 +10,7 @@ mod draft;
 mod files;
 mod guard;
 mod judge;
+mod kept;
 mod key;
 mod leaving;
 mod limits;
@@ -43,8 +44,8 @@ pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
     Blanks, BuildFact, ContainerFact, ContainerState, Definition, Desired, DesiredService,
-    DesiredStack, ImageFact, Lifetime, Memory, Observed, Orphans, ProjectMemory, Registry, Renamed,
-    ServiceMemory,
+    DesiredStack, ImageFact, KeptImage, KeptUntil, Lifetime, Memory, Observed, Orphans,
+    ProjectMemory, Registry, Renamed, ServiceMemory,
 };
 pub use waits::{HealingPlan, Wait, Waits, at_rest, is_change, put_off, resting};
 

@@ -22,6 +22,10 @@ pub struct Policy {
     pub changes: Changes,
     /// The rule for pulling its image.
     pub fetch: Fetch,
+    /// The time for which a moved tag must keep its digest before it is taken.
+    pub image_min_age: Duration,
+    /// The platform that its image is pulled for, as compose takes it; else that of the host.
+    pub platform: Option<String>,
     /// The one who builds its image.
     pub builder: Builder,
     /// The host privileges it requests beyond those allowed. With any, it is not created.

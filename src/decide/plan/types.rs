@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use chrono::{DateTime, Utc};
+
 use super::key::ServiceKey;
 use super::leaving::Leaving;
 use super::mounts::{Mount, Mounts};
@@ -371,6 +373,30 @@ pub struct ImageFact {
     pub build: Option<BuildFact>,
     /// True if the reference names `local_id` only once the apply step has moved the tag.
     pub is_untagged: bool,
+    /// The values of [`Policy::platform`] that the local image is not made for.
+    pub lacks: BTreeSet<Option<String>>,
+    /// The compose services that keep their present image although the tag has moved.
+    pub kept: BTreeMap<ServiceKey, KeptImage>,
+}
+
+/// The image that a compose service keeps.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeptImage {
+    /// Its id. The tag may name another image on this host, if somebody else has pulled it.
+    pub id: String,
+    /// The end of that.
+    pub until: KeptUntil,
+}
+
+/// The event after which a compose service follows its tag again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeptUntil {
+    /// The image in the registry is old enough, at this time.
+    Aged(DateTime<Utc>),
+    /// This run has pulled the image in the registry.
+    Pulled,
+    /// A later run, since this one cannot ask the registry or pull from it.
+    LaterRun,
 }
 
 /// An image with a `build:` section, compared with its sources.

@@ -26,6 +26,7 @@ pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, pr
 pub(crate) use events::{Ending, ending, signal_times};
 pub use logs::{LogTail, log_tail};
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
+pub(crate) use resources::ImageOrigin;
 pub(crate) use stats::usage;
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{

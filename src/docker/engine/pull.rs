@@ -116,9 +116,21 @@ impl ImagePull {
         auth: Option<&RegistryAuth>,
         now: Duration,
     ) -> Result<ImagePull, PullError> {
+        ImagePull::start_for(engine, reference, None, auth, now)
+    }
+
+    /// Like [`ImagePull::start`], for a `platform` that need not be the host's.
+    pub(crate) fn start_for(
+        engine: &Engine,
+        reference: &Named,
+        platform: Option<&str>,
+        auth: Option<&RegistryAuth>,
+        now: Duration,
+    ) -> Result<ImagePull, PullError> {
         // Without a tag the engine would pull all tags there are.
         let (name, tag) = (escape(&reference.familiar_name()), escape(reference.target()));
-        let path = format!("/v{}/images/create?fromImage={name}&tag={tag}", engine.version);
+        let mut path = format!("/v{}/images/create?fromImage={name}&tag={tag}", engine.version);
+        path.extend(platform.map(|platform| format!("&platform={}", escape(platform))));
         let auth = auth.map(|auth| ("X-Registry-Auth", auth.engine_header(reference.registry())));
         let (reference, socket) = (reference.clone(), engine.socket.clone());
         let response = PolledResponse::post(&socket, &path, auth.as_slice()).map_err(|cause| {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::client::{Engine, refusal};
 use super::containers::PROJECT;
 use super::error::EngineError;
-use super::types::{BoundVolume, Image, ImageId, NetworkInspected};
+use super::types::{BoundVolume, Image, ImageId, NetworkInspected, Platform};
 use super::wire;
 use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
@@ -20,6 +20,13 @@ use crate::sys::http::{Method, escape, escape_path};
 
 /// Set on a container that only keeps its image from being pruned.
 const HOLDER: &str = "renew.holder";
+
+/// The way by which an image came to this host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ImageOrigin {
+    Pulled,
+    Built,
+}
 
 impl Engine {
     /// The local image a reference names; `None` if there is none.
@@ -77,6 +84,51 @@ impl Engine {
         let found = self.read_optional::<wire::Manifests>(&path)?.unwrap_or_default();
         let here = found.manifests.into_iter().filter(|manifest| manifest.available);
         Ok(here.filter_map(|manifest| Digest::parse(&manifest.descriptor.digest)).collect())
+    }
+
+    /// Lists the platforms for which an image is on this host.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub(crate) fn platforms(&self, id: &ImageId) -> Result<Vec<Platform>, EngineError> {
+        let image = self.image_document(id.as_str())?;
+        let platform = |of: &Value, keys: [&str; 3]| {
+            let [os, architecture, variant] = keys.map(|key| of[key].as_str().map(str::to_owned));
+            let variant = variant.filter(|variant| !variant.is_empty());
+            Some(Platform { os: os?, architecture: architecture?, variant })
+        };
+        let manifests = image["Manifests"].as_array().into_iter().flatten();
+        let here = manifests.filter(|manifest| manifest["Available"] == true).filter_map(|it| {
+            platform(&it["ImageData"]["Platform"], ["os", "architecture", "variant"])
+        });
+        Ok(here.chain(platform(&image, ["Os", "Architecture", "Variant"])).collect())
+    }
+
+    /// Tells if the engine has pulled or built an image. Only API 1.53 and later know.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub(crate) fn origin(&self, id: &ImageId) -> Result<Option<ImageOrigin>, EngineError> {
+        let image = self.image_document(id.as_str())?;
+        let has = |key: &str| image["Identity"][key].as_array().is_some_and(|all| !all.is_empty());
+        Ok(has("Pull")
+            .then_some(ImageOrigin::Pulled)
+            .or(has("Build").then_some(ImageOrigin::Built)))
+    }
+
+    /// The inspection of an image, or null.
+    fn image_document(&self, id: &str) -> Result<Value, EngineError> {
+        let path = format!("/images/{}/json?manifests=1", escape_path(id));
+        Ok(self.read_optional(&path)?.unwrap_or_default())
+    }
+
+    /// The size on disk of the largest local image of a repository.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub(crate) fn largest_of(&self, repository: &Named) -> Result<Option<u64>, EngineError> {
+        let listed = self.list_images(&[Reference::Named(repository.clone())])?;
+        Ok(listed.iter().map(|image| image.size).max())
     }
 
     /// Lists the local images of a repository as references with digests.

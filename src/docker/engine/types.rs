@@ -17,10 +17,12 @@ use crate::sys::ports::Port;
 mod health;
 mod id;
 mod network;
+mod platform;
 
 pub use health::{HealthStatus, Healthcheck};
 pub use id::{ContainerId, ImageId};
 pub use network::{AddressPool, Network, NetworkInspected};
+pub use platform::Platform;
 
 /// The engine and its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,48 +103,6 @@ impl InsecureRegistries {
         host.parse::<IpAddr>().is_ok_and(|address| {
             address.is_loopback() || self.blocks.iter().any(|block: &Cidr| block.contains(address))
         })
-    }
-}
-
-/// An operating system and a processor, named as in image manifests.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Platform {
-    /// As in `linux`.
-    pub os: String,
-    /// As in `amd64`.
-    pub architecture: String,
-    /// As in `v7`, for arm.
-    pub variant: Option<String>,
-}
-
-impl Platform {
-    /// Converts from the processor name that `uname -m` prints.
-    pub fn from_machine(os: &str, machine: &str) -> Platform {
-        let (architecture, variant) = match machine {
-            "x86_64" => ("amd64", None),
-            "aarch64" => ("arm64", None),
-            "armv7l" | "armv8l" => ("arm", Some("v7")),
-            "armv6l" => ("arm", Some("v6")),
-            "i386" | "i486" | "i586" | "i686" => ("386", None),
-            "loongarch64" => ("loong64", None),
-            other => (other, None),
-        };
-        Platform {
-            os: os.to_owned(),
-            architecture: architecture.to_owned(),
-            variant: variant.map(str::to_owned),
-        }
-    }
-
-    /// Returns true if this processor runs `architecture` without emulation. As in containerd
-    /// (`platforms.Only`), that includes the 32-bit member of its family.
-    pub fn runs(&self, architecture: &str) -> bool {
-        let smaller = match self.architecture.as_str() {
-            "amd64" => "386",
-            "arm64" => "arm",
-            own => own,
-        };
-        [self.architecture.as_str(), smaller].contains(&architecture)
     }
 }
 
@@ -428,5 +388,12 @@ impl Image {
     pub fn has_digest(&self, name: &str, digest: &Digest) -> bool {
         let wanted = format!("{name}@{digest}");
         self.repo_digests.contains(&wanted)
+    }
+
+    /// The digest of an image in the containerd store, which is also its id. That store lists it
+    /// among the `repo_digests` even if no registry has ever had the image.
+    pub(crate) fn unproven_digest(&self) -> Option<Digest> {
+        let is_listed = self.repo_digests.iter().any(|name| name.ends_with(self.id.as_str()));
+        Digest::parse(self.id.as_str()).filter(|_| is_listed)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::docker::digest::Digest;
 use crate::docker::engine::Platform;
@@ -23,8 +23,8 @@ pub(super) enum Manifest {
 }
 
 /// The parts of one image.
-#[derive(Debug)]
-pub(super) struct ImageManifest {
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ImageManifest {
     config: Blob,
     layers: Vec<Blob>,
 }
@@ -35,7 +35,7 @@ pub(super) struct ImageIndex {
     manifests: Vec<Choice>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Blob {
     digest: String,
     size: u64,
@@ -78,7 +78,7 @@ impl Manifest {
 
 impl ImageManifest {
     /// Returns the download size without the blobs of `others`. A repeated layer counts once.
-    pub(super) fn bytes_beside(&self, others: &[ImageManifest]) -> u64 {
+    pub(crate) fn bytes_beside(&self, others: &[ImageManifest]) -> u64 {
         // A manifest may name a hundred thousand layers.
         let mut seen: BTreeSet<&str> = others.iter().flat_map(ImageManifest::digests).collect();
         let mut sum = 0_u64;

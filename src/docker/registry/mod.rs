@@ -25,11 +25,12 @@ mod manifest;
 mod route;
 
 pub use error::RegistryError;
+pub(crate) use manifest::ImageManifest;
 pub use route::RegistryConfig;
 
 use auth::Authorization;
 use endpoint::{Endpoint, endpoints};
-use manifest::{ACCEPTED, ImageManifest, Manifest};
+use manifest::{ACCEPTED, Manifest};
 use route::Routes;
 
 /// The folder in which docker keeps the certificates of private registries.
@@ -204,7 +205,11 @@ impl RegistryClient {
     }
 
     /// The manifest of the image for a platform.
-    fn image(&self, name: &Named, platform: &Platform) -> Result<ImageManifest, RegistryError> {
+    pub(crate) fn image(
+        &self,
+        name: &Named,
+        platform: &Platform,
+    ) -> Result<ImageManifest, RegistryError> {
         let digest = match self.parsed(name)? {
             Manifest::Image(image) => return Ok(image),
             Manifest::Index(index) if index.suits_none(platform) => {

@@ -195,8 +195,8 @@ pub(super) fn check_result(
     let name = &action.compose_service;
     let before: BTreeSet<String> = work.apply.observation.ids_of(&action.key());
     let image = action.image.declared.as_ref();
-    let wanted = image.and_then(|image| work.apply.observation.observed.images.get(image));
-    let wanted = wanted.and_then(|image| image.local_id.as_deref());
+    let wanted = image.and_then(|it| work.apply.observation.observed.image_of(&action.key(), it));
+    let wanted = wanted.as_ref().and_then(|image| image.local_id.as_deref());
     let replicas = work.services.get(name).map_or(1, |declared| declared.replicas as usize);
     let has_old = containers.iter().any(|container| match existing {
         Existing::Keep => false,

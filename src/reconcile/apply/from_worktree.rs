@@ -30,7 +30,14 @@ use crate::sys::fs::{Stamp, read_own, real};
 pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Problem> {
     let stack = work.stack;
     refuse_private(stack.model(), names.iter().copied(), work.apply.state)?;
-    let model = model_for(work.apply.clients, stack, names)?;
+    let mut model = model_for(work.apply.clients, stack, names)?;
+    for &name in names {
+        let images = &work.apply.observation.observed.images;
+        let image = work.services.get(name).and_then(|declared| images.get(&declared.image));
+        if let Some(id) = image.and_then(|image| image.pinned_for(&work.key(name))) {
+            model["services"][name]["image"] = id.into();
+        }
+    }
     if model == stack.resolved.model
         && let Some(scope) = worktree_scope(work.apply, stack, names)
     {

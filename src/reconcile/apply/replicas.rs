@@ -216,7 +216,8 @@ fn was_left_at_work(work: &StackWork<'_>, container: &Container) -> bool {
     let Observation { record, observed, .. } = work.apply.observation;
     let declared = work.services.get(&container.compose_service);
     record.attempt(&container.key()).zip(declared).is_some_and(|(attempt, declared)| {
-        let image = observed.images.get(&declared.image).and_then(|it| it.local_id.as_ref());
+        let image = observed.image_of(&container.key(), &declared.image);
+        let image = image.as_ref().and_then(|it| it.local_id.as_ref());
         !attempt.ended
             && attempt.left_because.is_some()
             && attempt.goal.definition_sha256 == declared.definition

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+
 use super::registries::REGISTRY_TIMEOUT;
 use super::{Clients, LookupFailure, LookupFailureKind as Kind};
 use crate::docker::digest::Digest;
@@ -44,6 +46,8 @@ pub(crate) struct Fallback {
     pub state: Option<StateDir>,
     /// True in a sync. A plan only reads the rationed digests.
     pub may_write: Cell<bool>,
+    /// The tags whose rationed digests will not do if they are from before a time.
+    pub not_before: RefCell<BTreeMap<Named, DateTime<Utc>>>,
     /// The registries that the engine is not asked about again, unless with more patience.
     failed: RefCell<BTreeMap<String, (Patience, LookupFailure)>>,
 }
@@ -109,7 +113,8 @@ fn ask_rationed(clients: &Clients<'_>, image: &Named) -> Result<Digest, LookupFa
     let (here, asked) = (local.map(|local| local.id.0), clients.clock.now());
     let state = clients.fallback.state.as_ref().filter(|_| !clients.urgency.ignores_windows);
     let kept = state.and_then(|state| rationed_digests::find(state, &image.listed(), asked));
-    let kept = kept.filter(|kept| kept.here == here);
+    let not_before = clients.fallback.not_before.borrow().get(image).copied();
+    let kept = kept.filter(|kept| kept.here == here && Some(kept.asked) >= not_before);
     if let Some(digest) = kept.and_then(|kept| Digest::parse(&kept.digest)) {
         return Ok(digest);
     }

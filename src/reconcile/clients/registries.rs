@@ -22,7 +22,7 @@ use crate::sys::http::SYSTEM_ROOTS;
 pub(super) const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The number of local images of a repository that are searched for reusable layers.
-const NEIGHBOURS_MAX: usize = 4;
+pub(crate) const NEIGHBOURS_MAX: usize = 4;
 
 /// The client that a registry has answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -238,7 +238,7 @@ impl Clients<'_> {
         self.registry().pull_size(reference.named()?, platform, &here).ok()
     }
 
-    pub(super) fn registry(&self) -> &RegistryClient {
+    pub(crate) fn registry(&self) -> &RegistryClient {
         let client = self.registry.get_or_init(|| self.new_registry_client());
         if let Some((shared, _)) = &self.shared {
             // Another run may have met a rate limit a moment ago.

@@ -2,34 +2,77 @@
 
 use std::path::Path;
 
-use super::{UnavailableImages, images_to_pull};
-use crate::decide::plan::Action;
+use super::UnavailableImages;
+use super::order::{PullOrder, PullOrders};
+use super::sizes::Sizes;
 use crate::docker::engine::Info;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 
 /// An upper bound for the size of an image. With this much to spare the registry is not asked for
 /// the size, because docker.io counts every such request as a pull.
 const PULL_BYTES_MAX: u64 = 64 << 30;
 
+/// The number of times that the present version of an image must fit on the disk for the next one
+/// to be pulled without asking for its size.
+const PREDECESSOR_FITS: u64 = 4;
+
 /// The resolution for a disk that is below its floor.
 const FREE_SPACE: &str = "see what takes the space with `docker system df` and free some \
                           (`docker image prune`, `docker builder prune`), or lower disk_floor";
+
+/// The download size of a pull, in bytes.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Expected {
+    /// The registry does not tell, or it is not worth asking.
+    Unknown,
+    /// The size of its predecessor.
+    Guess(u64),
+    /// The registry's figure.
+    Listed(u64),
+}
+
+impl Expected {
+    /// Asks the registry.
+    pub fn ask(cx: &Context<'_>, order: &PullOrder) -> Expected {
+        Sizes::of(cx, order).and_then(|it| it.whole()).map_or(Expected::Unknown, Expected::Listed)
+    }
+
+    pub fn bytes(self) -> Option<u64> {
+        match self {
+            Expected::Unknown => None,
+            Expected::Guess(bytes) | Expected::Listed(bytes) => Some(bytes),
+        }
+    }
+}
+
+/// Finds the size of a pull, no more exactly than the free space calls for.
+pub(super) fn expect(cx: &Context<'_>, order: &PullOrder) -> Expected {
+    let spare = spare_bytes(cx);
+    let sizes = (1..PULL_BYTES_MAX).contains(&spare).then(|| Sizes::of(cx, order)).flatten();
+    let Some(sizes) = sizes else { return Expected::Unknown };
+    let guess = || sizes.of_predecessor().filter(|size| *size <= spare / PREDECESSOR_FITS);
+    let known = sizes.known().map(Expected::Listed).or_else(|| guess().map(Expected::Guess));
+    known.or_else(|| sizes.whole().map(Expected::Listed)).unwrap_or(Expected::Unknown)
+}
 
 /// Checks that there is room to pull an image. Passes if the folder of the images is not visible.
 ///
 /// # Errors
 /// `disk_low`, when less than `disk_floor` would be left.
-pub fn check_room(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
+pub(super) fn check_room(
+    cx: &Context<'_>,
+    order: &PullOrder,
+    size: Expected,
+) -> Result<(), Problem> {
+    let image = &order.reference;
     let (clients, floor) = (cx.clients, cx.config.disk_floor_bytes);
     if floor == 0 {
         return Ok(());
     }
     let Some(root) = clients.info().map(Info::image_folder) else { return Ok(()) };
     let Ok(free) = crate::sys::fs::free_bytes(&root) else { return Ok(()) };
-    let refused =
-        refused_size(free, floor, || clients.pull_size(image), || clients.missing_size(image));
+    let refused = refused_size(free, floor, || size.bytes(), || Sizes::of(cx, order)?.missing());
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
     Err(Problem::engine(Cause::DiskLow, refusal_message(image, &root, pull, floor), FREE_SPACE))
@@ -53,15 +96,12 @@ pub(super) fn check_floor(cx: &Context<'_>, image: &str) -> Result<(), Problem> 
     Err(Problem::engine(Cause::DiskLow, message, FREE_SPACE))
 }
 
-/// The size of a pull and the space above `disk_floor`, in bytes. The size is 0 if it is unknown,
-/// or not worth asking for.
-pub(super) fn size_and_spare(cx: &Context<'_>, image: &str) -> (u64, u64) {
+/// The space above `disk_floor`, in bytes.
+pub(super) fn spare_bytes(cx: &Context<'_>) -> u64 {
     let floor = cx.config.disk_floor_bytes;
     let info = (floor > 0).then(|| cx.clients.info()).flatten();
     let free = info.and_then(|info| crate::sys::fs::free_bytes(&info.image_folder()).ok());
-    let spare = free.map_or(u64::MAX, |free| free.saturating_sub(floor));
-    let size = (1..PULL_BYTES_MAX).contains(&spare).then(|| cx.clients.pull_size(image));
-    (size.flatten().unwrap_or(0), spare)
+    free.map_or(u64::MAX, |free| free.saturating_sub(floor))
 }
 
 /// The message for a refused pull. It omits the free space, so that it is the same in every run.
@@ -81,13 +121,13 @@ fn refusal_message(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> Str
 
 /// Adds the folder of the images and the image's size to a "disk full" problem; returns any other
 /// problem unchanged. It omits the free space, so that a repeated failure has the same message.
-pub fn add_disk_details(clients: &Clients<'_>, image: &str, problem: Problem) -> Problem {
+pub fn add_disk_details(cx: &Context<'_>, order: &PullOrder, problem: Problem) -> Problem {
     if problem.cause != Cause::DiskFull {
         return problem;
     }
-    let Some(root) = clients.info().map(Info::image_folder) else { return problem };
+    let Some(root) = cx.clients.info().map(Info::image_folder) else { return problem };
     let root = root.display();
-    let brings = clients.missing_size(image).map(|size| {
+    let brings = Sizes::of(cx, order).and_then(|sizes| sizes.missing()).map(|size| {
         format!("; its layers bring {} to {root}, and more once they are unpacked", bytes(size))
     });
     let message = format!("{}{}", problem.message, brings.unwrap_or_default());
@@ -101,16 +141,18 @@ pub fn add_disk_details(clients: &Clients<'_>, image: &str, problem: Problem) ->
 /// A plan for a person also checks the platform, since it fetches the manifests for sizes anyway.
 pub fn failing_pulls(
     cx: &Context<'_>,
-    actions: &[Action],
+    orders: &PullOrders,
     for_a_person: bool,
 ) -> UnavailableImages {
     let mut unavailable = UnavailableImages::new();
-    for image in images_to_pull(actions) {
-        let mut problem = check_room(cx, image).err().or_else(|| cx.clients.refusal(image));
+    for order in orders {
+        let image = &order.reference;
+        let size = if for_a_person { Expected::ask(cx, order) } else { expect(cx, order) };
+        let mut problem = check_room(cx, order, size).err().or_else(|| cx.clients.refusal(image));
         if problem.is_none() && for_a_person {
             problem = cx.clients.other_platform(image);
         }
-        unavailable.extend(problem.map(|problem| (image.clone(), problem)));
+        unavailable.extend(problem.map(|problem| (image.clone(), order.explain(problem))));
     }
     unavailable
 }

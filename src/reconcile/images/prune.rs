@@ -111,12 +111,16 @@ impl Needed {
 
     /// Returns true if an image may be removed: it is unneeded and has only tags that renew pulled.
     fn allows(&self, image: &Image, pulled_as: &BTreeSet<String>) -> bool {
+        // The containerd store lists the digest by which an aged image was pulled as a tag.
+        let is_ours = |tag: &String| match tag.split_once('@') {
+            Some((name, _)) if pulled_as.iter().any(|it| it.starts_with(&format!("{name}:"))) => {
+                true
+            }
+            _ => pulled_as.contains(tag),
+        };
         !self.in_use.contains(&image.id)
             && !self.ids.contains(image.id.as_str())
-            && image
-                .repo_tags
-                .iter()
-                .all(|tag| pulled_as.contains(tag) && !self.names.contains(tag))
+            && image.repo_tags.iter().all(|tag| is_ours(tag) && !self.names.contains(tag))
     }
 }
 

@@ -1,15 +1,16 @@
 //! Pulls the images of a run one at a time. A failed pull does not cancel the others.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::disk_space::{add_disk_details, check_room, size_and_spare};
+use super::UnavailableImages;
+use super::disk_space::{Expected, add_disk_details, check_room, expect, spare_bytes};
+use super::local::local_id;
+use super::order::{PullOrder, PullOrders};
 use super::pull_permits::{PullPermit, count_download};
-use super::{UnavailableImages, images_to_pull};
-use crate::decide::plan::Action;
+use super::tags::tag;
 use crate::docker::engine::{ImageId, ImagePull, PullProgress};
-use crate::docker::reference::Reference;
-use crate::problem::{Cause, Problem};
+use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
@@ -19,8 +20,8 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// The pulls of one run.
 pub struct Pulls {
-    /// The references that remain, beginning with the present one.
-    wanted: VecDeque<String>,
+    /// The pulls that remain, beginning with the present one.
+    wanted: VecDeque<PullOrder>,
     present: PullState,
     failed: UnavailableImages,
 }
@@ -32,6 +33,7 @@ enum PullState {
     Queued {
         began: Duration,
         local: Option<ImageId>,
+        size: Expected,
     },
     Running(Box<Running>),
 }
@@ -42,27 +44,26 @@ struct Running {
     logged_at: Duration,
     /// The count of all downloads at the last poll.
     downloads: u64,
+    /// The space above `disk_floor` at the beginning, while the size of the pull is only a guess.
+    spare_for_guess: Option<u64>,
     _permit: PullPermit,
 }
 
 impl Pulls {
-    /// Lists the images that the actions need, except those that have `failed` already.
-    pub fn new(actions: &[Action], failed: UnavailableImages) -> Pulls {
-        Pulls::of(images_to_pull(actions), failed)
-    }
-
-    /// Lists the `references`, except those that have `failed` already.
-    pub fn of(references: BTreeSet<&String>, failed: UnavailableImages) -> Pulls {
-        let wanted = references.into_iter().filter(|it| !failed.contains_key(*it));
-        Pulls { wanted: wanted.cloned().collect(), present: PullState::NotBegun, failed }
+    /// Lists the `orders`, except those whose image has `failed` already.
+    pub fn new(orders: PullOrders, failed: UnavailableImages) -> Pulls {
+        let wanted = orders.into_iter().filter(|it| !failed.contains_key(&it.reference)).collect();
+        Pulls { wanted, present: PullState::NotBegun, failed }
     }
 
     /// Continues the pulls, and returns the images that are not available at the end. A pull is
     /// given up after `stall` without progress.
     pub fn advance(&mut self, cx: &Context<'_>, stall: Duration) -> Resumable<UnavailableImages> {
-        while let Some(reference) = self.wanted.front() {
-            match self.present.advance(cx, reference, stall) {
-                Err(Halt::Failed(problem)) => drop(self.failed.insert(reference.clone(), problem)),
+        while let Some(order) = self.wanted.front() {
+            match self.present.advance(cx, order, stall) {
+                Err(Halt::Failed(problem)) => {
+                    self.failed.insert(order.reference.clone(), order.explain(problem));
+                }
                 waiting_or_done => waiting_or_done?,
             }
             self.present = PullState::NotBegun;
@@ -73,81 +74,76 @@ impl Pulls {
 }
 
 impl PullState {
-    fn advance(&mut self, cx: &Context<'_>, reference: &str, stall: Duration) -> Resumable<()> {
-        let clients = cx.clients;
-        let began = match self {
-            PullState::Running(running) => return running.poll(clients, reference, stall),
+    fn advance(&mut self, cx: &Context<'_>, order: &PullOrder, stall: Duration) -> Resumable<()> {
+        let (clients, reference) = (cx.clients, order.reference.as_str());
+        let (began, size) = match self {
+            PullState::Running(running) => return running.poll(cx, order, stall),
             _ if clients.cancel.is_set() => return Err(Problem::interrupted().into()),
-            PullState::Queued { began, .. } => *began,
-            PullState::NotBegun => clients.clock.monotonic(),
+            PullState::Queued { began, size, .. } => (*began, *size),
+            PullState::NotBegun => (clients.clock.monotonic(), expect(cx, order)),
         };
-        let (size_bytes, spare_bytes) = size_and_spare(cx, reference);
-        let Some(permit) = PullPermit::take(reference, size_bytes, spare_bytes) else {
+        let spare = spare_bytes(cx);
+        let Some(permit) = PullPermit::take(reference, size.bytes().unwrap_or(0), spare) else {
             if matches!(self, PullState::NotBegun) {
-                *self = PullState::Queued { began, local: local_id(clients, reference)? };
+                *self = PullState::Queued { began, local: local_id(clients, reference)?, size };
             }
             return Err(Halt::keep_waiting(clients.clock, began, WaitReason::Pull));
         };
         // Another run may have pulled the same image meanwhile.
         if let PullState::Queued { local, .. } = self
+            && order.platform.is_none()
             && local_id(clients, reference)?.is_some_and(|id| Some(id) != *local)
         {
             clients.note_pull(reference);
             return Ok(());
         }
-        check_room(cx, reference)?;
-        *self = PullState::Running(Box::new(Running::start(clients, reference, permit)?));
-        self.advance(cx, reference, stall)
+        check_room(cx, order, size)?;
+        let mut running = Running::start(clients, order, permit)?;
+        running.spare_for_guess = matches!(size, Expected::Guess(_)).then_some(spare);
+        *self = PullState::Running(Box::new(running));
+        self.advance(cx, order, stall)
     }
-}
-
-/// Parses the `image` of a compose service.
-///
-/// # Errors
-/// `image_reference`.
-pub fn parse(reference: &str) -> Result<Reference, Problem> {
-    Reference::parse(reference).map_err(|cause| {
-        Problem::setup(
-            Cause::ImageReference,
-            format!("`image: {reference}` names no image: {cause}"),
-            "correct it in the compose file, or set the variable that is missing in it",
-        )
-    })
 }
 
 impl Running {
     fn start(
         clients: &Clients<'_>,
-        reference: &str,
+        order: &PullOrder,
         permit: PullPermit,
     ) -> Result<Running, Problem> {
-        let parsed = parse(reference)?;
-        log::info!("pulling {reference}");
-        let Some(image) = parsed.named() else {
-            return Err(Problem::engine(
-                Cause::ImageNotFound,
-                format!("{reference} is an image id, and this host has no such image"),
-                "name an image that a registry has",
-            ));
-        };
-        let auth = clients.pull_auth(image)?;
+        let (image, platform) = (order.name()?, order.platform.as_deref());
+        log::info!("pulling {}", order.reference);
+        let auth = clients.pull_auth(&image)?;
         let began = clients.clock.monotonic();
-        let pull = ImagePull::start(clients.engine()?, image, auth.as_ref(), began)?;
-        Ok(Running { pull, began, logged_at: began, downloads: count_download(0), _permit: permit })
+        Ok(Running {
+            pull: ImagePull::start_for(clients.engine()?, &image, platform, auth.as_ref(), began)?,
+            began,
+            logged_at: began,
+            downloads: count_download(0),
+            spare_for_guess: None,
+            _permit: permit,
+        })
     }
 
-    fn poll(&mut self, clients: &Clients<'_>, reference: &str, stall: Duration) -> Resumable<()> {
+    fn poll(&mut self, cx: &Context<'_>, order: &PullOrder, stall: Duration) -> Resumable<()> {
+        let (clients, reference) = (cx.clients, order.reference.as_str());
         let (now, before) = (clients.clock.monotonic(), self.pull.progress());
         if count_download(0) != self.downloads {
             self.pull.note_other_progress(now);
         }
         let polled = self.pull.poll(now, stall, &clients.cancel);
-        if polled.map_err(|error| add_disk_details(clients, reference, error.into()))? {
+        if polled.map_err(|error| add_disk_details(cx, order, error.into()))? {
+            if let Some(aged) = &order.aged {
+                tag(clients, aged, reference)?;
+            }
             clients.note_pull(reference);
             log::info!("pulled {reference} in {:.1} s", (now - self.began).as_secs_f64());
             return Ok(());
         }
         let progress = self.pull.progress();
+        if self.spare_for_guess.take_if(|spare| progress.bytes_total > *spare).is_some() {
+            check_room(cx, order, Expected::ask(cx, order))?;
+        }
         self.downloads = count_download(progress.bytes.saturating_sub(before.bytes));
         if progress != before && now - self.logged_at >= LOG_EVERY {
             self.logged_at = now;
@@ -155,14 +151,6 @@ impl Running {
         }
         Err(Halt::keep_waiting(clients.clock, self.began, WaitReason::Pull))
     }
-}
-
-/// The id of the image that a reference names now.
-///
-/// # Errors
-/// Fails if the reference is not valid, or the engine does not answer.
-pub fn local_id(clients: &Clients<'_>, reference: &str) -> Result<Option<ImageId>, Problem> {
-    Ok(clients.engine()?.image(&parse(reference)?)?.map(|image| image.id))
 }
 
 fn describe_progress(progress: &PullProgress) -> String {

@@ -31,7 +31,7 @@ pub fn outgoing<'a>(
         };
         let stays = action.makes()
             && action.image.declared.as_ref().is_some_and(|declared| {
-                let fact = observation.observed.images.get(declared);
+                let fact = observation.observed.image_of(&action.key(), declared);
                 fact.is_some_and(|fact| fact.local_id.as_ref() == Some(id))
             });
         if !stays {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::build::take_builder;
-use super::pull::{local_id, parse};
+use super::local::{local_id, parse};
 use crate::config::Service;
 use crate::decide::plan::{Action, ContainerState, Desired, Lifetime};
 use crate::docker::engine::EngineError;

@@ -98,11 +98,12 @@ fn wanted_bases(
 ) -> BaseImages {
     let mut bases = BaseImages::new();
     for (name, own) in sources.bases_of(of) {
-        let Some(base) = images.get(own.unwrap_or(name)) else { continue };
+        let base = images.get(own.unwrap_or(name)).zip(sources.get_own(of));
+        let Some(base) = base.map(|(base, source)| base.seen_by(&source.key)) else { continue };
         let names = match (base.build.as_ref().filter(|_| own.is_some()), &base.registry) {
             (Some(build), _) if build.image_id.is_none() => BTreeSet::from([build.key.clone()]),
             (None, Registry::Newer) => base.meant.iter().cloned().collect(),
-            _ => names_here(base),
+            _ => names_here(&base),
         };
         bases.insert(name.clone(), names);
     }

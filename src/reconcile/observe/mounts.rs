@@ -72,7 +72,8 @@ pub fn add_image_volumes(
         for (name, service) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
             let Some(fact) = images.get_mut(&service.image) else { continue };
-            let Some(new_id) = &fact.local_id else { continue };
+            let new_id = fact.local_id.as_ref().filter(|_| fact.pinned_for(&key).is_none());
+            let Some(new_id) = new_id else { continue };
             let own = containers.iter().filter(|container| container.belongs_to(&key));
             let has_undeclared = own.clone().flat_map(|c| &c.mounts).any(|mount| {
                 matches!(mount.source, MountSource::Anonymous(_))

@@ -8,7 +8,7 @@ use crate::config::{Config, Service};
 use crate::docker::compose::Scope;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::images::pull::local_id;
+use crate::reconcile::images::local::local_id;
 use crate::reconcile::images::tags::tag;
 use crate::reconcile::model::{Model, variables};
 use crate::reconcile::resolve::env_command::env_of;

@@ -4,7 +4,7 @@ use super::lookup::{Candidate, Preflight};
 use crate::docker::engine::Platform;
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::images::pull::parse;
+use crate::reconcile::images::local::parse;
 use crate::reconcile::observe::Observation;
 use crate::sys;
 
@@ -38,7 +38,7 @@ pub(super) fn check_platform(
 ) -> Result<Option<Problem>, Problem> {
     let image = candidate.action.image.declared.as_deref().unwrap_or_default();
     // An explicit platform is trusted.
-    if candidate.declared["platform"].is_string() {
+    if candidate.stack.platform_of(candidate.declared).is_some() {
         return Ok(None);
     }
     let (Ok(reference), Some(info)) = (Reference::parse(image), preflight.clients.info()) else {

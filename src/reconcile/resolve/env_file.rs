@@ -9,6 +9,7 @@ use std::{fs, io};
 use super::secrets::of_env_file;
 use crate::docker::compose::TempFile;
 use crate::docker::dotenv::assignments;
+use crate::docker::engine::Platform;
 use crate::problem::{Cause, Problem, foreign};
 use crate::reconcile::clients::Clients;
 use crate::secrets;
@@ -96,6 +97,20 @@ impl Env {
             Env::Read(file) => String::from_utf8_lossy(&file.content),
             Env::None | Env::Lost => Cow::Borrowed(""),
         }
+    }
+
+    /// The value of `DOCKER_DEFAULT_PLATFORM` in this file, or else in the `.env` of a stack's
+    /// `folder`, which is among the `texts`. Compose leaves it out of the model.
+    pub(super) fn default_platform(
+        &self,
+        folder: &Path,
+        texts: &[(PathBuf, String)],
+    ) -> Option<String> {
+        let own = texts.iter().find(|(path, _)| *path == folder.join(".env"));
+        let mut all = assignments(own.map_or("", |(_, text)| text));
+        all.extend(assignments(&self.text()));
+        let last = all.into_iter().rfind(|it| it.key == "DOCKER_DEFAULT_PLATFORM")?;
+        Platform::parse(&last.value).map(|_| last.value)
     }
 
     /// The path of the file, if it was read.

@@ -29,17 +29,16 @@ pub(super) struct SkippedImages {
     pub in_backoff: UnavailableImages,
 }
 
-/// Finds the pulls and builds of `actions` whose back-off has not ended.
-pub(super) fn skipped_images(
+/// Finds those of the `images` to pull or build whose back-off has not ended.
+pub(super) fn skipped_images<'i>(
     scope: RunScope<'_>,
     record: &Record,
-    actions: &[Action],
+    images: impl Iterator<Item = &'i String>,
     observation: &Observation,
 ) -> SkippedImages {
     let mut in_backoff = UnavailableImages::new();
-    for action in actions.iter().filter(|action| action.pull && may_wait(scope)) {
-        if let Some(image) = &action.image.declared
-            && let Some(delay) = record.delays.find(DelayKey::Image(image))
+    for image in images.filter(|_| may_wait(scope)) {
+        if let Some(delay) = record.delays.find(DelayKey::Image(image))
             && let Some(problem) = delay.problem(&version_of(image, observation), scope.now())
             && !delay.awaits.is_some_and(|awaited| has_come(scope.cx.clients, image, awaited))
         {
@@ -223,14 +222,14 @@ fn build_of<'o>(image: &str, observation: &'o Observation) -> Option<&'o BuildFa
 /// Hash of the definition, files and image with which a compose service would run.
 fn target_hash(plan: &Plan, key: &ServiceKey) -> String {
     let Some(service) = plan.target.effective().service(key) else { return tried_hash(None, None) };
-    let image = plan.observation.observed.images.get(&service.image);
+    let image = plan.observation.observed.image_of(key, &service.image);
     let tried = Tried {
         definition: &service.definition,
         files: &service.files,
         env: service.env.as_deref(),
         replicas: service.replicas,
     };
-    tried_hash(Some(tried), image.and_then(|image| image.local_id.as_deref()))
+    tried_hash(Some(tried), image.as_ref().and_then(|image| image.local_id.as_deref()))
 }
 
 /// The parts of a compose service that decide whether another try can end differently.

@@ -41,8 +41,9 @@ impl Building {
         let mut wanted: Vec<Action> = plan.actions.iter().filter(|a| a.builds()).cloned().collect();
         let blocked = checks::bad_values(scope, plan, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
-        let in_backoff = backoff::skipped_images(scope, record, &wanted, &plan.observation).all;
         let references = wanted.iter().filter_map(|action| action.image.declared.as_ref());
+        let in_backoff =
+            backoff::skipped_images(scope, record, references.clone(), &plan.observation).all;
         let sources = Sources::of(&plan.target.stacks, scope.service);
         let ordered = sources.in_order(references.filter(|it| !in_backoff.contains_key(*it)));
         let is_due = |reference: &&String| {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::target::Target;
-use super::{backoff, denied};
+use super::{backoff, denied, orders};
 use crate::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
@@ -86,7 +86,7 @@ impl Checks {
         if !scope.is_preview() {
             report.add_error(missing_rollback_image(plan));
         }
-        report.add_error(plan.unavailable.values().chain(impossible.values()).next().cloned());
+        report.add_error(plan.blocking_image().or(impossible.values().next()).cloned());
         let refused = refuses(&plan.actions, &target.stacks, &target.desired, observation);
         let moving = target.moving();
         // The files of a stack that leaves go with its containers, not before them.
@@ -148,6 +148,7 @@ pub(super) fn impossible(
         impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
         impossible.extend(denied::blocked(scope, plan, &forward));
     }
+    impossible.extend(orders::without_helpers(scope, plan, actions));
     impossible.extend(bad_values(scope, plan, actions)?);
     Ok(impossible)
 }

@@ -67,7 +67,8 @@ impl<'a> Comparison<'a> {
             goal(stacks, desired, &self.observation.record, action, &Unmoved::default())
         });
         let goal = planned.or_else(|| Some(self.record.attempt(key)?.goal.clone()))?;
-        let image = self.observation.observed.images.get(&declared.image);
+        let image = self.observation.observed.image_of(key, &declared.image);
+        let image = image.as_deref();
         Some(ServiceRecord {
             image_id: image.and_then(|image| image.local_id.clone()).unwrap_or_default(),
             image_digests: image.map(|image| image.digests.clone()).unwrap_or_default(),

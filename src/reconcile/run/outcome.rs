@@ -4,6 +4,7 @@ use super::applied::Applied;
 use super::checks::{self, Checks};
 use super::plan::Plan;
 use super::scope::RunScope;
+use super::skipped_updates::awaits_age;
 use super::target::Target;
 use super::withheld::{command, not_rolled_back};
 use super::{evidence, soak, waits};
@@ -34,6 +35,7 @@ pub(super) fn find_error(
     report.add_error(waits::problem(scope.name(), plan.target.waits()));
     report.add_error(applied.lease_refusal.clone());
     report.add_error(checks::denied_privileges(&plan.target, record, &plan.actions));
+    report.add_error(plan.open_pull().cloned());
     Ok(())
 }
 
@@ -83,7 +85,7 @@ pub(super) fn result(
         || applied.verdicts.values().any(|verdict| *verdict == Verdict::Starting)
     {
         Outcome::Unverified
-    } else if has(Reason::Deferred) {
+    } else if has(Reason::Deferred) || applied.tried.is_empty() && awaits_age(plan) {
         Outcome::Deferred
     } else if applied.tried.is_empty() && has(Reason::Observed) {
         Outcome::Observed

@@ -106,6 +106,23 @@ impl Plan {
         self.unavailable.get(action.image.declared.as_ref().filter(|_| action.pull)?)
     }
 
+    /// The first problem of an image for which an action has to wait.
+    pub fn blocking_image(&self) -> Option<&Problem> {
+        let is_needed = |image: &String| {
+            !self.target.unpulled.contains(image)
+                || self
+                    .actions
+                    .iter()
+                    .any(|it| it.pull && it.image.declared.as_ref() == Some(image))
+        };
+        self.unavailable.iter().find(|(image, _)| is_needed(image)).map(|(_, problem)| problem)
+    }
+
+    /// The first problem of an update that the run goes ahead without.
+    pub fn open_pull(&self) -> Option<&Problem> {
+        self.target.unpulled.iter().find_map(|image| self.unavailable.get(image))
+    }
+
     /// Returns true if a container of the compose service was running at the latest observation.
     pub fn is_running(&self, key: &ServiceKey) -> bool {
         self.observation.containers_of(key).any(|container| container.state == State::Running)

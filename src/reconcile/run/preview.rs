@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{backoff, handover, pause, probation, summary, todo};
+use super::{backoff, handover, orders, pause, probation, skipped_updates, summary, todo};
 use crate::config::Service;
 use crate::config::risks::MOUNT_LESS;
 use crate::decide::plan::{ServiceKey, Step};
@@ -73,10 +73,15 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     let mut plan = Plan::new(scope, target, observation, &record)?;
 
     let for_partner = cx.previews_partner.get();
-    let skipped = backoff::skipped_images(scope, &record, &plan.actions, &plan.observation);
-    plan.unavailable = failing_pulls(cx, &plan.actions, !for_partner);
+    let orders = orders::of(scope, &plan, &plan.actions);
+    let builds = plan.actions.iter().filter(|it| it.builds()).flat_map(|it| &it.image.declared);
+    let images = orders.iter().map(|order| &order.reference).chain(builds);
+    let skipped = backoff::skipped_images(scope, &record, images, &plan.observation);
+    plan.unavailable = failing_pulls(cx, &orders, !for_partner);
     plan.unavailable.extend(skipped.all);
+    plan.unavailable.extend(orders::clashing(scope, &plan, &orders));
     plan.not_requested = skipped.in_backoff;
+    skipped_updates::go_ahead(scope, &mut plan, &record, &[])?;
     checks::fall_back_where_down(scope, &mut plan, &record, &[], &mut report)?;
     plan.actions.retain(|action| for_partner || cx.shared_projects.is_first_to_remove(action));
 
@@ -93,6 +98,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         report.error = Scripts::new(cx, service, &record.commit).unusable();
     }
     report.add_error(checks::denied_privileges(&plan.target, &record, &plan.actions));
+    report.add_error(plan.open_pull().cloned());
     if !for_partner {
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
@@ -102,6 +108,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     report.actions.clone_from(&plan.actions);
     if !for_partner {
         summary::mark_unbuilt(&plan, &mut report);
+        skipped_updates::mark(scope, &plan, &mut report);
     }
     Ok((report, plan.target.effective_stacks().list.clone()))
 }

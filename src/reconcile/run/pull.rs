@@ -5,12 +5,13 @@ use super::change::Applying;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{backoff, checks, lease};
+use super::{backoff, checks, lease, orders, skipped_updates};
 use crate::decide::plan::{Action, Fetch};
 use crate::docker::engine::Image;
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::networks;
+use crate::reconcile::images::order::PullOrders;
 use crate::reconcile::images::prune::{ImagesBeforePull, prune};
 use crate::reconcile::images::pull::Pulls;
 use crate::reconcile::preflight::handover_order::new_data;
@@ -24,8 +25,10 @@ use crate::state::Record;
 /// The state of the pull step.
 #[derive(Default)]
 pub(super) struct Pulling {
-    /// The actions that need a pull; none before the step begins.
+    /// The actions that need their own image pulled.
     wanted: Vec<Action>,
+    /// All pulls; none before the step begins.
+    orders: PullOrders,
     /// The starts that come first, until they are verified.
     early: Option<Applying>,
     pulls: Option<(Pulls, ImagesBeforePull)>,
@@ -46,24 +49,26 @@ impl Pulling {
         applied: &mut Applied,
         report: &mut ServiceReport,
     ) -> Resumable<()> {
-        if self.wanted.is_empty() {
+        if self.orders.is_empty() {
             *self = Pulling::select(scope, plan, record)?;
         }
         if let Some(early) = &mut self.early {
             early.advance(scope, plan, record, applied, report)?;
             self.early = None;
         }
-        if !self.wanted.is_empty() {
+        if !self.orders.is_empty() {
             let (pulls, images_before) = self.pulls.get_or_insert_with(|| {
                 let images_before = ImagesBeforePull::list(scope.cx.clients, scope.service);
-                let skipped =
-                    backoff::skipped_images(scope, record, &self.wanted, &plan.observation);
+                let images = self.orders.iter().map(|order| &order.reference);
+                let mut skipped = backoff::skipped_images(scope, record, images, &plan.observation);
+                skipped.all.extend(orders::clashing(scope, plan, &self.orders));
                 plan.not_requested.extend(skipped.in_backoff);
-                (Pulls::new(&self.wanted, skipped.all), images_before)
+                (Pulls::new(self.orders.clone(), skipped.all), images_before)
             });
             plan.unavailable.extend(pulls.advance(scope.cx, scope.service.timeouts.pull)?);
             replan(scope, plan, record, applied, &self.wanted, images_before)?;
         }
+        skipped_updates::go_ahead(scope, plan, record, &applied.tried)?;
         // Such a build has become due since the build step.
         for action in plan.actions.iter().filter(|action| action.builds()) {
             let message = format!("the image of {} is not built yet", action.compose_service);
@@ -85,17 +90,20 @@ impl Pulling {
     }
 
     fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Pulling, Problem> {
-        let mut wanted: Vec<Action> = plan.actions.iter().filter(|a| a.pulls()).cloned().collect();
+        let mut wanted = plan.actions.clone();
+        wanted.retain(|it| !orders::of(scope, plan, std::slice::from_ref(it)).is_empty());
         let blocked = checks::bad_values(scope, plan, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
-        if wanted.is_empty() {
+        let orders = orders::of(scope, plan, &wanted);
+        wanted.retain(Action::pulls);
+        if orders.is_empty() {
             return Ok(Pulling::default());
         }
         let unmoved = plan.target.unmoved(scope)?;
         let actions = early_starts(scope, plan, record, &unmoved)?;
         let todo = Todo { actions, unmoved, turns: Vec::new() };
         let early = (!todo.actions.is_empty()).then(|| Applying::new(todo));
-        Ok(Pulling { wanted, early, pulls: None })
+        Ok(Pulling { wanted, orders, early, pulls: None })
     }
 }
 
@@ -115,6 +123,7 @@ fn replan(
     plan.gate(scope).forget_consent();
     plan.target.recheck_window(scope, record)?;
     plan.observe_again(scope, record)?;
+    refuse_other_platforms(plan, wanted);
     images_before.record_pulled(&mut record.images, wanted, &plan.unavailable, &plan.observation);
     prune(cx, service, record, &plan.observation);
     if let Err(problem) = record.store() {
@@ -123,6 +132,18 @@ fn replan(
     }
     plan.actions = replanned(&plan.actions, plan.decide(scope)?, &plan.unavailable, &applied.tried);
     Ok(())
+}
+
+/// Counts a pull as failed if it has left the tag with an image for another platform.
+fn refuse_other_platforms(plan: &mut Plan, wanted: &[Action]) {
+    let orders: Vec<_> = wanted.iter().filter_map(|action| orders::own(plan, action)).collect();
+    for order in orders {
+        let fact = plan.observation.observed.images.get(&order.reference);
+        if fact.is_some_and(|fact| fact.lacks.contains(&order.platform)) {
+            let why = "the image is made for another one";
+            plan.unavailable.entry(order.reference.clone()).or_insert(order.other_platform(why));
+        }
+    }
 }
 
 /// Selects the starts that need not wait for the pulls.
@@ -189,6 +210,7 @@ pub(super) fn record_pull_time(
 ) -> Result<Option<Image>, Problem> {
     let Ok(reference) = Reference::parse(name) else { return Ok(None) };
     let Some(local) = scope.cx.clients.engine()?.image(&reference)? else { return Ok(None) };
+    record.images.from_registry.extend(local.unproven_digest().map(|_| local.id.0.clone()));
     let remote = plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
     let withheld = remote.filter(|digest| !local.repo_digests.contains(digest));
     if withheld.is_some() {

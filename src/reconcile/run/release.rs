@@ -40,7 +40,8 @@ pub(super) fn store(
         observation,
         commit: &scope.cx.target.id,
         arrived: target.fallback.is_none()
-            && report.error.is_none()
+            && (report.error.is_none()
+                || plan.blocking_image().is_none() && report.error.as_ref() == plan.open_pull())
             && applied.open.is_empty()
             && unmoved.0.is_empty()
             && !actions.iter().any(|a| a.reason.keeps_commit()),

@@ -7,7 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::config::Service;
-use crate::decide::plan::Action;
+use crate::decide::plan::{Action, Observed};
+use crate::docker::reference::Reference;
 use crate::git::{EntryKind, Unsupported};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::context::Context;
@@ -41,12 +42,18 @@ impl<'a> Scripts<'a> {
     ///
     /// # Errors
     /// Fails if renew is asked to stop.
-    pub fn before(&self, stacks: &Stacks, actions: &[Action]) -> Result<Option<Problem>, Problem> {
+    pub fn before(
+        &self,
+        stacks: &Stacks,
+        actions: &[Action],
+        observed: &Observed,
+    ) -> Result<Option<Problem>, Problem> {
         if let Some(problem) = self.forbidden() {
             return Ok(Some(problem));
         }
         let Some(path) = &self.service.pre_script else { return Ok(None) };
-        let env = self.env("pre_script", actions);
+        let mut env = self.env("pre_script", actions);
+        env.push(("RENEW_IMAGES", new_images(actions, observed).into()));
         match self.run("pre_script", path, env, stacks) {
             Ok(()) => Ok(None),
             Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
@@ -224,6 +231,21 @@ impl<'a> Scripts<'a> {
     fn label(&self, path: &Path) -> String {
         format!("{} of commit {}", path.display(), short(&self.cx.target.id))
     }
+}
+
+/// A line `PROJECT SERVICE NAME@DIGEST` for each action that brings another image from a registry.
+fn new_images(actions: &[Action], observed: &Observed) -> String {
+    let line = |action: &Action| {
+        let reference = action.image.declared.as_ref().filter(|_| action.makes())?;
+        let image = observed.image_of(&action.key(), reference)?;
+        let name = Reference::parse(reference).ok()?.named()?.familiar_name();
+        let mut digests = image.meant.iter().chain(&image.digests);
+        let digest = digests
+            .find(|it| image.digests.contains(*it) && it.split('@').next() == Some(&name))?;
+        (image.local_id != action.image.running && image.build.is_none())
+            .then(|| format!("{} {} {digest}\n", action.project, action.compose_service))
+    };
+    actions.iter().filter_map(line).collect()
 }
 
 /// Writes a file that its owner, and nobody else, may run.

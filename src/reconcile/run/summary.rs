@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{lease, own_url, sealed_env, todo};
+use super::{lease, own_url, sealed_env, skipped_updates, todo};
 use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
@@ -100,6 +100,7 @@ pub(super) fn finish(
     report.actions.clone_from(&plan.actions);
     todo::mark_blocked(&mut report.actions, &applied.blocked);
     mark_unbuilt(plan, report);
+    skipped_updates::mark(scope, plan, report);
     report.tried.clone_from(&applied.tried);
     report.evidence.extend_from_slice(&applied.evidence);
     Ok(())
@@ -115,8 +116,10 @@ pub(super) fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
 pub(super) fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     let mut remarks = Remarks::default();
     for (name, image) in &plan.observation.observed.images {
+        // In the containerd store the request for the image's own digest may be the one that failed.
+        let mut asked = [name].into_iter().chain(&image.digests);
         if matches!(image.registry, Registry::Unknown(_))
-            && let Some(failure) = scope.cx.clients.lookup_failure(name)
+            && let Some(failure) = asked.find_map(|it| scope.cx.clients.lookup_failure(it))
         {
             remarks.unasked.push((name.clone(), failure));
         }

@@ -4,6 +4,7 @@
 mod held_images;
 mod missing_file;
 mod suspended;
+mod unpulled;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +41,8 @@ pub struct Target {
     pub(super) down_and_blocked: BTreeSet<ServiceKey>,
     /// Compose services that wait for a tool to start a container, each with that event.
     awaiting_tools: BTreeMap<ServiceKey, String>,
+    /// The references whose moved tags could not be pulled, and that the run goes ahead without.
+    pub(super) unpulled: BTreeSet<String>,
     /// Mounts of renew's own directories.
     pub(super) exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
@@ -89,6 +92,7 @@ impl Target {
             fallback: None,
             down_and_blocked: BTreeSet::new(),
             awaiting_tools: BTreeMap::new(),
+            unpulled: BTreeSet::new(),
             clock_problem,
             held: HeldFiles::default(),
             deferred_until: None,
@@ -122,7 +126,8 @@ impl Target {
         let RunScope { cx, service, .. } = scope;
         let fallback = self.fallback.as_ref().map(|fallback| (&fallback.desired, &fallback.held));
         let held_before = self.held_images();
-        let observation = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
+        let mut observation = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
+        unpulled::keep_images(scope, &self.desired, &self.unpulled, &mut observation)?;
         let has_undeclared = observation.containers.iter().any(|container| {
             let declared = self.desired.known_services.get(&container.project);
             declared.is_some_and(|names| !names.contains(&container.compose_service))
@@ -253,9 +258,11 @@ impl Target {
                     return Ok(past.image.clone());
                 }
                 // A run pulls before it is refused a slot, so the tag may name a bad image by now.
-                // The same holds for an image that is refused once it is here.
-                let may_have_pulled =
-                    scope.service.lease.is_some() || !self.down_and_blocked.is_empty();
+                // The same holds for an image that is refused once it is here, or is too new.
+                let may_have_pulled = scope.service.lease.is_some()
+                    || !self.down_and_blocked.is_empty()
+                    || record.images.tags.contains_key(&past.image)
+                    || !scope.service.policy.planner.image_min_age.is_zero();
                 if wait.restores() || may_have_pulled {
                     return recorded_image(scope.cx.clients, past);
                 }

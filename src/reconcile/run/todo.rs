@@ -84,7 +84,7 @@ pub(super) fn ask_pre_script(
         return Ok(());
     }
     let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
-    applied.objection = scripts.before(&target.stacks, &actions)?;
+    applied.objection = scripts.before(&target.stacks, &actions, &observation.observed)?;
     applied.script_agreed = applied.objection.is_none() && scope.service.pre_script.is_some();
     Ok(())
 }

@@ -70,7 +70,9 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
     };
     for (name, value) in model.services() {
         let fetch = policy::fetch(service, name, value);
-        let policy = Policy { fetch, ..policy::for_compose_service(service, name, changes) };
+        let platform = stack.platform_of(value).map(str::to_owned);
+        let configured = policy::for_compose_service(service, name, changes);
+        let policy = Policy { fetch, platform, ..configured };
         let mut declared = model.desired(name, value, policy, sources, top);
         declared.env.clone_from(&stack.resolved.env_sha256);
         for source in model.host_sources(value) {

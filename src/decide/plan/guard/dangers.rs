@@ -38,7 +38,8 @@ fn moved_mounts(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
     for container in in_project.filter(|c| c.state != ContainerState::Absent) {
         let name = &container.compose_service;
         let Some(service) = stack.services.get(name) else { continue };
-        let image = observed.images.get(&service.image).and_then(|image| image.volumes.as_ref());
+        let image = observed.image_of(&container.key(), &service.image);
+        let image = image.as_ref().and_then(|image| image.volumes.as_ref());
         for mount in &container.mounts {
             let Some((from, to)) = moved(mount, &service.mounts, image) else { continue };
             let fingerprint =

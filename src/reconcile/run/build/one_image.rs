@@ -9,8 +9,10 @@ use crate::docker::reference::listed;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::build::{Build, OwnBases, take_builder};
+use crate::reconcile::images::local::local_id;
+use crate::reconcile::images::order::{PullOrder, PullOrders};
 use crate::reconcile::images::prune::ImagesBeforePull;
-use crate::reconcile::images::pull::{Pulls, local_id};
+use crate::reconcile::images::pull::Pulls;
 use crate::reconcile::images::tags::{as_tag, name_publicly, private_name, tag};
 use crate::reconcile::observe::builds::names_here;
 use crate::reconcile::run::plan::Plan;
@@ -64,7 +66,7 @@ impl Phase {
                     let desired = &order.plan.target.desired;
                     not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
                     order.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
-                    let pulls = Pulls::of(order.bases_to_pull(), UnavailableImages::new());
+                    let pulls = Pulls::new(order.base_pulls(), UnavailableImages::new());
                     Phase::Pulling(pulls, ImagesBeforePull::list(cx.clients, service))
                 }
                 Phase::Pulling(pulls, before) => {
@@ -106,11 +108,22 @@ impl Order<'_> {
     }
 
     /// The base images that are missing, or whose tags have moved.
-    fn bases_to_pull(&self) -> BTreeSet<&String> {
-        let bases = self.sources.bases_of(self.reference).into_iter();
-        let is_old = |base: &ImageFact| base.local_id.is_none() || base.registry == Registry::Newer;
-        let old = bases.filter(|(name, own)| own.is_none() && self.fact(name).is_some_and(is_old));
-        old.map(|(name, _)| name).collect()
+    fn base_pulls(&self) -> PullOrders {
+        let mut orders = PullOrders::new();
+        let Some(Source { key, .. }) = self.sources.get_own(self.reference) else { return orders };
+        let Some(service) = self.plan.target.desired.service(key) else { return orders };
+        for (name, _) in
+            self.sources.bases_of(self.reference).into_iter().filter(|it| it.1.is_none())
+        {
+            if let Some(base) = self.plan.observation.observed.image_of(key, name)
+                && (base.local_id.is_none() || base.registry == Registry::Newer)
+            {
+                // The platform of a base is the Dockerfile's choice.
+                let order = PullOrder::new(name, &service.policy, Some(&base));
+                orders.insert(PullOrder { platform: None, ..order });
+            }
+        }
+        orders
     }
 
     /// Finds the base images as they are after their pulls and builds, and records the pulls.
@@ -120,7 +133,7 @@ impl Order<'_> {
         before: &ImagesBeforePull,
         record: &mut LockedRecord<'_>,
     ) -> Result<BaseImages, Problem> {
-        let (mut bases, pulled) = (BaseImages::new(), self.bases_to_pull());
+        let (mut bases, pulled) = (BaseImages::new(), self.base_pulls());
         for (name, own) in self.sources.bases_of(self.reference) {
             let fact = self.fact(own.unwrap_or(name));
             let names = match (own.and_then(|own| self.earlier.get(own)), failed.get(name)) {
@@ -134,7 +147,7 @@ impl Order<'_> {
                         format!("{} needs its base image: {}", self.reference, problem.message);
                     return Err(problem.clone().with_message(message));
                 }
-                (None, None) if pulled.contains(name) => {
+                (None, None) if pulled.iter().any(|order| order.reference == *name) => {
                     let image =
                         record_pull_time(self.scope, self.plan, record, name, Fetch::Follow)?;
                     let Some(image) = image else { continue };

@@ -1,0 +1,62 @@
+//! Questions about the images that this host has. Changes nothing.
+
+use crate::docker::engine::{ImageId, Platform};
+use crate::docker::reference::Reference;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::state::ServiceRecord;
+
+/// Parses the `image` of a compose service.
+///
+/// # Errors
+/// `image_reference`.
+pub fn parse(reference: &str) -> Result<Reference, Problem> {
+    Reference::parse(reference).map_err(|cause| {
+        Problem::setup(
+            Cause::ImageReference,
+            format!("`image: {reference}` names no image: {cause}"),
+            "correct it in the compose file, or set the variable that is missing in it",
+        )
+    })
+}
+
+/// The id of the image that a reference names now.
+///
+/// # Errors
+/// Fails if the reference is not valid, or the engine does not answer.
+pub fn local_id(clients: &Clients<'_>, reference: &str) -> Result<Option<ImageId>, Problem> {
+    Ok(clients.engine()?.image(&parse(reference)?)?.map(|image| image.id))
+}
+
+/// Returns true if a local image is made for the `platform` of a compose service. Without one any
+/// image will do, unless the compose service had one in the `past`.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn suits(
+    clients: &Clients<'_>,
+    id: &str,
+    platform: Option<&str>,
+    past: Option<&ServiceRecord>,
+) -> Result<bool, Problem> {
+    let wanted = match platform {
+        Some(text) => Platform::parse(text),
+        None => past.and_then(platform_of).and_then(|_| Some(clients.info()?.platform.clone())),
+    };
+    let Some(wanted) = wanted else { return Ok(true) };
+    Ok(clients.engine()?.platforms(&ImageId(id.to_owned()))?.iter().any(|it| wanted.accepts(it)))
+}
+
+/// Returns true if this host has the image with this id.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn is_here(clients: &Clients<'_>, id: &str) -> Result<bool, Problem> {
+    let Ok(id) = Reference::parse(id) else { return Ok(false) };
+    Ok(clients.observed_image(&id)?.is_some())
+}
+
+/// The `platform:` of a recorded compose service.
+pub fn platform_of(past: &ServiceRecord) -> Option<&str> {
+    past.definition["service"]["platform"].as_str()
+}

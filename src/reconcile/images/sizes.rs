@@ -1,0 +1,85 @@
+//! The download size of a pull. Docker Hub counts each download of a manifest as a pull, so every
+//! manifest is downloaded once.
+
+use super::order::PullOrder;
+use crate::docker::engine::Platform;
+use crate::docker::reference::{Named, Reference};
+use crate::docker::registry::{ImageManifest, RegistryError};
+use crate::reconcile::clients::NEIGHBOURS_MAX;
+use crate::reconcile::context::Context;
+use crate::state::manifests;
+
+/// The sizes of one image.
+pub(super) struct Sizes<'a> {
+    cx: &'a Context<'a>,
+    reference: &'a str,
+    /// The image by its digest.
+    image: Named,
+    platform: Platform,
+}
+
+impl<'a> Sizes<'a> {
+    /// Finds the digest of an order, which is free of charge. `None` if the registry does not tell.
+    pub fn of(cx: &'a Context<'a>, order: &'a PullOrder) -> Option<Sizes<'a>> {
+        let name = order.name().ok()?;
+        let image = match name.digest() {
+            Some(_) => name,
+            None => name.at(&cx.clients.registry().digest(&name).ok()?),
+        };
+        let platform = order.platform.as_deref().and_then(Platform::parse);
+        let platform = platform.or_else(|| Some(cx.clients.info()?.platform.clone()))?;
+        Some(Sizes { cx, reference: &order.reference, image, platform })
+    }
+
+    /// The size of the whole image, if that takes no download.
+    pub fn known(&self) -> Option<u64> {
+        Some(self.kept(&self.image)?.bytes_beside(&[]))
+    }
+
+    /// The size on disk of the image that has the tag now. Another tag may name quite another
+    /// flavour, so its image stands in only where a question is known to count as a pull.
+    pub fn of_predecessor(&self) -> Option<u64> {
+        let engine = self.cx.clients.engine().ok()?;
+        match engine.image(&Reference::parse(self.reference).ok()?).ok()? {
+            Some(image) => Some(image.size),
+            None if self.image.registry() == "docker.io" => engine.largest_of(&self.image).ok()?,
+            None => None,
+        }
+    }
+
+    /// The size of the whole image. The clients remember it for the report of the pass.
+    pub fn whole(&self) -> Option<u64> {
+        let size = self.manifest(&self.image).map(|manifest| manifest.bytes_beside(&[]));
+        let bytes = size.as_ref().ok().copied();
+        self.cx.clients.sizes.borrow_mut().insert(self.reference.to_owned(), size);
+        bytes
+    }
+
+    /// The size without the layers of local images of the same repository.
+    pub fn missing(&self) -> Option<u64> {
+        let here = self.cx.clients.engine().ok()?.digests_of(&self.image).ok()?;
+        let here = here.iter().take(NEIGHBOURS_MAX).filter_map(|local| self.manifest(local).ok());
+        Some(self.manifest(&self.image).ok()?.bytes_beside(&here.collect::<Vec<_>>()))
+    }
+
+    fn manifest(&self, image: &Named) -> Result<ImageManifest, RegistryError> {
+        if let Some(kept) = self.kept(image) {
+            return Ok(kept);
+        }
+        let manifest = self.cx.clients.registry().image(image, &self.platform)?;
+        // A plan writes nothing.
+        if self.cx.worktree.repository.is_some() {
+            manifests::keep(&self.cx.state, &self.key(image), &manifest);
+        }
+        Ok(manifest)
+    }
+
+    fn kept(&self, image: &Named) -> Option<ImageManifest> {
+        manifests::find(&self.cx.state, &self.key(image))
+    }
+
+    fn key(&self, image: &Named) -> String {
+        let Platform { os, architecture, variant } = &self.platform;
+        format!("{} {os}/{architecture}/{}", image.target(), variant.as_deref().unwrap_or_default())
+    }
+}

@@ -1,0 +1,209 @@
+//! Finds the local image of each reference, and compares it with the registry and with the platform
+//! that it is wanted for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::aging::Aging;
+use super::origin::{self, Origin};
+use crate::config::{ImageCheck, Service};
+use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
+use crate::docker::digest::Digest;
+use crate::docker::engine::{Container, Image};
+use crate::docker::reference::{Named, Reference};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::images::local::{is_here, platform_of, suits};
+use crate::state::Record;
+
+/// The look at the images of one service.
+pub(super) struct ImageSurvey<'a> {
+    pub clients: &'a Clients<'a>,
+    pub service: &'a Service,
+    pub aging: &'a Aging<'a>,
+    pub containers: &'a [Container],
+}
+
+impl ImageSurvey<'_> {
+    /// The local and the registry state of every image that `desired` declares, and of the `bases`.
+    pub fn facts(
+        &self,
+        desired: &Desired,
+        bases: &BTreeMap<&str, ImageCheck>,
+        record: &Record,
+    ) -> Result<BTreeMap<String, ImageFact>, Problem> {
+        let ImageSurvey { clients, service, aging, containers } = *self;
+        let mut wanted: BTreeMap<&str, bool> = BTreeMap::new();
+        let now = clients.clock.now();
+        for declared in desired.stacks.iter().flat_map(|stack| stack.services.values()) {
+            let due = match declared.policy.fetch {
+                Fetch::Follow => true,
+                Fetch::Every(period) => record.images.is_due(&declared.image, period, now),
+                Fetch::Missing | Fetch::Never => false,
+            };
+            *wanted.entry(&declared.image).or_default() |= due && !declared.build;
+        }
+        // A compose service that runs a base image decides if its tag may move.
+        for (name, check) in bases {
+            wanted.entry(name).or_insert(*check == ImageCheck::Registry);
+        }
+        // An invalid reference counts as a missing image. The action that needs it reports it.
+        let parsed = wanted.keys().filter_map(|name| Some((*name, Reference::parse(name).ok()?)));
+        let parsed: BTreeMap<&str, Reference> = parsed.collect();
+        let local = local_images(clients, parsed.values().cloned().collect())?;
+        let mut facts = BTreeMap::new();
+        for (name, is_due) in wanted {
+            let reference = parsed.get(name);
+            let image = reference.and_then(|r| local.get(r)).and_then(Option::as_ref);
+            let users = || containers_declaring(name, desired, containers);
+            let mut fact = ImageFact::default();
+            if let Some(image) = image {
+                fact.local_id = Some(image.id.0.clone());
+                fact.aliases = aliases(clients, image, users())?;
+                fact.digests = image.repo_digests.iter().cloned().collect();
+            }
+            // The digest of a missing image matters only if it could be a quarantined one, or a base.
+            let ask = is_due
+                && (image.is_some() || !record.quarantine.is_empty() || bases.contains_key(name));
+            if let Some(named) =
+                reference.filter(|it| ask && it.is_moving()).and_then(Reference::named)
+            {
+                // An image that waits for a lease slot may have failed elsewhere and been replaced.
+                let is_waiting = service.lease.is_some()
+                    && users().any(|it| image.is_some_and(|image| image.id != it.image_id));
+                let mut age_max =
+                    if is_waiting { Duration::ZERO } else { service.image_check_every };
+                if let Some(at) = aging.wait_ended_at(name, record, now) {
+                    age_max = age_max.min((now - at).to_std().unwrap_or_default());
+                    clients.fallback.not_before.borrow_mut().insert(named.clone(), at);
+                }
+                compare_with_registry(clients, (named, image), age_max, record, &mut fact);
+            }
+            // A digest that an earlier pull did not deliver is not available to this engine.
+            if let (Some(here), Some(meant), Registry::Newer) =
+                (&fact.local_id, &fact.meant, &fact.registry)
+                && record.images.is_withheld(name, meant, here, now)
+            {
+                fact.registry = Registry::Same;
+            }
+            facts.insert(name.to_owned(), fact);
+        }
+        Ok(facts)
+    }
+}
+
+fn local_images(
+    clients: &Clients<'_>,
+    references: Vec<Reference>,
+) -> Result<BTreeMap<Reference, Option<Image>>, Problem> {
+    // A listing makes the engine go through all its images, which pays only for several at once.
+    if references.len() > 1 && clients.round.engine_look().is_none() {
+        return Ok(clients.engine()?.images(&references)?);
+    }
+    references.into_iter().map(|it| clients.observed_image(&it).map(|image| (it, image))).collect()
+}
+
+/// The containers of the compose services that declare an image.
+fn containers_declaring<'c>(
+    image: &'c str,
+    desired: &'c Desired,
+    containers: &'c [Container],
+) -> impl Iterator<Item = &'c Container> {
+    containers.iter().filter(move |container| {
+        let stacks = desired.stacks.iter().filter(|stack| stack.project == container.project);
+        let mut services =
+            stacks.filter_map(|stack| stack.services.get(&container.compose_service));
+        services.any(|service| service.image == image)
+    })
+}
+
+/// Other image ids of containers that were created from one of the manifests of `image`.
+/// Makes no request if all ids equal that of `image`.
+fn aliases<'c>(
+    clients: &Clients<'_>,
+    image: &Image,
+    containers: impl Iterator<Item = &'c Container>,
+) -> Result<BTreeSet<String>, Problem> {
+    let others: Vec<(&Container, &Digest)> = containers
+        .filter(|container| container.image_id != image.id)
+        .filter_map(|container| Some((container, container.image_manifest_digest.as_ref()?)))
+        .collect();
+    if others.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let manifests = clients.engine()?.manifests(&image.id)?;
+    let same = others.into_iter().filter(|(_, digest)| manifests.contains(digest));
+    Ok(same.map(|(container, _)| container.image_id.0.clone()).collect())
+}
+
+/// Enters into `fact` how a moving tag compares with its registry, and the digest that it has
+/// there. An image that was built or loaded here follows no registry, and has no digests.
+fn compare_with_registry(
+    clients: &Clients<'_>,
+    (tag, image): (&Named, Option<&Image>),
+    age_max: Duration,
+    record: &Record,
+    fact: &mut ImageFact,
+) {
+    if image.is_some_and(|image| image.repo_digests.is_empty()) || clients.take_just_pulled(tag) {
+        return;
+    }
+    let answer = clients.registry_digest(tag, fact.local_id.as_deref(), age_max);
+    let name = tag.familiar_name();
+    let is_same = image.zip(answer.as_ref().ok()).is_some_and(|(it, to)| it.has_digest(&name, to));
+    let origin = match image.filter(|_| !is_same) {
+        Some(image) => origin::of(clients, (tag, image), &answer, age_max, &record.images),
+        None => Origin::Registry,
+    };
+    match (origin, answer) {
+        (Origin::ThisHost, _) => fact.digests.clear(),
+        (Origin::Unknown(failure), _) | (Origin::Registry, Err(failure)) => {
+            fact.registry = Registry::Unknown(failure.why);
+        }
+        (Origin::Registry, Ok(digest)) => {
+            fact.registry = if is_same { Registry::Same } else { Registry::Newer };
+            fact.meant = Some(format!("{name}@{digest}"));
+        }
+    }
+}
+
+/// Notes the platforms that compose services want and their local images are not made for. Makes
+/// no request for one that has run its image with the same `platform`.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn find_lacking_platforms(
+    clients: &Clients<'_>,
+    desired: &Desired,
+    record: &Record,
+    images: &mut BTreeMap<String, ImageFact>,
+) -> Result<(), Problem> {
+    for stack in &desired.stacks {
+        for (name, declared) in stack.services.iter().filter(|(_, it)| !it.build) {
+            let Some(fact) = images.get_mut(&declared.image) else { continue };
+            let Some(id) = fact.local_id.clone() else { continue };
+            let key = ServiceKey::new(&stack.project, name);
+            let (platform, past) = (declared.policy.platform.as_deref(), record.service(&key));
+            if let Some(past) = past.filter(|past| platform_of(past) == platform) {
+                if past.image_id == id {
+                    continue;
+                }
+                // The same index under another id: somebody has pulled it for another platform.
+                if !past.image_digests.is_disjoint(&fact.digests)
+                    && is_here(clients, &past.image_id)?
+                {
+                    let kept = KeptImage { id: past.image_id.clone(), until: KeptUntil::Pulled };
+                    fact.keep(key, kept);
+                    continue;
+                }
+            }
+            // A change of the platform that failed has left its image under the tag.
+            let failed = record.last_quarantine(&key).map(|entry| &entry.target);
+            let failed = failed.filter(|it| it.image_id == id && platform_of(it).is_some());
+            if !suits(clients, &id, platform, failed.or(past))? {
+                fact.lacks.insert(declared.policy.platform.clone());
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,40 @@
+//! Leaves moved tags out of an observation if the run does not pull them. Changes nothing.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::{Desired, KeptImage, KeptUntil, Registry, ServiceKey};
+use crate::problem::Problem;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::aging::present_image;
+use crate::reconcile::run::scope::RunScope;
+
+/// Has the compose services of the `unpulled` references keep their images. A rollback does so for
+/// all references: a newer image in a registry must not lift the quarantine that it goes by.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn keep_images(
+    scope: RunScope<'_>,
+    desired: &Desired,
+    unpulled: &BTreeSet<String>,
+    observation: &mut Observation,
+) -> Result<(), Problem> {
+    let Observation { observed, record, .. } = observation;
+    for stack in &desired.stacks {
+        for (name, declared) in &stack.services {
+            let key = ServiceKey::new(&stack.project, name);
+            if (scope.is_rollback || unpulled.contains(&declared.image))
+                && let Some(fact) = observed.images.get_mut(&declared.image)
+                && fact.seen_by(&key).registry == Registry::Newer
+                && let Some(past) = record.service(&key)
+                && let Some(tagged) = fact.local_id.clone()
+            {
+                let (clients, containers) = (scope.cx.clients, &observed.containers);
+                let present = present_image(clients, (&key, declared), past, fact, containers)?;
+                let id = present.unwrap_or(tagged);
+                fact.keep(key, KeptImage { id, until: KeptUntil::LaterRun });
+            }
+        }
+    }
+    Ok(())
+}
