@@ -3,7 +3,6 @@
 pub mod build;
 mod build_model;
 pub mod disk_space;
-pub mod local;
 pub mod order;
 pub mod prune;
 pub mod pull;

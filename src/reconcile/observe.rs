@@ -1,6 +1,6 @@
 //! Asks the engine and the registries about containers and images. Changes and decides nothing.
 
-pub(crate) mod aging;
+pub mod aging;
 pub mod builds;
 pub mod condition;
 pub mod crash_loop;
@@ -11,6 +11,7 @@ pub mod engine_outage;
 mod images;
 pub mod incidents;
 pub mod interrupted;
+pub mod local_image;
 pub mod mounts;
 pub mod networks;
 mod origin;

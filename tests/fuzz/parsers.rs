@@ -75,7 +75,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/operator/leave.rs",
             "init/running.rs",
             "reconcile/handover/partners.rs",
-            "reconcile/images/pull.rs",
+            "reconcile/observe/local_image.rs",
             "reconcile/stack/containment/requests.rs",
             "reconcile/resolve/export.rs",
             "reconcile/resolve/inputs/survey.rs",

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::local::parse;
 use crate::decide::plan::{ImageFact, Policy, Registry};
 use crate::docker::reference::{Named, Reference};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::observe::local_image::parse;
 
 /// One pull.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::UnavailableImages;
 use super::disk_space::{Expected, add_disk_details, check_room, expect, spare_bytes};
-use super::local::local_id;
 use super::order::{PullOrder, PullOrders};
 use super::pull_permits::{PullPermit, count_download};
 use super::tags::tag;
@@ -13,6 +12,7 @@ use crate::docker::engine::{ImageId, ImagePull, PullProgress};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
+use crate::reconcile::observe::local_image::local_id;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
 
 /// The time between two log lines about one pull.

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use super::build::take_builder;
-use super::local::{local_id, parse};
 use crate::config::Service;
 use crate::decide::plan::{Action, ContainerState, Desired, Lifetime};
 use crate::docker::engine::EngineError;
@@ -14,6 +13,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::builds::names_here;
+use crate::reconcile::observe::local_image::{local_id, parse};
 use crate::reconcile::stack::builds::Sources;
 use crate::state::{Images, Record};
 use crate::sys::sha256::sha256;

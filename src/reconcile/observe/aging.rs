@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
+use super::local_image::{is_here, suits};
 use crate::decide::plan::{
     ContainerFact, Desired, DesiredService, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey,
 };
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::{Clients, LookupFailureKind};
-use crate::reconcile::images::local::{is_here, suits};
 use crate::reconcile::stack::builds::Sources;
 use crate::state::{Record, SeenTag, ServiceRecord};
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::aging::Aging;
+use super::local_image::{is_here, platform_of, suits};
 use super::origin::{self, Origin};
 use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
@@ -13,7 +14,6 @@ use crate::docker::engine::{Container, Image};
 use crate::docker::reference::{Named, Reference};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::images::local::{is_here, platform_of, suits};
 use crate::state::Record;
 
 /// The look at the images of one service.

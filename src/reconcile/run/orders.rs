@@ -7,8 +7,8 @@ use crate::decide::plan::{Action, Fetch};
 use crate::docker::engine::Platform;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::local::local_id;
 use crate::reconcile::images::order::{PullOrder, PullOrders};
+use crate::reconcile::observe::local_image::local_id;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::stack::declared;
 
