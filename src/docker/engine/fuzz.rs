@@ -8,7 +8,7 @@ use super::distribution::read_answer;
 use super::events::{event, parse_events};
 use super::logs::unframed;
 use super::pull::Layers;
-use super::types::{Container, Image, Info, Inspected, NetworkInspected};
+use super::types::{Container, Image, Info, Inspected, NetworkInspected, Platform};
 use super::wire;
 use crate::docker::reference::Reference;
 use crate::fuzz::{Parser, seen};
@@ -23,6 +23,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "docker/engine/client.rs",
             "docker/engine/distribution.rs",
             "docker/engine/types.rs",
+            "docker/engine/types/platform.rs",
             "docker/engine/wire.rs",
         ],
         words: &[
@@ -69,7 +70,7 @@ fn answer(input: &[u8]) -> Option<u64> {
     let message = wire::message_in(input);
     let image = Reference::parse("registry.example/web:1").unwrap();
     let digests = [200, 500].map(|status| read_answer(Some(status), input, image.named().unwrap()));
-    let words = (diagnose(&message), parse_version(&message), digests);
+    let words = (diagnose(&message), parse_version(&message), Platform::parse(&message), digests);
     let found = (infos, containers, inspected, images, networks);
     match found {
         (None, None, None, None, None) => None,
