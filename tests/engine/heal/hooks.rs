@@ -11,11 +11,14 @@ use crate::support::{Sandbox, needs, run};
 /// A sandbox with the images `web:1` and `db:1`; `None` if its compose does not know `hook`.
 fn knowing(hook: &str) -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
+    // Debian's 2.26 has a newer parser: it accepts `post_start`, and never runs it.
+    let mut version = Command::new(sandbox.real_compose());
+    version.args(["version", "--short"]);
     let probe = format!("services: {{a: {{image: a, {hook}: [{{command: [a]}}]}}}}");
     sandbox.write("probe.yaml", &probe);
     let mut config = Command::new(sandbox.real_compose());
     config.args(["-p", "probe", "-f", "probe.yaml", "config"]).current_dir(sandbox.root());
-    if run(config).code != 0 {
+    if run(config).code != 0 || run(version).stdout.trim_start_matches('v').starts_with("2.2") {
         needs::left_out(&format!("it needs a compose with {hook}"));
         return None;
     }
