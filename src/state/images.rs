@@ -37,7 +37,7 @@ pub struct Images {
     /// The private names that builds may have left. Written before a build begins.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub private: BTreeSet<String>,
-    /// The ids of those images in the containerd store that are known to come from a registry.
+    /// The ids of pulled images that the engine cannot tell from built ones.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub from_registry: BTreeSet<String>,
     /// The tags that `image_min_age` applies to, by reference.

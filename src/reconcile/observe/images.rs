@@ -60,7 +60,7 @@ impl ImageSurvey<'_> {
             if let Some(image) = image {
                 fact.local_id = Some(image.id.0.clone());
                 fact.aliases = aliases(clients, image, users())?;
-                fact.digests = image.repo_digests.iter().cloned().collect();
+                fact.digests = digests_of(image, record);
             }
             // The digest of a missing image matters only if it could be a quarantined one, or a base.
             let ask = is_due
@@ -90,6 +90,16 @@ impl ImageSurvey<'_> {
         }
         Ok(facts)
     }
+}
+
+/// The registry digests of an image. The classic store leaves the digest of an index with the
+/// platform that was pulled first, so the record has those of a second one.
+fn digests_of(image: &Image, record: &Record) -> BTreeSet<String> {
+    if !image.repo_digests.is_empty() || !record.images.from_registry.contains(image.id.as_str()) {
+        return image.repo_digests.iter().cloned().collect();
+    }
+    let users = record.services().filter(|(_, past)| past.image_id == image.id.0);
+    users.flat_map(|(_, past)| past.image_digests.iter().cloned()).collect()
 }
 
 fn local_images(
@@ -145,12 +155,19 @@ fn compare_with_registry(
     record: &Record,
     fact: &mut ImageFact,
 ) {
-    if image.is_some_and(|image| image.repo_digests.is_empty()) || clients.take_just_pulled(tag) {
+    let is_made_here = |image: &Image| {
+        image.repo_digests.is_empty() && !record.images.from_registry.contains(image.id.as_str())
+    };
+    if image.is_some_and(is_made_here) || clients.take_just_pulled(tag) {
         return;
     }
     let answer = clients.registry_digest(tag, fact.local_id.as_deref(), age_max);
-    let name = tag.familiar_name();
-    let is_same = image.zip(answer.as_ref().ok()).is_some_and(|(it, to)| it.has_digest(&name, to));
+    let meant = answer.as_ref().ok().map(|digest| format!("{}@{digest}", tag.familiar_name()));
+    // A second platform of an index that has just been pulled.
+    if image.is_some() && fact.digests.is_empty() {
+        fact.digests.extend(meant.clone().filter(|meant| is_here(clients, meant).unwrap_or(false)));
+    }
+    let is_same = meant.as_ref().is_some_and(|meant| fact.digests.contains(meant));
     let origin = match image.filter(|_| !is_same) {
         Some(image) => origin::of(clients, (tag, image), &answer, age_max, &record.images),
         None => Origin::Registry,
@@ -160,9 +177,9 @@ fn compare_with_registry(
         (Origin::Unknown(failure), _) | (Origin::Registry, Err(failure)) => {
             fact.registry = Registry::Unknown(failure.why);
         }
-        (Origin::Registry, Ok(digest)) => {
+        (Origin::Registry, Ok(_)) => {
             fact.registry = if is_same { Registry::Same } else { Registry::Newer };
-            fact.meant = Some(format!("{name}@{digest}"));
+            fact.meant = meant;
         }
     }
 }

@@ -49,6 +49,10 @@ pub fn apply_attempts(
             done.containers = now.iter().map(|c| c.id.0.clone()).collect();
             done.labels = now.iter().filter_map(|c| c.config_hash.clone()).collect();
             done.image_id = now.first().map(|c| c.image_id.0.clone()).unwrap_or_default();
+            // No reference may name an image that the compose service has kept.
+            if let Some(past) = record.service(&key).filter(|past| past.image_id == done.image_id) {
+                done.image_digests.clone_from(&past.image_digests);
+            }
             let project_record = settled.projects.entry(project.clone()).or_default();
             project_record.services.insert(name.clone(), done);
             unproven.insert(key);

@@ -47,7 +47,7 @@ pub fn suits(
     Ok(clients.engine()?.platforms(&ImageId(id.to_owned()))?.iter().any(|it| wanted.accepts(it)))
 }
 
-/// Returns true if this host has the image with this id.
+/// Returns true if this host has the image with this id or digest.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

@@ -37,8 +37,11 @@ pub(super) fn check_platform(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     let image = candidate.action.image.declared.as_deref().unwrap_or_default();
-    // An explicit platform is trusted.
-    if candidate.stack.platform_of(candidate.declared).is_some() {
+    let fact = preflight.observation.observed.images.get(image);
+    // An explicit platform is trusted, and so is an image that has run.
+    if candidate.stack.platform_of(candidate.declared).is_some()
+        || fact.is_some_and(|fact| fact.pinned_for(&candidate.key).is_some())
+    {
         return Ok(None);
     }
     let (Ok(reference), Some(info)) = (Reference::parse(image), preflight.clients.info()) else {

@@ -34,18 +34,19 @@ pub(super) fn skipped_images<'i>(
     scope: RunScope<'_>,
     record: &Record,
     images: impl Iterator<Item = &'i String>,
-    observation: &Observation,
+    plan: &Plan,
 ) -> SkippedImages {
     let mut in_backoff = UnavailableImages::new();
     for image in images.filter(|_| may_wait(scope)) {
         if let Some(delay) = record.delays.find(DelayKey::Image(image))
-            && let Some(problem) = delay.problem(&version_of(image, observation), scope.now())
+            && let version = version_of(image, plan, &Cause::from_key(&delay.failure.reason))
+            && let Some(problem) = delay.problem(&version, scope.now())
             && !delay.awaits.is_some_and(|awaited| has_come(scope.cx.clients, image, awaited))
         {
             in_backoff.insert(image.clone(), problem);
         }
     }
-    let mut all = overtaken(&mut in_backoff, |image| match build_of(image, observation) {
+    let mut all = overtaken(&mut in_backoff, |image| match build_of(image, &plan.observation) {
         Some(_) => None,
         None => scope.cx.clients.refusal(image),
     });
@@ -116,7 +117,7 @@ pub(super) fn after_run(
         if problem.trouble == Trouble::Interrupted || plan.not_requested.contains_key(image) {
             delays.extend(before.cloned());
         } else {
-            let version = version_of(image, &plan.observation);
+            let version = version_of(image, plan, &problem.cause);
             let mut delay = Delay::after(before, DelayKey::Image(image), &version, problem, now);
             if build_of(image, &plan.observation).is_none() {
                 delay.awaits = awaited(scope.cx.clients, image, problem);
@@ -210,9 +211,17 @@ fn counts_as_try(action: &Action, observation: &Observation) -> bool {
 }
 
 /// The key of an image's build, or else the digest that the registry has; empty if it is unknown.
-fn version_of(image: &str, observation: &Observation) -> String {
-    let digest = observation.observed.images.get(image).and_then(|fact| fact.meant.clone());
-    build_of(image, observation).map(|build| build.key.clone()).or(digest).unwrap_or_default()
+/// For a `cause` that another `platform:` can mend, the platforms count too.
+fn version_of(image: &str, plan: &Plan, cause: &Cause) -> String {
+    let digest = plan.observation.observed.images.get(image).and_then(|fact| fact.meant.clone());
+    let build = build_of(image, &plan.observation).map(|build| build.key.clone());
+    let mut version = build.or(digest).unwrap_or_default();
+    if *cause == Cause::ImagePlatform {
+        let all = plan.target.desired.stacks.iter().flat_map(|stack| stack.services.values());
+        let users = all.filter(|service| service.image == image);
+        version.extend(users.map(|it| format!(" {}", it.policy.platform.key_text())));
+    }
+    version
 }
 
 fn build_of<'o>(image: &str, observation: &'o Observation) -> Option<&'o BuildFact> {

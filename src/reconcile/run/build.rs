@@ -42,8 +42,7 @@ impl Building {
         let blocked = checks::bad_values(scope, plan, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
         let references = wanted.iter().filter_map(|action| action.image.declared.as_ref());
-        let in_backoff =
-            backoff::skipped_images(scope, record, references.clone(), &plan.observation).all;
+        let in_backoff = backoff::skipped_images(scope, record, references.clone(), plan).all;
         let sources = Sources::of(&plan.target.stacks, scope.service);
         let ordered = sources.in_order(references.filter(|it| !in_backoff.contains_key(*it)));
         let is_due = |reference: &&String| {

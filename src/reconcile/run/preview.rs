@@ -76,7 +76,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     let orders = orders::of(scope, &plan, &plan.actions);
     let builds = plan.actions.iter().filter(|it| it.builds()).flat_map(|it| &it.image.declared);
     let images = orders.iter().map(|order| &order.reference).chain(builds);
-    let skipped = backoff::skipped_images(scope, &record, images, &plan.observation);
+    let skipped = backoff::skipped_images(scope, &record, images, &plan);
     plan.unavailable = failing_pulls(cx, &orders, !for_partner);
     plan.unavailable.extend(skipped.all);
     plan.unavailable.extend(orders::clashing(scope, &plan, &orders));

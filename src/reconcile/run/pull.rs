@@ -60,7 +60,7 @@ impl Pulling {
             let (pulls, images_before) = self.pulls.get_or_insert_with(|| {
                 let images_before = ImagesBeforePull::list(scope.cx.clients, scope.service);
                 let images = self.orders.iter().map(|order| &order.reference);
-                let mut skipped = backoff::skipped_images(scope, record, images, &plan.observation);
+                let mut skipped = backoff::skipped_images(scope, record, images, plan);
                 skipped.all.extend(orders::clashing(scope, plan, &self.orders));
                 plan.not_requested.extend(skipped.in_backoff);
                 (Pulls::new(self.orders.clone(), skipped.all), images_before)
@@ -210,9 +210,12 @@ pub(super) fn record_pull_time(
 ) -> Result<Option<Image>, Problem> {
     let Ok(reference) = Reference::parse(name) else { return Ok(None) };
     let Some(local) = scope.cx.clients.engine()?.image(&reference)? else { return Ok(None) };
-    record.images.from_registry.extend(local.unproven_digest().map(|_| local.id.0.clone()));
+    let has_own_digest = !local.repo_digests.is_empty();
+    if !has_own_digest || local.unproven_digest().is_some() {
+        record.images.from_registry.insert(local.id.0.clone());
+    }
     let remote = plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
-    let withheld = remote.filter(|digest| !local.repo_digests.contains(digest));
+    let withheld = remote.filter(|digest| has_own_digest && !local.repo_digests.contains(digest));
     if withheld.is_some() {
         log::info!("the pull of {name} did not bring the image that the registry lists");
     }

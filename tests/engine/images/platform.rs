@@ -47,12 +47,28 @@ fn a_local_image_for_another_platform_counts_as_missing() {
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(sandbox.version("web"), "here 2");
     sandbox.settled();
+    // The classic store gives the second platform of an index no digest, and yet it is followed.
+    sandbox.publish_for_two("web:1", "here 4", "other 4");
+    defers(&sandbox);
+    let_pass(&sandbox, 60);
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(sandbox.version("web"), "here 4");
 
     let before = sandbox.ids();
     commit(&sandbox, "    platform: linux/riscv64\n");
     let run = sandbox.plan_then_sync(2);
     run.trouble().says("image_platform", &["linux/riscv64"], "`platform:`");
     sandbox.only_changed(&before, &[]);
+    // The correction does not wait for the back-off.
+    sandbox.publish_for_two("web:2", "here 3", "other 3");
+    let stack = |platform| format!("services:\n  web:\n    image: IMAGES/web:2\n{platform}");
+    sandbox.commit(&[("compose.yaml", &stack("    platform: linux/riscv64\n"))], "Another tag");
+    for _ in 0..2 {
+        sandbox.renew(["sync"]).expect(2);
+    }
+    sandbox.commit(&[("compose.yaml", &stack(OTHER))], "The right platform");
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(sandbox.version("web"), "other 3");
 }
 
 #[test]
@@ -69,15 +85,16 @@ fn the_default_platform_of_an_env_file_counts() {
 }
 
 #[test]
-fn a_tag_that_is_pulled_for_another_platform_is_no_drift() {
+fn a_change_of_the_platform_that_failed_leaves_no_trace() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish_for_two("web:1", "here", "other");
     commit(&sandbox, "");
     sandbox.renew(["sync"]).expect(0);
-    sandbox.docker(["pull", "-q", "--platform", "linux/s390x", &sandbox.fill("IMAGES/web:1")]);
-    sandbox.settled();
+    commit(&sandbox, &format!("{OTHER}    command: [/nowhere]\n"));
+    sandbox.renew(["sync"]).expect(2);
     commit(&sandbox, "    environment: { LEVEL: two }\n");
-    sandbox.plan_then_sync(0).assert_actions("web recreate config");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.has_env("web", "LEVEL=two"));
     assert_eq!(sandbox.version("web"), "here");
     sandbox.settled();
 }
