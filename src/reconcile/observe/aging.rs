@@ -92,7 +92,7 @@ impl<'a> Aging<'a> {
                 else {
                     continue;
                 };
-                if let Some(kept) = user.keeps(clients, fact, seen.as_ref(), present) {
+                if let Some(kept) = user.keeps(clients, record, fact, seen.as_ref(), present) {
                     fact.keep(user.key.clone(), kept);
                 }
             }
@@ -131,6 +131,7 @@ impl User<'_> {
     fn keeps(
         &self,
         clients: &Clients<'_>,
+        record: &Record,
         fact: &ImageFact,
         seen: Option<&SeenTag>,
         present: String,
@@ -145,6 +146,10 @@ impl User<'_> {
                 // Healing goes by old answers of the registry, so it ends no wait.
                 let is_young = clients.clock.now() < aged_at
                     || clients.is_healing() && seen.awaited_since.is_some();
+                // A withdrawal may move the tag back to the image that runs.
+                let past = record.service(&self.key);
+                let is_young =
+                    is_young && !past.is_some_and(|it| it.image_digests.contains(&seen.digest));
                 match &fact.registry {
                     Registry::Same | Registry::Newer if is_young && policy.recreate_on.image => {
                         KeptUntil::Aged(aged_at)

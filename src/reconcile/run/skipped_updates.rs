@@ -92,7 +92,7 @@ fn has_other_change(plan: &Plan, action: &Action) -> bool {
 
 /// The waits for the age of an image: the action, the reference and the end of each.
 fn waits_for_age(plan: &Plan) -> impl Iterator<Item = (&Action, &String, DateTime<Utc>)> {
-    plan.actions.iter().filter(|action| is_idle(action)).flat_map(|action| {
+    plan.actions.iter().flat_map(|action| {
         plan.observation.observed.images.iter().filter_map(move |(reference, image)| {
             let KeptUntil::Aged(at) = image.kept.get(&action.key())?.until else { return None };
             Some((action, reference, at))
@@ -102,7 +102,7 @@ fn waits_for_age(plan: &Plan) -> impl Iterator<Item = (&Action, &String, DateTim
 
 /// Returns true if a compose service has nothing to do but to wait for the age of an image.
 pub(super) fn awaits_age(plan: &Plan) -> bool {
-    waits_for_age(plan).next().is_some()
+    waits_for_age(plan).any(|(action, ..)| is_idle(action))
 }
 
 fn is_idle(action: &Action) -> bool {
@@ -112,7 +112,7 @@ fn is_idle(action: &Action) -> bool {
 
 /// Says in the actions of a report which updates were skipped, and warns of tags that never rest.
 pub(super) fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
-    let date = |at: DateTime<Utc>| at.with_timezone(&Local).format("%Y-%m-%d %H:%M %:z");
+    let date = |at: DateTime<Utc>| at.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S %:z");
     let mut restless = BTreeSet::new();
     for (action, reference, at) in waits_for_age(plan) {
         let key = action.key();
@@ -126,8 +126,12 @@ pub(super) fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport)
             detail = format!("{detail}; the tag {why}");
             restless.insert(format!("{reference} {why}"));
         }
-        if let Some(shown) = report.actions.iter_mut().find(|it| it.belongs_to(&key)) {
-            (shown.reason, shown.detail) = (Reason::Deferred, detail);
+        match report.actions.iter_mut().find(|it| it.belongs_to(&key)) {
+            Some(shown) if is_idle(shown) => {
+                (shown.reason, shown.detail) = (Reason::Deferred, detail)
+            }
+            Some(shown) => shown.detail = format!("{}; {detail}", shown.detail),
+            None => {}
         }
     }
     if !restless.is_empty() {

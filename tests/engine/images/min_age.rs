@@ -9,7 +9,9 @@ fn a_moved_tag_waits_while_other_changes_go_ahead() {
     assert!(defers(&sandbox).contains("web:1 waits until 2"), "it names the date");
     let_pass(&sandbox, 59);
     set_level(&sandbox, "two");
-    sandbox.plan_then_sync(0).assert_actions("web recreate config").result("app", "changed");
+    let run = sandbox.plan_then_sync(0);
+    run.assert_actions("web recreate config").result("app", "changed");
+    run.output.shows(&["; image_too_new: "]);
     assert_eq!(sandbox.version("web"), "web:1 push 1");
     // Its successor begins anew.
     sandbox.publish("web:1");

@@ -7,6 +7,8 @@ use serde_json::json;
 
 use super::aging_host::{defers, let_pass, running, set_level, stack};
 use super::registries::answer;
+use crate::chaos::Traps;
+use crate::faults::killed_in_remedy::at_each_point;
 use crate::support::{Front, Sandbox, Turn, wait_for};
 
 fn pull_by_hand(sandbox: &Sandbox) {
@@ -42,6 +44,24 @@ fn an_image_that_somebody_else_has_pulled_waits_too() {
     sandbox.plan_then_sync(0).assert_actions("web recreate image");
     assert_eq!(sandbox.version("web"), "web:1 push 3");
     sandbox.settled();
+}
+
+#[test]
+fn a_tag_that_moves_back_to_the_running_image_ends_the_wait() {
+    let Some(sandbox) = running() else { return };
+    let publish = |version| sandbox.publish_for_two("web:1", version, version);
+    publish("good");
+    sandbox.renew(["sync", "--now"]).expect(0);
+    let before = sandbox.ids();
+    publish("withdrawn");
+    pull_by_hand(&sandbox);
+    defers(&sandbox);
+    publish("good");
+    sandbox.plan_then_sync(0).assert_actions("web none settled");
+    sandbox.only_changed(&before, &[]);
+    let tagged =
+        sandbox.docker(["image", "inspect", "-f", "{{.Id}}", &sandbox.fill("IMAGES/web:1")]);
+    assert_eq!(sandbox.container("web")["Image"], tagged, "an `up` by hand is safe again");
 }
 
 #[test]
@@ -229,4 +249,27 @@ fn an_image_that_was_pulled_by_its_digest_is_pruned() {
     }
     let is_here = |image: &String| sandbox.try_docker(["image", "inspect", image]).code == 0;
     assert_eq!(pulled.iter().map(is_here).collect::<Vec<_>>(), [false, true, true]);
+}
+
+/// The pull by digest and the move of the tag are two effects. `make chaos` runs every point.
+#[test]
+fn an_aged_image_is_deployed_after_any_kill() {
+    at_each_point(&|point| {
+        let Some(sandbox) = running() else { return false };
+        let traps = Traps::install(&sandbox, None);
+        sandbox.amend_config(|config| config["docker"] = json!({ "host": traps.engine() }));
+        sandbox.publish("web:1");
+        sandbox.renew(["sync"]).expect(0);
+        let_pass(&sandbox, 60);
+        let killed = traps.sync_with_fault(&sandbox, point);
+        let [first, second] = [(); 2].map(|()| sandbox.renew(["sync", "--json"]));
+        let log = format!("{point}\n{}\n{first}\n{second}", killed.output);
+        assert_eq!(second.json()["services"][0]["result"], "ok", "{log}");
+        assert_eq!(
+            (&*sandbox.version("web"), sandbox.containers().len()),
+            ("web:1 push 2", 1),
+            "{log}"
+        );
+        killed.reached
+    });
 }

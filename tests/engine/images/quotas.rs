@@ -74,6 +74,27 @@ fn an_update_costs_one_pull_and_a_blocked_one_none_after_the_first() {
     assert_eq!(sandbox.version("web"), "web:1 push 3");
 }
 
+/// Its size is not asked for, since its predecessor fits many times.
+#[test]
+fn an_update_that_is_far_larger_than_expected_is_given_up() {
+    let Some(mut sandbox) = Sandbox::open() else { return };
+    sandbox.on_a_small_engine(200);
+    sandbox.amend_config(|config| config["disk_floor"] = json!("20MiB"));
+    // The large layer never arrives whole, so the pull cannot end before renew has looked.
+    let front = Front::tcp(&sandbox.registry_address(), |_, _| Turn::Break(8 << 20));
+    sandbox.publish("web:1");
+    let stack = stack(&format!("{}/SANDBOX/web:1", front.address), "one", 0);
+    sandbox.commit(&[("compose.yaml", &stack)], "web");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.fill_engine_disk(45 << 20);
+    sandbox.publish_large("web:1", 60);
+    for is_begun in [true, false] {
+        let run = sandbox.renew(["sync", "--json"]).expect(2);
+        assert_eq!(run.json()["services"][0]["error"]["reason"], "disk_low", "{run}");
+        assert_eq!(run.stderr.contains("pulling"), is_begun, "{run}");
+    }
+}
+
 #[test]
 fn a_definition_goes_ahead_on_the_local_image_and_the_pull_stays_open() {
     let Some(sandbox) = Sandbox::open() else { return };
