@@ -24,9 +24,14 @@ const REMEMBERED_MAX: usize = 4096;
 const RATE_MAX: usize = 30;
 const RATE_PERIOD: Duration = Duration::from_secs(60);
 
-/// Headers with the hexadecimal HMAC of the body, and the prefix of each.
-const SIGNATURE_HEADERS: [(&str, &str); 3] =
-    [("x-hub-signature-256", "sha256="), ("x-forgejo-signature", ""), ("x-gitea-signature", "")];
+/// Headers with the hexadecimal HMAC of the body, and the prefix of each. Bitbucket's comes last:
+/// the others send a SHA-1 in it.
+const SIGNATURE_HEADERS: [(&str, &str); 4] = [
+    ("x-hub-signature-256", "sha256="),
+    ("x-forgejo-signature", ""),
+    ("x-gitea-signature", ""),
+    ("x-hub-signature", "sha256="),
+];
 
 /// The identity of a delivery, which nobody can change without the secret.
 pub type DeliveryId = [u8; 32];
@@ -52,8 +57,7 @@ pub struct HookProof {
 }
 
 impl HookProof {
-    /// Finds the proof of GitHub, Forgejo, Gitea or GitLab. Returns `None` if there is none that
-    /// could be right.
+    /// Finds the proof of a forge or a registry. Returns `None` if there is none that could be right.
     pub fn find(head: &RequestHead, secret: &[u8]) -> Option<HookProof> {
         let mac = Hmac::<Sha256>::new_from_slice(secret).ok()?;
         for (name, prefix) in SIGNATURE_HEADERS {
@@ -78,9 +82,15 @@ impl HookProof {
         })
     }
 
-    /// Checks GitLab's secret token. Comparing HMACs reveals neither its content nor its length.
+    /// Checks GitLab's secret token, or a bearer token. Comparing HMACs reveals neither its content
+    /// nor its length.
     fn token(head: &RequestHead, secret: &[u8], mac: Hmac<Sha256>) -> Option<HookProof> {
-        let offered = mac.clone().chain_update(head.header("x-gitlab-token")?).finalize();
+        let bearer = || {
+            let (scheme, token) = head.header("authorization")?.split_once(' ')?;
+            scheme.eq_ignore_ascii_case("bearer").then_some(token.trim_start())
+        };
+        let offered =
+            mac.clone().chain_update(head.header("x-gitlab-token").or_else(bearer)?).finalize();
         mac.clone().chain_update(secret).verify_slice(&offered.into_bytes()).ok()?;
         let mac = mac.chain_update(head.header("x-gitlab-event-uuid").unwrap_or_default());
         Some(HookProof { mac, signatures: None, signed_at: None })

@@ -26,6 +26,8 @@ fn a_signature_covers_the_body_and_no_header_changes_the_identity() {
     for fields in [
         format!("X-Hub-Signature-256: sha256={HEX}\r\nX-GitHub-Delivery: another"),
         format!("X-Gitea-Signature: {HEX}"),
+        format!("X-Hub-Signature: sha256={HEX}"),
+        format!("X-Hub-Signature: sha1=00\r\nX-Hub-Signature-256: sha256={HEX}"),
         format!("x-forgejo-signature: {}", HEX.to_uppercase()),
     ] {
         assert_eq!(verify(&fields, BODY, SECRET, 0), Ok(first), "{fields}");
@@ -45,6 +47,8 @@ fn empty_and_partial_proofs_are_forged() {
         format!("X-Gitea-Signature: {HEX}0"),
         format!("X-Hub-Signature-256: sha1={HEX}"),
         format!("X-Gitlab-Token: {SECRET}x"),
+        format!("Authorization: Bearer {SECRET}x"),
+        format!("Authorization: Basic {SECRET}"),
         format!("X-Gitlab-Token: {}", &SECRET[..10]),
     ] {
         assert_eq!(verify(&fields, BODY, SECRET, 0), Err(Forged), "{fields}");
@@ -58,6 +62,7 @@ fn deliveries_with_a_token_differ_by_their_event() {
         verify(&fields, BODY, SECRET, 0).unwrap()
     });
     assert!(first == again && first != second);
+    assert!(verify(&format!("Authorization: Bearer {SECRET}"), BODY, SECRET, 0).is_ok());
 }
 
 #[test]
