@@ -7,7 +7,7 @@ use crate::fuzz::{Parser, seen, text};
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "health-address",
-    sources: &["health/target.rs"],
+    sources: &["health/target.rs", "text/url.rs"],
     words: &["http://", "https://", "user:secret@", "%40", "?token="],
     pace_us: 5,
     read: health_address,

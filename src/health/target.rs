@@ -2,10 +2,7 @@
 
 use std::fmt;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-
-use crate::text::url::UrlParts;
+use crate::text::url::{UrlParts, basic_authorization};
 
 /// A health URL that the caller has validated. An invalid one is never healthy.
 #[derive(Clone, PartialEq, Eq)]
@@ -36,7 +33,7 @@ impl HealthUrl {
                 None => Some(80),
             },
             shown,
-            authorization: user.map(|user| format!("Basic {}", STANDARD.encode(unescape(user)))),
+            authorization: user.map(basic_authorization),
         }
     }
 
@@ -80,27 +77,6 @@ fn host_of(place: &str) -> &str {
         Some(v6) => v6.split(']').next().unwrap_or_default(),
         None => place.split(':').next().unwrap_or_default(),
     }
-}
-
-/// Decodes percent-encoding. Invalid escapes stay as they are.
-fn unescape(text: &str) -> Vec<u8> {
-    let mut plain = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let code = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let code = code.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        match code.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) if *first == b'%' => {
-                plain.push(byte);
-                rest = &after[2..];
-            }
-            _ => {
-                plain.push(*first);
-                rest = after;
-            }
-        }
-    }
-    plain
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
-//! Splits a URL at the ends of its authority (RFC 3986, section 3.2). Checks and decodes nothing:
-//! each caller has its own rules for schemes, hosts and ports.
+//! Splits a URL at the ends of its authority (RFC 3986, section 3.2). Checks nothing: each
+//! caller has its own rules for schemes, hosts and ports.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 
 /// The parts of `scheme://user@place/tail`.
 #[derive(Clone, Copy)]
@@ -28,6 +31,34 @@ impl<'a> UrlParts<'a> {
             None => UrlParts { scheme, user: None, place: authority, tail },
         }
     }
+}
+
+/// The `Authorization` header for the `user:password` of a URL (RFC 7617), as curl sends it.
+pub(crate) fn basic_authorization(user: &str) -> String {
+    let mut plain = unescape(user);
+    plain.extend((!user.contains(':')).then_some(b':'));
+    format!("Basic {}", STANDARD.encode(plain))
+}
+
+/// Decodes percent-encoding. Invalid escapes stay as they are.
+fn unescape(text: &str) -> Vec<u8> {
+    let mut plain = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
+    while let Some((first, after)) = rest.split_first() {
+        let code = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
+        let code = code.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        match code.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
+            Some(byte) if *first == b'%' => {
+                plain.push(byte);
+                rest = &after[2..];
+            }
+            _ => {
+                plain.push(*first);
+                rest = after;
+            }
+        }
+    }
+    plain
 }
 
 #[cfg(test)]

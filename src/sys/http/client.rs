@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use ureq::config::{Config, ConfigBuilder};
-use ureq::http;
+use ureq::http::{self, header::AUTHORIZATION};
 use ureq::typestate::AgentScope;
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
@@ -18,6 +18,7 @@ use super::proxy::{proxy_for, usable};
 use super::unix_transport::{BUFFER_BYTES, NoNames, UnixConnector};
 use crate::sys::env;
 use crate::sys::exec::Cancel;
+use crate::text::url::{UrlParts, basic_authorization};
 
 /// Sends requests. Tests have their own.
 pub trait Http: Send + Sync {
@@ -130,6 +131,15 @@ impl Client {
         let mut builder = http::Request::builder().method(method).uri(&request.url);
         for (name, value) in &request.headers {
             builder = builder.header(name, value);
+        }
+        // ureq would send the password as it is written, with its percent-encoding.
+        if let Some(UrlParts { scheme, user: Some(user), place, tail }) =
+            UrlParts::split(&request.url)
+        {
+            builder = builder.uri(format!("{scheme}://{place}{tail}"));
+            if !builder.headers_ref().is_some_and(|all| all.contains_key(AUTHORIZATION)) {
+                builder = builder.header(AUTHORIZATION, basic_authorization(user));
+            }
         }
         let malformed = |cause: http::Error| HttpError::Protocol(format!("bad request: {cause}"));
         let answer = match request.method {
@@ -255,6 +265,7 @@ mod tls {
         // ureq panics at the first request if rustls refuses the pair.
         let ders = chain.iter().map(|certificate| certificate.der().to_vec().into()).collect();
         CertifiedKey::from_der(ders, der, &crate::sys::crypto::provider()).map_err(|cause| {
+            let cause = crate::sys::http::error::describe_tls(&cause);
             HttpError::Tls(format!(
                 "the client certificate is bad or does not fit its key: {cause}"
             ))

@@ -67,11 +67,31 @@ pub(super) fn error_from(cause: ureq::Error, limit: Duration) -> HttpError {
         ureq::Error::Io(cause) if is_cancelled(&cause) => HttpError::Cancelled,
         // rustls wraps what it says about the other end's TLS in this kind.
         ureq::Error::Io(cause) if cause.kind() == io::ErrorKind::InvalidData => {
-            HttpError::Tls(cause.to_string())
+            let of_rustls = cause.get_ref().and_then(|inner| inner.downcast_ref());
+            HttpError::Tls(of_rustls.map_or_else(|| cause.to_string(), describe_tls))
         }
         ureq::Error::Io(cause) => HttpError::Io(cause),
         #[cfg(feature = "tls")]
-        ureq::Error::Rustls(cause) => HttpError::Tls(cause.to_string()),
+        ureq::Error::Rustls(cause) => HttpError::Tls(describe_tls(&cause)),
         other => HttpError::Protocol(other.to_string()),
+    }
+}
+
+/// Words an error of rustls. It refuses two kinds of certificate that plain `openssl` commands make.
+pub(super) fn describe_tls(error: &rustls::Error) -> String {
+    let flaw = match error {
+        rustls::Error::InvalidCertificate(rustls::CertificateError::Other(other)) => {
+            other.0.downcast_ref()
+        }
+        _ => None,
+    };
+    match flaw {
+        Some(webpki::Error::CaUsedAsEndEntity) => "the server's certificate is marked as an \
+            authority; make it anew with `-addext basicConstraints=critical,CA:FALSE`"
+            .to_owned(),
+        Some(webpki::Error::UnsupportedCertVersion) => "the certificate is of X.509 version 1; \
+            issue it with an extension, such as a subjectAltName in `-extfile`"
+            .to_owned(),
+        _ => error.to_string(),
     }
 }
