@@ -135,10 +135,13 @@ fn unexpected(arg: &Arg<'_>, command: &str, options: &[Flag], commands: &[Comman
     if !command.is_empty() {
         return format!("`{command}` takes no {shown}{hint}");
     }
-    if commands.iter().any(|command| find_option(command.options, arg).is_some()) {
-        return format!("{shown} goes after the command: `renew COMMAND {shown}`");
-    }
-    format!("there is no option {shown}{hint}")
+    let mut takers = commands.iter().filter(|command| find_option(command.options, arg).is_some());
+    let taker = match (takers.next(), takers.next()) {
+        (None, _) => return format!("there is no option {shown}{hint}"),
+        (Some(only), None) => only.name,
+        (Some(_), Some(_)) => "COMMAND",
+    };
+    format!("{shown} goes after the command: `renew {taker} {shown}`")
 }
 
 fn did_you_mean(near: Option<&str>) -> String {

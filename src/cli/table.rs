@@ -63,23 +63,34 @@ impl Table {
         blocks
     }
 
-    /// Natural widths; while their sum is too large the widest column gives one character.
+    /// Natural widths; while their sum is too large the widest column gives one character. A name in
+    /// the first column is broken only when no other can give one without breaking a word.
     fn widths(&self, width: usize) -> Vec<usize> {
-        let mut widths = vec![0; self.head.len()];
-        for row in std::iter::once(&self.head).chain(&self.rows) {
-            for (widest, cell) in widths.iter_mut().zip(row) {
-                *widest = cell.lines().map(|line| line.chars().count()).fold(*widest, usize::max);
-            }
-        }
+        let (mut widths, words) = (self.longest(&['\n']), self.longest(&['\n', ' ']));
         let room = width.saturating_sub(GAP * widths.len().saturating_sub(1));
         while widths.iter().sum::<usize>() > room {
-            let Some(most) = widths.iter_mut().max() else { break };
-            if *most <= COLUMN_CHARS_MIN {
-                break;
+            let widest = |may_give: &dyn Fn(usize) -> bool| {
+                let columns = (0..widths.len()).filter(|at| widths[*at] > COLUMN_CHARS_MIN);
+                columns.filter(|at| may_give(*at)).max_by_key(|at| widths[*at])
+            };
+            let Some(mut at) = widest(&|_| true) else { break };
+            if at == 0 {
+                at = widest(&|at| widths[at] > words[at]).unwrap_or(at);
             }
-            *most -= 1;
+            widths[at] -= 1;
         }
         widths
+    }
+
+    /// For each column, the length of the longest text between two of these `breaks`.
+    fn longest(&self, breaks: &[char]) -> Vec<usize> {
+        let mut lengths = vec![0; self.head.len()];
+        for row in std::iter::once(&self.head).chain(&self.rows) {
+            for (most, cell) in lengths.iter_mut().zip(row) {
+                *most = cell.split(breaks).map(|part| part.chars().count()).fold(*most, usize::max);
+            }
+        }
+        lengths
     }
 }
 
@@ -132,6 +143,13 @@ mod tests {
         assert!(text.lines().all(|line| line.chars().count() <= 40), "{text}");
         assert_eq!(text.matches("compose.yml").count(), 12);
         assert_eq!(text.matches('x').count(), 120);
+    }
+
+    #[test]
+    fn a_name_stays_whole_while_others_can_break_between_words() {
+        let mut table = Table::new(&["service", "since"]);
+        table.row(&["billing-and-invoices", "12 min ago"]);
+        assert_eq!(table.render(30).lines().nth(1), Some("billing-and-invoices  12 min"));
     }
 
     #[test]

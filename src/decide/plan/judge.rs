@@ -172,7 +172,7 @@ fn image_drift(
         (Some(_), _) => {
             let detail = match containers.len() {
                 1 => format!("{} is another image than the one that runs", service.image),
-                n => format!("{stale} of {n} containers do not run {}", service.image),
+                n => format!("{stale} of {n} containers have another image than {}", service.image),
             };
             (stale > 0).then(|| Decision::new(Step::Recreate, Reason::Image, detail))
         }
