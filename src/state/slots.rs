@@ -238,10 +238,11 @@ impl Slots {
         self.drop_versions(|version| *version == binary.version);
     }
 
-    /// Leaves the version on trial, or else the current one. Returns false if there is neither.
+    /// Leaves the version on trial, or else the current one, without an alarm. Returns false if there
+    /// is neither.
     pub fn step_back(&mut self, now: DateTime<Utc>) -> bool {
         match (self.trial.clone(), self.current.clone()) {
-            (Some(trial), _) => self.reject(&trial.binary, "an operator ended its trial", now),
+            (Some(trial), _) => self.pin(&trial.binary, "an operator ended its trial", now),
             (None, Some(current)) => self.pin(&current, "an operator went back from it", now),
             (None, None) => return false,
         }

@@ -41,7 +41,8 @@ impl TrialEvidence {
     fn new_errors<'e>(&'e self, trial: &'e Trial) -> impl Iterator<Item = (&'e String, &'e Cause)> {
         self.runs.iter().filter_map(|(service, cause)| {
             let (cause, known) = (cause.as_ref()?, trial.known_errors.get(service));
-            let is_known = known.into_iter().flatten().any(|key| Cause::from_key(key) == *cause);
+            let mut known = known.into_iter().flatten().map(|key| Cause::from_key(key));
+            let is_known = known.any(|earlier| earlier == *cause || follows_from(cause, &earlier));
             let is_outside = cause.owner() == Owner::Registry
                 || matches!(cause, Cause::LeaseTaken | Cause::LeaseUnreachable);
             (!is_known && !is_outside).then_some((service, cause))
@@ -154,6 +155,12 @@ fn find_fault(updater: &Updater<'_>, trial: &Trial, evidence: &TrialEvidence) ->
 fn find_unproven(updater: &Updater<'_>, proven: &BTreeSet<String>) -> Option<String> {
     let service = updater.config.here().find(|service| !proven.contains(service.name.as_str()))?;
     Some(format!("{} has had no run", service.name))
+}
+
+/// Returns true if runs report `cause` after a change has failed for the `earlier` one.
+fn follows_from(cause: &Cause, earlier: &Cause) -> bool {
+    matches!(cause, Cause::Quarantined | Cause::RetriedLater)
+        && matches!(earlier.owner(), Owner::Stack | Owner::Host | Owner::Registry)
 }
 
 fn is_outage(cause: &Cause) -> bool {

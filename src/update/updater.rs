@@ -166,8 +166,10 @@ impl<'a> Updater<'a> {
         let of_passes = pass_problems::load(&self.dir.state).unwrap_or_default();
         for service in self.config.here() {
             let history = History::read(&self.dir.state, service.name.as_str()).unwrap_or_default();
-            let own = history.last.and_then(|last| last.error);
-            let errors = of_passes.iter().map(|stored| &stored.problem).chain(&own);
+            // Another problem may hide a failure that has not ended.
+            let open = history.last_failure.filter(|failure| failure.until.is_none());
+            let own = [history.last, open].map(|status| status?.error);
+            let errors = of_passes.iter().map(|stored| &stored.problem).chain(own.iter().flatten());
             let reasons = errors.map(|error| error.reason.clone()).collect();
             trial.known_errors.insert(service.name.to_string(), reasons);
         }

@@ -246,3 +246,29 @@ fn slots_that_came_with_a_clone_are_not_executed() {
              umask 077; git clone -q source clone; mv clone/state .");
     site.renew(["--help"]).shows(&[PACKAGE]);
 }
+
+#[test]
+fn a_rollback_from_before_the_update_does_not_count_against_the_trial() {
+    let Some(site) = Site::open() else { return };
+    site.commit(
+        &[("compose.yaml", &super::WEB.replace("none,", "none, command: [/bin/false],"))],
+        "Bad",
+    );
+    site.renew(["sync"]).expect(2);
+    site.install(2, "");
+    site.renew(["sync"]).expect(2);
+    site.spend(60);
+    site.renew(["sync"]).expect(2);
+    assert_eq!(site.slots()["current"]["version"], v(2));
+}
+
+#[test]
+fn going_back_on_purpose_raises_no_alarm() {
+    let Some(site) = Site::open() else { return };
+    site.install(2, "");
+    site.renew(["sync"]).expect(0);
+    site.renew(["self-update", "--back"]).expect(0);
+    site.renew(["sync"]).expect(0);
+    site.renew(["status", "--check"]).expect(0).shows(&["Bad version"]);
+    site.renew(["self-update"]).fails_with("marked bad");
+}
