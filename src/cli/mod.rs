@@ -41,6 +41,7 @@ mod run;
 mod screen;
 mod self_update;
 mod signals;
+mod splay;
 mod starter;
 mod status;
 mod sync;

@@ -5,33 +5,44 @@
 use std::ffi::OsString;
 use std::io::{self, BufRead};
 use std::sync::{Arc, Mutex};
+use std::thread;
 use std::time::Duration;
 
 use super::{load, logging};
 use crate::config::{Config, ConfigFile};
-use crate::events::{self, EventLine, Novelty};
-use crate::notices::{Outbox, is_wanted};
-use crate::sys::clock::SystemClock;
+use crate::events::{self, EventName, Novelty};
+use crate::notices::{Outbox, is_behind, is_wanted, keeps_state};
+use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
 use crate::sys::exec::detached::{self, Detached};
 use crate::sys::mutex::locked;
 
 /// The first argument of the second process. The configuration file follows.
 const FLAG: &str = "--helper-send-notices";
-/// Time for which the second process goes on after the command: all tries of a notice fit.
-const SENDER_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for which the second process goes on after the command: all tries of a notice fit, and so
+/// does the wait of a rate limit of a minute.
+const SENDER_TIMEOUT: Duration = Duration::from_secs(90);
+/// The interval at which a daemon repeats its alerts, and those ends of them that got lost.
+const CATCH_UP_EVERY: Duration = Duration::from_secs(15);
 /// Time that a command waits at its exit, enough for a receiver that works.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a stopping daemon waits, and that the second process needs to give up.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The second process, once a command has had a reason to start it.
+static SENDER: Mutex<Option<Detached>> = Mutex::new(None);
+
 /// Runs the daemon, and sends the notices of its events.
 pub fn around_daemon<T>(daemon: impl FnOnce() -> T) -> T {
     let outbox = Outbox::new(Arc::new(SystemClock::default()));
-    let shared = Arc::clone(&outbox);
+    let (shared, latest) = (Arc::clone(&outbox), Arc::new(Mutex::new(None)));
     events::subscribe(move |config, line, novelty| {
         if novelty == Novelty::New {
             shared.post(config, line);
+        }
+        // The start and each reload have a note, which no run with an older configuration publishes.
+        if line.is(EventName::Note) && line.run.is_none() {
+            keep_catching_up(&shared, &latest, config);
         }
     });
     let result = daemon();
@@ -39,20 +50,53 @@ pub fn around_daemon<T>(daemon: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Makes `config` the `latest` one. The first that needs catch-ups starts their thread.
+fn keep_catching_up(
+    outbox: &Arc<Outbox>,
+    latest: &Arc<Mutex<Option<Arc<Config>>>>,
+    config: &Config,
+) {
+    let mut slot = locked(latest);
+    let is_needed = slot.is_some() || config.notify.iter().any(keeps_state);
+    if !is_needed || slot.replace(Arc::new(config.clone())).is_some() {
+        return;
+    }
+    let (outbox, latest) = (Arc::clone(outbox), Arc::clone(latest));
+    let spawned = thread::Builder::new().name("catch-up".to_owned()).spawn(move || {
+        loop {
+            let config = locked(&latest).clone();
+            config.inspect(|config| outbox.catch_up(config));
+            SystemClock::default().sleep(CATCH_UP_EVERY);
+        }
+    });
+    if let Err(cause) = spawned {
+        log::warn!("no thread to repeat alerts: {cause}");
+        *slot = None;
+    }
+}
+
+/// Has the second process bring the receivers that keep state in step, if one is behind.
+pub fn catch_up(config: &Config) {
+    let clock = SystemClock::default();
+    if config.notify.iter().any(|receiver| is_behind(config, receiver, &clock))
+        && let Err(cause) = hand_over(config, "")
+    {
+        log::warn!("cannot repeat the alerts: {cause}");
+    }
+}
+
 /// Runs any other command. The second process starts with the first notice.
 pub fn around_command<T>(command: impl FnOnce() -> T) -> T {
-    let sender = Arc::new(Mutex::new(None));
-    let shared = Arc::clone(&sender);
     events::subscribe(move |config, line, novelty| {
         if novelty == Novelty::New
             && config.notify.iter().any(|receiver| is_wanted(receiver, line))
-            && let Err(cause) = hand_over(&mut locked(&shared), config, line)
+            && let Err(cause) = hand_over(config, &serde_json::to_string(line).unwrap_or_default())
         {
             log::warn!("cannot send a notice of event {}: {cause}", line.seq);
         }
     });
     let result = command();
-    if let Some(sender) = locked(&sender).take() {
+    if let Some(sender) = locked(&SENDER).take() {
         let timeout =
             if exit_kills_children() { SENDER_TIMEOUT + STOP_TIMEOUT } else { EXIT_TIMEOUT };
         sender.release(timeout, &SystemClock::default());
@@ -73,17 +117,19 @@ pub fn serve_if_asked(mut args: impl Iterator<Item = OsString>) -> bool {
             outbox.post(&usable.config, &line);
         }
     }
+    outbox.catch_up(&Arc::new(usable.config));
     outbox.close(SENDER_TIMEOUT);
     true
 }
 
 /// Passes a line on. After a failure the next line starts a new process.
-fn hand_over(slot: &mut Option<Detached>, config: &Config, line: &EventLine) -> io::Result<()> {
+fn hand_over(config: &Config, line: &str) -> io::Result<()> {
+    let mut slot = locked(&SENDER);
     let mut sender = match slot.take() {
         Some(sender) => sender,
         None => Detached::start(&[FLAG.as_ref(), config.path.as_os_str()])?,
     };
-    sender.feed((serde_json::to_string(line)? + "\n").as_bytes())?;
+    sender.feed(format!("{line}\n").as_bytes())?;
     *slot = Some(sender);
     Ok(())
 }

@@ -154,7 +154,7 @@ fn current_problems(
 /// Returns true if a run changed or adopted something successfully.
 fn made_progress(service: &ServiceReport) -> bool {
     let changed = matches!(service.result, Some(Outcome::Changed | Outcome::Unverified));
-    let done = service.error.is_none() && !service.tried.is_empty();
+    let done = (service.error.is_none() || service.awaits_turn()) && !service.tried.is_empty();
     changed || done || service.actions.iter().any(|action| action.reason == Reason::Adopted)
 }
 

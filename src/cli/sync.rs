@@ -11,7 +11,7 @@ use super::load::{self, UsableConfig, problems_of};
 use super::output::{EXIT_SETUP, exit_after, print_json, print_text};
 use super::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::signals::Signals;
-use super::{diagnostics, logging, render, self_update, starter};
+use super::{diagnostics, logging, notices, render, self_update, splay, starter};
 use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::events::{self, Event};
@@ -134,6 +134,9 @@ pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 
     if let Some(config) = result.config.as_ref().filter(|_| !args.dry_run && !args.attended) {
         self_update::after_sync(config, &result.report, signals);
     }
+    if let Some(config) = result.config.as_ref().filter(|_| !args.dry_run) {
+        notices::catch_up(config);
+    }
     code
 }
 
@@ -162,7 +165,18 @@ pub struct PassReport {
 type PassResult = Result<PassReport, Vec<Problem>>;
 
 fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
-    let first = load_config(file, args).inspect_err(|_| self_update::give_up(file))?;
+    let load = || load_config(file, args).inspect_err(|_| self_update::give_up(file));
+    let mut first = load()?;
+    if !(args.dry_run || args.now || args.attended)
+        && let Some(delay) = splay::delay(&first.config)
+    {
+        let healed = splay::heal(pass_request(&first.config, args, Restart::Done), signals);
+        if let Some(report) = healed.filter(|_| !args.json) {
+            print(&report, Some(&first.config.state_dir), exit_code(&report), args);
+        }
+        splay::wait(delay, signals);
+        first = load()?;
+    }
     sys::temp::sweep_shared();
     let clock = SystemClock::default();
     let mut clients = clients(&clock, &first.config, signals.stop.clone());
@@ -384,6 +398,7 @@ pub fn exit_code(report: &Report) -> u8 {
         (Trouble::Engine, EXIT_ENGINE),
         (Trouble::Setup, EXIT_SETUP),
         (Trouble::Refused, EXIT_REFUSED),
+        (Trouble::Pending, EXIT_REFUSED),
     ];
     ranked.into_iter().find(|(trouble, _)| troubles.contains(trouble)).map_or(0, |(_, code)| code)
 }

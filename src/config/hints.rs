@@ -15,6 +15,11 @@ pub fn remember_config(path: Option<&Path>) {
     }
 }
 
+/// Returns true if this process was given `--config`.
+pub(crate) fn has_config() -> bool {
+    CONFIG_OPTION.get().is_some()
+}
+
 /// Adds the `--config` of this process to each command of renew in backquotes.
 pub fn with_config(text: &str) -> String {
     CONFIG_OPTION.get().map_or_else(|| text.to_owned(), |option| with_option(text, option))

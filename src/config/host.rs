@@ -85,6 +85,15 @@ pub fn read_repo(reader: &mut Reader, dir: &Path) -> Repo {
     }
 }
 
+/// Reads `instance`, whose default comes from the name of the configuration `file`.
+pub(super) fn read_instance(reader: &mut Reader, file: &Path) -> Option<String> {
+    let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
+    reader
+        .optional("instance", super::value::name::instance)
+        .or(stem)
+        .filter(|name| name != "renew")
+}
+
 /// Reads `state_dir`. It becomes private to its user, so it cannot be the tree or hold it.
 pub fn read_state_dir(reader: &mut Reader, dir: &Path, repo_dir: &Path) -> PathBuf {
     let state_dir = reader.optional("state_dir", |text| {

@@ -55,3 +55,8 @@ pub fn read(reader: &mut Reader, config_dir: &Path) -> Option<Lease> {
     }
     Some(Lease { url, group, slots, id, timeout, ca_file, client_files: cert_file.zip(key_file) })
 }
+
+/// The advice for a slot of the lease `name` that is kept after a failure.
+pub(crate) fn way_forward(name: &str) -> &'static str {
+    if name == super::SELF_LEASE { "publish a higher version" } else { "push a fix" }
+}

@@ -23,6 +23,7 @@ pub use diagnostic::{Diagnostic, Extent};
 pub(crate) use folders::parse_in_tree;
 pub use host::{Docker, Heartbeat, Repo, Retention};
 pub use lease::Lease;
+pub(crate) use lease::way_forward;
 pub use listen::Listen;
 pub use load::{ConfigFile, LoadError, LoadResult, SYSTEM_FILE, load, load_or_last_good};
 pub use lookup::tree_top;
@@ -77,6 +78,7 @@ mod push;
 mod read;
 mod self_update;
 mod service;
+pub(crate) mod splay;
 mod stack;
 mod unknown_keys;
 mod windows;
@@ -89,6 +91,8 @@ pub const FILE_BYTES_MAX: u64 = 4 << 20;
 pub struct Config {
     /// The file it came from, absolute.
     pub path: PathBuf,
+    /// The name that tells it from other configurations of the host; `None` for the default one.
+    pub(crate) instance: Option<String>,
     /// The repository that is followed.
     pub repo: Repo,
     /// Everything that must survive a restart.
@@ -249,6 +253,7 @@ fn read_document(
     let state_dir = host::read_state_dir(&mut reader, &dir, &repo.dir);
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
     let config = Config {
+        instance: host::read_instance(&mut reader, &absolute),
         heal_on_events: reader.flag_or_preset("heal_on_events"),
         run_on_start: reader.flag_or_preset("run_on_start"),
         log_format: reader.text("log_format", LogFormat::parse),

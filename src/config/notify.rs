@@ -10,6 +10,7 @@ use super::unknown_keys::join;
 use super::value::choice::{NotifyKind, NotifyMethod, NotifyOn};
 use super::value::url::HttpUrl;
 use super::value::{ValueError, path, plain};
+use crate::sys::trust::{self, Owners};
 
 /// The names that a template may use in braces.
 pub const PLACEHOLDERS: [&str; 9] =
@@ -17,6 +18,9 @@ pub const PLACEHOLDERS: [&str; 9] =
 
 /// The header in which PagerDuty's key may be given, so that it can come from a file.
 pub const ROUTING_KEY_HEADER: &str = "X-Routing-Key";
+
+/// The most that a file with a token or an address may hold; servers take no longer header.
+const SECRET_BYTES_MAX: u64 = 8 << 10;
 
 /// One receiver of notices.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +37,8 @@ pub struct Notify {
     pub on: Vec<NotifyOn>,
     /// Text to send instead of the standard one.
     pub template: Option<String>,
+    /// True if the address may be plain http to another host.
+    pub(crate) allows_http: bool,
 }
 
 /// The destination of notices.
@@ -84,6 +90,36 @@ impl Notify {
         };
         Err(ValueError::new(format!("names no {part}"), format!("write it like {form}")))
     }
+
+    /// Reads the address from the file `path`. The error names the file, and never its content.
+    pub(crate) fn url_in(&self, path: &Path) -> Result<HttpUrl, String> {
+        let url = parse_url(&read_secret(path)?, self.allows_http);
+        url.and_then(|url| self.check_url(&url).map(|()| url)).map_err(|error| {
+            let hint = error.hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+            format!("the address in {}: {}{hint}", path.display(), error.message)
+        })
+    }
+}
+
+/// Reads a file of one line, such as a token.
+pub(crate) fn read_secret(path: &Path) -> Result<String, String> {
+    let shown = path.display();
+    let content = trust::read(path, Owners::Root, SECRET_BYTES_MAX)
+        .map_err(|error| format!("cannot read {shown}: {}", std::io::Error::from(error)))?;
+    let text = String::from_utf8_lossy(content.trim_ascii());
+    if text.is_empty() || text.contains(char::is_control) {
+        return Err(format!("{shown} must hold exactly one line"));
+    }
+    Ok(text.into_owned())
+}
+
+fn parse_url(text: &str, allows_http: bool) -> Result<HttpUrl, ValueError> {
+    let url = HttpUrl::parse(text)?;
+    if allows_http {
+        return Ok(url);
+    }
+    let hint = "use https://, or set \"allow_http\": true on this receiver";
+    HttpUrl::parse_confidential(text).map_err(|error| ValueError::new(error.message, hint))
 }
 
 /// Reads `notify`; paths are relative to `dir`, the directory of the config file.
@@ -94,7 +130,9 @@ pub(super) fn read(reader: &mut Reader, dir: &Path) -> Vec<Notify> {
 
 fn read_receiver(entry: Found, outer: &mut Reader, dir: &Path) -> Option<Notify> {
     let mut reader = Reader::of_entry(entry, None, "notify[].", outer.sink);
+    let allows_http = reader.flag_or_preset("allow_http");
     let notify = Notify {
+        allows_http,
         kind: reader.text("kind", NotifyKind::parse),
         method: reader.optional("method", NotifyMethod::parse),
         headers: read_headers(&mut reader, dir),
@@ -102,7 +140,7 @@ fn read_receiver(entry: Found, outer: &mut Reader, dir: &Path) -> Option<Notify>
             NotifyOn::WORDS.iter().filter_map(|word| NotifyOn::parse(word).ok()).collect()
         }),
         template: read_template(&mut reader),
-        target: read_target(&mut reader, dir)?,
+        target: read_target(&mut reader, dir, allows_http)?,
     };
     match &notify.target {
         NotifyTarget::Url(url) => reader.check(&reader.find("url")?, notify.check_url(url))?,
@@ -120,8 +158,8 @@ fn read_receiver(entry: Found, outer: &mut Reader, dir: &Path) -> Option<Notify>
     Some(notify)
 }
 
-fn read_target(reader: &mut Reader, dir: &Path) -> Option<NotifyTarget> {
-    let url = reader.optional("url", HttpUrl::parse_confidential).map(NotifyTarget::Url);
+fn read_target(reader: &mut Reader, dir: &Path, allows_http: bool) -> Option<NotifyTarget> {
+    let url = reader.optional("url", |text| parse_url(text, allows_http)).map(NotifyTarget::Url);
     let file =
         reader.optional("url_file", |text| path::on_host(dir, text)).map(NotifyTarget::UrlFile);
     let command = reader.list("command", |text| plain(text).map(str::to_owned));

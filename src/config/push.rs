@@ -17,6 +17,13 @@ pub struct PushSettings {
     pub max_bytes: u64,
 }
 
+impl PushSettings {
+    /// Returns true if the host can begin with a push, without a repository.
+    pub(crate) fn may_start_blank(&self) -> bool {
+        self.listen.is_some() && matches!(self.follow, None | Some(PushFollow::Push))
+    }
+}
+
 /// Reads `push.*`.
 pub fn read(reader: &mut Reader) -> PushSettings {
     let listen = reader.optional("push.listen", |text| {

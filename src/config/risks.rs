@@ -1,10 +1,12 @@
-//! Warnings about setups that work, but let somebody else take over the host. Refuses nothing.
+//! Warnings about setups that work, but let somebody else take over the host or leave its operator
+//! uninformed. Refuses nothing.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::config::{Config, HttpUrl};
+use crate::config::notify::read_secret;
+use crate::config::{Config, HttpUrl, NotifyTarget};
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::real;
 use crate::sys::path::normal;
@@ -38,6 +40,17 @@ pub fn list(config: &Config) -> Vec<(&'static str, Problem)> {
                            status and the output of failed containers";
             let resolution = "listen on 127.0.0.1, behind an ssh tunnel or a proxy with a login";
             risks.push(("listen.page", Problem::setup(Cause::Listen, message, resolution)));
+        }
+    }
+    for (index, receiver) in config.notify.iter().enumerate() {
+        // The file may be on another machine, or be closed to this user.
+        if let NotifyTarget::UrlFile(path) = &receiver.target
+            && read_secret(path).is_ok()
+            && let Err(why) = receiver.url_in(path)
+        {
+            let (message, resolution) =
+                (format!("notify[{index}] gets no notice: {why}"), "correct that");
+            risks.push(("notify", Problem::setup(Cause::NotifyAddress, message, resolution)));
         }
     }
     risks.retain(|(_, risk)| !config.acknowledges(None, &risk.cause));

@@ -5,7 +5,6 @@ use serde_json::{Map, Value as Json, json};
 
 use super::field_type::Preset;
 use super::unknown_keys::{self, Shape};
-use crate::config::fields::Status;
 
 /// The whole schema as text, with a newline at its end.
 pub fn text() -> String {
@@ -42,11 +41,7 @@ fn value_schema(shape: &Shape) -> Json {
         if let (Json::Object(kind), None) = (field.kind.schema(), &shape.items) {
             map.extend(kind);
         }
-        let later = match field.status {
-            Status::Acted => "",
-            Status::Later => " (not acted on in this version)",
-        };
-        map.insert("description".to_owned(), json!(format!("{}{later}", field.doc)));
+        map.insert("description".to_owned(), json!(field.doc));
         if let Preset::Is(text) = field.preset {
             map.insert("default".to_owned(), field.kind.preset_json(text));
         }

@@ -1,13 +1,13 @@
 //! The field table as a tree of keys, and the check of a document against it: unknown keys,
-//! duplicate keys, values where objects belong, and fields that have no effect yet.
+//! duplicate keys, and values where objects belong.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;
 
 use super::diagnostic::Sink;
-use super::field_type::{FieldType, Preset};
-use super::fields::{ConfigField, FIELDS, Status, find};
+use super::field_type::FieldType;
+use super::fields::{ConfigField, FIELDS};
 use super::json::{Member, Node, Value};
 use super::value::ValueError;
 use crate::text::suggest::nearest;
@@ -91,7 +91,6 @@ fn walk(shape: &Shape, node: &mut Node, path: &str, sink: &mut Sink) {
             let value = std::mem::replace(&mut node.value, Value::Null);
             node.value = Value::List(vec![Node { offset: node.offset, value }]);
         }
-        warn_if_idle(field, node, path, sink);
     }
     let (offset, noun) = (node.offset, node.noun());
     match (&mut node.value, &shape.items) {
@@ -175,19 +174,5 @@ fn unknown_key(shape: &Shape, path: &str, key: &str) -> ValueError {
     match elsewhere {
         Some(field) => ValueError::new(message, format!("there is a field {}", field.path)),
         None => ValueError::new(message, "keys of your own start with \"x-\""),
-    }
-}
-
-/// Warns about a value that has no effect in this version.
-fn warn_if_idle(field: &'static ConfigField, node: &Node, path: &str, sink: &mut Sink) {
-    if field.status == Status::Acted {
-        return;
-    }
-    let preset = field.preset;
-    let is_preset = matches!(preset, Preset::Is(text) if field.kind.is_preset(node, text));
-    // A list without effect gets one warning, not another for each field of its entries.
-    let in_idle_list = field.path.rsplit_once("[].").and_then(|(list, _)| find(list));
-    if !is_preset && in_idle_list.is_none_or(|list| list.status == Status::Acted) {
-        sink.warning(node.offset, path, format!("\"{path}\" is not acted on in this version"));
     }
 }

@@ -8,7 +8,7 @@ use super::reload::{ConfigStep, keep_fixed_paths};
 use super::requests::{ControlRequest, unavailable};
 use super::shutdown::{Shutdown, ShutdownPhase, Succession};
 use super::systemd::count_services;
-use crate::config::Loaded;
+use crate::config::{Loaded, splay};
 use crate::control::{Caller, ControlCommand, Refused, Reply, ServiceCommand};
 use crate::decide::scheduler::{First, SchedulerEvent, Task};
 use crate::events;
@@ -43,6 +43,8 @@ impl Daemon<'_> {
         }
         let workers = workers.min(self.pool.size());
         self.restarted.retain(|service, _| tasks.iter().any(|task| task.service == *service));
+        self.scheduler
+            .set_splay(self.now(), splay::own_share(&self.config, self.config.repo.splay));
         self.on(SchedulerEvent::Configured { tasks, workers, first });
     }
 

@@ -37,9 +37,10 @@ use crate::control::{self, ControlHandler, ServiceOrder};
 use crate::decide::scheduler::{First, Now, Scheduler, SchedulerAction, SchedulerEvent, Trigger};
 use crate::decide::supervisor::Pauses;
 use crate::events::{self, RunEvent};
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::push::host::{PushHost, PushPasses};
 use crate::reconcile::{Outcome, Restart};
+use crate::state::{History, StateDir};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use crate::sys::clock::Clock;
 use crate::sys::doorbell::Doorbell;
@@ -318,6 +319,12 @@ impl Daemon<'_> {
     }
 
     fn start(&mut self, service: String, trigger: Trigger) {
+        let precedes_splay = trigger == Trigger::Engine && !self.scheduler.heals(&service);
+        if precedes_splay
+            && !History::awaits_nothing(&StateDir::at(&self.config.state_dir), &service)
+        {
+            return self.on(SchedulerEvent::Ended(service));
+        }
         let restarted = self.restarted.remove(&service);
         // Restart only once, or a repository whose configuration keeps changing would loop forever.
         let restart = if restarted.is_some() { Restart::Done } else { Restart::Allowed };
@@ -374,6 +381,7 @@ impl Daemon<'_> {
                 let own = report.services.iter().find(|entry| entry.name == service);
                 let result = own.and_then(|entry| entry.result);
                 let error = report.services.iter().find_map(|entry| entry.error.as_ref());
+                let error = error.filter(|it| it.trouble != Trouble::Pending);
                 let error = error.or(report.problems.first());
                 (result.unwrap_or(Outcome::Failed), error.cloned())
             }

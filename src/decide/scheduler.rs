@@ -104,7 +104,8 @@ pub enum SchedulerEvent {
 /// The reason for a run, in ascending priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trigger {
-    /// An event of the engine. Such a run does not ask the remote, so it cannot replace a tick.
+    /// An event of the engine, or a tick whose fetch waits for the splay. Such a run does not ask the
+    /// remote, so it cannot replace a tick.
     Engine,
     /// Its schedule.
     Schedule,
@@ -173,6 +174,10 @@ pub struct Scheduler<Z> {
     zone: Z,
     tasks: BTreeMap<String, Task>,
     agenda: Agenda<String>,
+    /// The time from a tick to the run that asks the remote. Meanwhile a run only heals.
+    splay: TimeDelta,
+    /// The runs that wait for the splay. Further ticks of their services add none.
+    splayed: Agenda<String>,
     queue: VecDeque<(String, Trigger)>,
     /// The services with a fault that no run has begun to heal. They lead the queue.
     faulty: BTreeSet<String>,
@@ -192,6 +197,8 @@ impl<Z: TimeZone> Scheduler<Z> {
             zone,
             tasks: BTreeMap::new(),
             agenda: Agenda::default(),
+            splay: TimeDelta::zero(),
+            splayed: Agenda::default(),
             queue: VecDeque::new(),
             faulty: BTreeSet::new(),
             running: BTreeMap::new(),
@@ -201,6 +208,13 @@ impl<Z: TimeZone> Scheduler<Z> {
             stopping: false,
             stopped: false,
         }
+    }
+
+    /// Sets the delay of the fetches that later ticks ask for. None waits for longer from `now` on.
+    pub(crate) fn set_splay(&mut self, now: Now, splay: Duration) {
+        self.splay = TimeDelta::from_std(splay).unwrap_or_default();
+        let before = self.splayed.clone();
+        self.splayed.reschedule(|service| Some(before.next_of(service)?.min(now.wall + splay)));
     }
 
     /// Handles the ticks that are due at `now`, then `event`.
@@ -250,7 +264,8 @@ impl<Z: TimeZone> Scheduler<Z> {
 
     /// The wall time at which something becomes due; `None` if nothing will.
     pub fn wake_at(&self) -> Option<DateTime<Utc>> {
-        if self.stopping { None } else { self.agenda.next().map(|(at, _)| at) }
+        let due = [&self.agenda, &self.splayed].into_iter().filter_map(Agenda::next);
+        due.map(|(at, _)| at).min().filter(|_| !self.stopping)
     }
 
     /// The monotonic time at which a parked run continues; `None` if no worker is free for one.
@@ -258,9 +273,9 @@ impl<Z: TimeZone> Scheduler<Z> {
         self.parked.first().map(|(at, _)| *at).filter(|_| self.has_free_worker())
     }
 
-    /// The next tick of a service.
+    /// The next scheduled run of a service that asks the remote.
     pub fn next_of(&self, service: &String) -> Option<DateTime<Utc>> {
-        self.agenda.next_of(service)
+        self.splayed.next_of(service).or_else(|| Some(self.agenda.next_of(service)? + self.splay))
     }
 
     /// The services that run now.
@@ -289,6 +304,7 @@ impl<Z: TimeZone> Scheduler<Z> {
                 self.agenda.reschedule(|service| {
                     tasks.get(service).and_then(|task| task.schedule.next_at(&moment, task.anchor))
                 });
+                self.splayed.reschedule(|_| Some(now.wall + self.splay));
             }
         }
         self.last = Some(now);
@@ -298,8 +314,21 @@ impl<Z: TimeZone> Scheduler<Z> {
         if self.stopping {
             return;
         }
+        let mut due = self.splayed.pop_due(now.wall);
         for service in self.agenda.pop_due(now.wall) {
             self.set_next(now, &service);
+            if self.splay.is_zero() {
+                due.push(service);
+                continue;
+            }
+            if !due.contains(&service) && !self.running.contains_key(&service) {
+                self.want(&service, Trigger::Engine);
+            }
+            if self.splayed.next_of(&service).is_none() {
+                self.splayed.insert(service, now.wall + self.splay);
+            }
+        }
+        for service in due {
             match self.running.get_mut(&service) {
                 Some(running) if !running.keeps_ticks => {
                     running.skipped += 1;
@@ -325,6 +354,7 @@ impl<Z: TimeZone> Scheduler<Z> {
         let before = std::mem::replace(&mut self.tasks, tasks);
         for gone in before.keys().filter(|service| !self.tasks.contains_key(*service)) {
             self.agenda.remove(gone);
+            self.splayed.remove(gone);
         }
         self.queue.retain(|(service, _)| self.tasks.contains_key(service));
         self.faulty.retain(|service| self.tasks.contains_key(service));

@@ -49,6 +49,14 @@ fn limits(info: &Info, host: &str) -> Vec<Problem> {
             "start stacks with `docker compose`, and read `renew plan` before the first sync",
         ));
     }
+    if info.root_dir.starts_with("/var/snap/") {
+        limits.push(Problem::engine(
+            Cause::EngineSnap,
+            "the engine is the docker snap, which is not supported: the packaged units cannot start \
+             its programs, and it sees only some folders of the host",
+            "install docker from the distribution, or from docker's own repository",
+        ));
+    }
     if info.is_rootless {
         limits.push(Problem::engine(
             Cause::EngineRootless,

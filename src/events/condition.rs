@@ -56,10 +56,6 @@ impl Lasting {
 
     /// Returns true if this is still the state that was reported as `known`.
     pub fn continues(&self, known: &ReportedProblem) -> bool {
-        // The message names the holder, which changes with each host of a rollout.
-        if self.reason == known.reason && Cause::from_key(&self.reason) == Cause::LeaseTaken {
-            return true;
-        }
         let other_target = self.undone.is_some() && self.undone != known.undone;
         !other_target && goes_on(&known.gist, &gist(&self.message))
     }

@@ -95,6 +95,13 @@ pub fn open_problems(state: &StateDir) -> Vec<OpenProblem> {
     SummaryFile::default().current(state).open.clone()
 }
 
+/// The open problems of one configuration, with those that this process could not store.
+pub(crate) fn own_problems(config: &Config) -> Vec<OpenProblem> {
+    let mut summaries = locked(&SUMMARIES);
+    let file = summaries.entry(config.state_dir.clone()).or_default();
+    own_and_others(&file.current(&StateDir::at(&config.state_dir)).open, config).0
+}
+
 /// Writes the lines first and the summary second, so a crash repeats a line rather than losing it.
 fn store<'a>(
     state: &StateDir,

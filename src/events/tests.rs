@@ -134,14 +134,14 @@ fn an_hour_without_a_registry_is_stale() {
 }
 
 #[test]
-fn the_wait_for_a_lease_is_one_problem_whoever_holds_it() {
+fn the_failure_of_an_overdue_holder_is_said_once() {
     let host = Host::new(json!({}));
-    for (cause, message, expected) in [
-        (Cause::LeaseTaken, "held by alpha", "refused"),
-        (Cause::LeaseTaken, "held by beta", ""),
-        (Cause::LeaseUnreachable, "no answer", "refused"),
+    for (message, expected) in [
+        ("for over 30 minutes one has been held by alpha", "refused"),
+        ("after a failure one is held by alpha because web failed", "refused"),
+        ("after a failure one is held by alpha because web failed", ""),
     ] {
-        let problem = Problem::new(Trouble::Refused, cause, message, "");
+        let problem = Problem::new(Trouble::Refused, Cause::LeaseTaken, message, "");
         let run = RunEvent::stopped("shop", Outcome::Refused, &problem);
         assert_eq!(host.publish(Event::Run(&run)), expected);
     }

@@ -8,6 +8,7 @@ use super::event::{Event, RunEvent};
 use super::line::{EventLine, EventName};
 use crate::config::Config;
 use crate::decide::outcome::Outcome;
+use crate::decide::plan::Reason;
 use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
@@ -69,7 +70,8 @@ impl<'a> News<'a> {
                 (line.reason, line.uid) = (action.to_owned(), Some(uid));
             }
             Event::FleetOperator { action, service, name, detail } => {
-                let message = format!("{action}, asked by {name}: {detail}");
+                let colon = if detail.is_empty() { "" } else { ": " };
+                let message = format!("{action}, asked by {name}{colon}{detail}");
                 news.add(EventName::Operator, service, &message).reason = action.to_owned();
             }
             Event::GivenBack(service) => {
@@ -117,8 +119,10 @@ impl<'a> News<'a> {
             line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
         }
         // Only a run that has observed the containers gets as far as the tags.
-        if let Some(unchecked) = run.unchecked {
+        if run.unchecked.is_some() || run.details.is_some_and(|it| it.remarks.is_some()) {
             self.set(Concern::Engine, None);
+        }
+        if let Some(unchecked) = run.unchecked {
             let stale = stale_tags(unchecked, self.at.now);
             self.set(Concern::Tags(run.service.to_owned()), stale.as_ref());
         }
@@ -134,7 +138,7 @@ impl<'a> News<'a> {
         self.add(name, None, &message);
         let since = known.map_or(self.at.now, |known| known.problem.since);
         let problem = Lasting::new(name, name.name(), &message, "").reported(since);
-        self.keep_open(concern, Vec::new(), problem);
+        self.keep_open(concern, Vec::new(), problem, &self.line(name, None, &message));
     }
 
     /// Closes the problems that a complete pass no longer has, and those of removed services.
@@ -203,22 +207,31 @@ impl<'a> News<'a> {
             topics.extend_from_slice(&known.topics);
             if found.name != EventName::Deferred {
                 (line.closes, line.opened_as) = (Some(known.problem.reason), known.topics);
+                line.instance = known.instance;
             }
         }
-        self.lines.push(EventLine { since: Some(problem.since), ..line });
-        self.keep_open(concern, topics, problem);
+        line.since = Some(problem.since);
+        self.keep_open(concern, topics, problem, &line);
+        self.lines.push(line);
     }
 
-    fn keep_open(&mut self, concern: Concern, topics: Vec<String>, problem: ReportedProblem) {
+    fn keep_open(
+        &mut self,
+        concern: Concern,
+        topics: Vec<String>,
+        problem: ReportedProblem,
+        line: &EventLine,
+    ) {
         let config = Some(self.at.config.path.clone());
-        self.open.push(OpenProblem { concern, topics, problem, config });
+        let (instance, event) = (line.instance.clone(), Some(line.event.to_string()));
+        self.open.push(OpenProblem { concern, topics, problem, config, instance, event });
     }
 
     fn close(&mut self, concern: &Concern, words: &str) {
         let Some(index) = self.open.iter().position(|open| open.concern == *concern) else {
             return;
         };
-        let OpenProblem { topics, problem, .. } = self.open.remove(index);
+        let OpenProblem { topics, problem, instance, .. } = self.open.remove(index);
         // The end of a wait is the change itself, which has its own line.
         if matches!(concern, Concern::Pending(_)) {
             return;
@@ -227,6 +240,7 @@ impl<'a> News<'a> {
         let line = self.add(EventName::Recovered, concern.service(), &message);
         (line.since, line.closes, line.opened_as) =
             (Some(problem.since), Some(problem.reason), topics);
+        line.instance = instance;
     }
 
     fn add(&mut self, name: EventName, service: Option<&str>, message: &str) -> &mut EventLine {
@@ -245,6 +259,7 @@ impl<'a> News<'a> {
             msg: hide(message),
             run: self.at.run.map(str::to_owned),
             host: self.at.host.to_owned(),
+            instance: self.at.config.instance.clone(),
             service: service.map(str::to_owned),
             resolution: String::new(),
             since: None,
@@ -300,7 +315,11 @@ fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
         return None;
     }
     let pending = run.details.map_or(&[][..], |details| &details.status.waits);
-    let waits = pending.iter().map(|wait| format!("{}: {}", wait.compose_service, wait.detail));
+    let waits = pending.iter().map(|wait| match wait.reason {
+        // The detail names the holder, which changes with each host of a rollout.
+        Known(Reason::Refused) => format!("{}: other hosts have their turn", wait.compose_service),
+        _ => format!("{}: {}", wait.compose_service, wait.detail),
+    });
     // The count comes first, so that a longer list does not pass for the same message.
     let message = format!("{} pending: {}", waits.len(), waits.collect::<Vec<_>>().join("; "));
     let advice = format!("see `renew plan {}`", run.service);
@@ -312,5 +331,10 @@ fn describe(result: Outcome, change: &HistoryEntry) -> String {
     for action in &change.actions {
         actions.push(format!("{} ({}, {})", action.compose_service, action.action, action.reason));
     }
-    format!("{result}: {}", actions.join(", "))
+    match result {
+        Outcome::Refused | Outcome::Deferred | Outcome::Quarantined => {
+            format!("done: {}; another change is {result}", actions.join(", "))
+        }
+        _ => format!("{result}: {}", actions.join(", ")),
+    }
 }

@@ -15,6 +15,9 @@ use crate::sys::{env, spool};
 /// The trailer that marks a commit as a snapshot of a working tree.
 pub(super) const SNAPSHOT_TRAILER: &str = "Renew-Snapshot: true";
 
+/// The author of a snapshot. It names no person, so that everybody makes the same commit of a tree.
+pub(crate) const SNAPSHOT_AUTHOR: &str = "renew";
+
 /// Time for one git command. Packing a whole history takes longest.
 const DEADLINE: Duration = Duration::from_secs(600);
 
@@ -76,11 +79,12 @@ impl<'a> LocalRepository<'a> {
     }
 
     /// Returns a commit with all files that `git add --all` would take: HEAD if that has them, else a
-    /// new child of HEAD, signed if `commit.gpgSign` is set. `scratch` is a private folder.
+    /// new child of HEAD, signed if `commit.gpgSign` is set. `scratch` is a private folder. Unless it
+    /// is signed, it depends on nothing but its tree and its parent, whoever the operator is.
     ///
     /// # Errors
     /// Fails during an unfinished merge, or when git fails.
-    pub fn snapshot(&self, operator: &str, scratch: &Path) -> Result<OutgoingCommit, Problem> {
+    pub fn snapshot(&self, _operator: &str, scratch: &Path) -> Result<OutgoingCommit, Problem> {
         let tree = self.write_tree(&scratch.join("index"))?;
         let committed = self.resolve("HEAD")?;
         if let Some(id) = committed.clone()
@@ -88,19 +92,49 @@ impl<'a> LocalRepository<'a> {
         {
             return Ok(OutgoingCommit { id, committed });
         }
-        let host = env::hostname();
-        let message = format!("Working tree of {operator} on {host}\n\n{SNAPSHOT_TRAILER}");
-        let mut job = self.job(&["commit-tree", "-m", &message, &tree]);
+        let message = format!("A pushed working tree\n\n{SNAPSHOT_TRAILER}");
+        let mut job =
+            self.job(&["-c", "i18n.commitEncoding=UTF-8", "commit-tree", "-m", &message, &tree]);
         job = job.args(committed.iter().flat_map(|parent| ["-p", parent]));
         let signs = self.run(&self.job(&["config", "--type=bool", "commit.gpgSign"]))?;
-        if signs.stdout == b"true\n" {
-            // The committer stays as configured: gpg finds the key by it.
+        let roles = if signs.stdout == b"true\n" {
+            // The committer stays as configured: gpg finds the key by it, and its date stops replays.
             job = job.arg("--gpg-sign");
+            &["AUTHOR"][..]
         } else {
-            job = job.env("GIT_COMMITTER_NAME", operator).env("GIT_COMMITTER_EMAIL", "");
+            &["AUTHOR", "COMMITTER"]
+        };
+        let date = match &committed {
+            Some(parent) => self.text(&self.job(&[
+                "show",
+                "-s",
+                "--no-show-signature",
+                "--format=%ct",
+                parent,
+                "--",
+            ]))?,
+            None => "0".to_owned(),
+        };
+        for role in roles {
+            job = job
+                .env(format!("GIT_{role}_NAME"), SNAPSHOT_AUTHOR)
+                .env(format!("GIT_{role}_EMAIL"), "");
+            job = job.env(format!("GIT_{role}_DATE"), format!("@{date} +0000"));
         }
-        let id = self.text(&job.env("GIT_AUTHOR_NAME", operator).env("GIT_AUTHOR_EMAIL", ""))?;
-        Ok(OutgoingCommit { id, committed })
+        Ok(OutgoingCommit { id: self.text(&job)?, committed })
+    }
+
+    /// Returns true if two signed snapshots differ only in their signatures and their committers.
+    pub(crate) fn are_twins(&self, one: &str, other: &str) -> Result<bool, Problem> {
+        let essence = |id: &str| {
+            let text = self.text(&self.job(&["cat-file", "commit", id]))?;
+            let is_signed_snapshot = text.contains("\ngpgsig") && text.ends_with(SNAPSHOT_TRAILER);
+            Ok::<_, Problem>(
+                text.split("\ncommitter ").next().filter(|_| is_signed_snapshot).map(str::to_owned),
+            )
+        };
+        let first = essence(one)?;
+        Ok(first.is_some() && first == essence(other)?)
     }
 
     /// Stages everything in a copy of the index. The copy keeps the time of the original, by which git

@@ -12,8 +12,9 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::refusal::{Blocker, SlotError, SlotHolder};
+use super::refusal::{Blocker, SlotError, SlotHolder, quote};
 use crate::config::HttpUrl;
+use crate::problem::foreign;
 use crate::state::leases::SlotEntry;
 use crate::sys::clock::Clock;
 use crate::sys::env;
@@ -54,7 +55,7 @@ impl Etcd<'_> {
         let id = &self.entry.id;
         self.update(|holders| {
             if !holders.iter().any(|holder| holder.id == *id) {
-                check_room(holders, slots)?;
+                self.check_room(holders, slots)?;
                 let (host, since) = (env::hostname(), self.clock.now());
                 holders.push(SlotHolder { id: id.clone(), host, since, kept: None });
             }
@@ -86,7 +87,14 @@ impl Etcd<'_> {
 
     /// Checks that the key can be read and has a free slot.
     pub fn probe(&self, slots: usize) -> Result<(), SlotError> {
-        self.on_any_member(|member| check_room(&self.read(member)?.1, slots))
+        self.on_any_member(|member| self.check_room(&self.read(member)?.1, slots))
+    }
+
+    fn check_room(&self, holders: &[SlotHolder], slots: usize) -> Result<(), SlotError> {
+        if holders.len() >= slots {
+            return Err(SlotError::Full(Blocker::among(holders, self.clock.now())));
+        }
+        Ok(())
     }
 
     /// Changes the holders atomically. `change` must be idempotent: after a lost answer it meets
@@ -179,7 +187,11 @@ impl Etcd<'_> {
             .body("application/json", body.to_string());
         let answer = self.http.send(&request)?;
         if answer.head.status != 200 {
-            return Err(SlotError::from_answer(&answer));
+            let advice = foreign::etcd::advice(answer.head.status, &quote(&answer));
+            return Err(advice.map_or_else(
+                || SlotError::from_answer(&answer),
+                |advice| SlotError::Rejected(format!("{}; {advice}", quote(&answer))),
+            ));
         }
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         if !json["header"]["revision"].is_string() {
@@ -200,11 +212,4 @@ pub(super) fn decode(answer: &Value) -> Option<(u64, Vec<SlotHolder>)> {
     let value = STANDARD.decode(pair["value"].as_str()?).ok()?;
     let Semaphore { format, holders } = serde_json::from_slice(&value).ok()?;
     (format == FORMAT).then_some((revision, holders))
-}
-
-fn check_room(holders: &[SlotHolder], slots: usize) -> Result<(), SlotError> {
-    if holders.len() >= slots {
-        return Err(SlotError::Full(Blocker::Known(holders.to_vec())));
-    }
-    Ok(())
 }

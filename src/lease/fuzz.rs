@@ -25,7 +25,7 @@ fn lease_answer(input: &[u8]) -> Option<u64> {
     let stored = json!({ "kvs": [{ "mod_revision": "7", "value": STANDARD.encode(input) }] });
     for answer in [stored, serde_json::from_slice(input).unwrap_or_default()] {
         if let Some((_, holders)) = etcd::decode(&answer) {
-            shown += &SlotError::Full(Blocker::Known(holders)).to_string();
+            shown += &SlotError::Full(Blocker::Changing(holders)).to_string();
         }
     }
     assert!(!shown.contains(char::is_control) && shown.chars().count() < 8000, "{shown:?}");

@@ -27,6 +27,7 @@ use crate::sys::exec::Cancel;
 use crate::sys::fs::{real, text_or_empty};
 use crate::sys::sha256::sha256;
 use refusal::SlotError;
+pub(crate) use refusal::TURN_MAX;
 use server::SlotServer;
 
 /// See machine-id(5).

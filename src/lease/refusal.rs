@@ -3,16 +3,19 @@
 use std::fmt;
 use std::io::ErrorKind;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::config::way_forward;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::secrets::hide;
 use crate::state::leases::SlotEntry;
 use crate::sys::http::{HttpError, Response};
 use crate::text::sanitize::{one_line, shell_word};
 
+/// The time for which a holder that has not failed may keep the others waiting without an alarm.
+pub(crate) const TURN_MAX: TimeDelta = TimeDelta::minutes(30);
 /// Text from a server is cut to this length.
 const QUOTE_CHARS_MAX: usize = 200;
 /// Number of holders that a message names.
@@ -37,8 +40,12 @@ pub(super) enum SlotError {
 /// The knowledge about the hosts that have the slots.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Blocker {
-    /// The holders in etcd, the oldest first.
-    Known(Vec<SlotHolder>),
+    /// The holders in etcd, the oldest first. Each has its turn.
+    Changing(Vec<SlotHolder>),
+    /// Those of them that have had their slot for more than a turn.
+    Overdue(Vec<SlotHolder>),
+    /// Those of them that keep their slot after a failure.
+    Failed(Vec<SlotHolder>),
     /// The answer of a FleetLock server, which need not name them.
     Quoted(String),
 }
@@ -70,11 +77,7 @@ impl SlotError {
     pub fn problem(&self, name: &str, entry: &SlotEntry) -> Problem {
         let SlotEntry { server, group, .. } = entry;
         let (cause, message, resolution) = match self {
-            SlotError::Full(blocker) => (
-                Cause::LeaseTaken,
-                format!("no slot of lease group {group} is free: {self}"),
-                blocker.resolution(name),
-            ),
+            SlotError::Full(blocker) => return blocker.problem(name, group),
             SlotError::Rejected(_) => (
                 Cause::LeaseMisconfigured,
                 format!("cannot use lease group {group} at {server}: {self}"),
@@ -91,33 +94,69 @@ impl SlotError {
 }
 
 impl Blocker {
-    fn resolution(&self, name: &str) -> String {
-        let oldest = match self {
-            Blocker::Known(holders) => holders.first(),
-            Blocker::Quoted(_) => None,
+    /// Picks the holders that explain a refusal. The others come and go, which would be news each time.
+    pub fn among(holders: &[SlotHolder], now: DateTime<Utc>) -> Blocker {
+        let those = |test: &dyn Fn(&SlotHolder) -> bool| {
+            Some(holders.iter().filter(|it| test(it)).cloned().collect::<Vec<_>>())
+                .filter(|found| !found.is_empty())
         };
-        let command = match oldest {
-            Some(holder) => {
-                format!("`renew unlock {name} --holder {}`", shell_word(one_line(&holder.id)))
+        let failed = those(&|holder| holder.kept.is_some()).map(Blocker::Failed);
+        let overdue = || those(&|holder| now - holder.since >= TURN_MAX).map(Blocker::Overdue);
+        failed.or_else(overdue).unwrap_or_else(|| Blocker::Changing(holders.to_vec()))
+    }
+
+    fn problem(&self, name: &str, group: &str) -> Problem {
+        let unlock = |holders: &[SlotHolder]| {
+            let id = holders.first().map(|holder| one_line(&holder.id)).unwrap_or_default();
+            format!("`renew unlock {name} --holder {}`", shell_word(id))
+        };
+        let (trouble, resolution) = match self {
+            Blocker::Changing(holders) => (
+                Trouble::Pending,
+                format!("the next run asks again; only if that host is dead, run {}", unlock(holders)),
+            ),
+            Blocker::Quoted(_) => (
+                Trouble::Pending,
+                "the next run asks again; if the holder has failed, its status says how to free the slot"
+                    .to_owned(),
+            ),
+            Blocker::Overdue(holders) => (
+                Trouble::Refused,
+                format!("look at that host; if it is not in a change, run {}", unlock(holders)),
+            ),
+            Blocker::Failed(holders) => (
+                Trouble::Refused,
+                format!("{}; to free the slot, run {}", way_forward(name), unlock(holders)),
+            ),
+        };
+        let message = format!("no slot of lease group {group} is free: {self}");
+        Problem::new(trouble, Cause::LeaseTaken, message, resolution).without_secrets()
+    }
+}
+
+impl fmt::Display for Blocker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (lead, holders) = match self {
+            Blocker::Changing(holders) => (String::new(), holders),
+            Blocker::Overdue(holders) => {
+                (format!("for over {} minutes one has been ", TURN_MAX.num_minutes()), holders)
             }
-            None => format!("`renew unlock {name}` on the host whose `renew status` shows it"),
+            Blocker::Failed(holders) => ("after a failure one is ".to_owned(), holders),
+            Blocker::Quoted(why) => return f.write_str(why),
         };
-        format!("wait, or push a fix if the change failed there; to free the slot, run {command}")
+        let named: Vec<String> = holders.iter().take(HOLDERS_SHOWN).map(describe).collect();
+        let more = if holders.len() > named.len() { " and others" } else { "" };
+        write!(f, "{lead}held by {}{more}", named.join(", "))
     }
 }
 
 impl fmt::Display for SlotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SlotError::Full(Blocker::Known(holders)) => {
-                let named: Vec<String> = holders.iter().take(HOLDERS_SHOWN).map(describe).collect();
-                let more = if holders.len() > named.len() { " and others" } else { "" };
-                write!(f, "held by {}{more}", named.join(", "))
+            SlotError::Full(blocker) => blocker.fmt(f),
+            SlotError::Rejected(why) | SlotError::Unreachable(why) | SlotError::Uncertain(why) => {
+                f.write_str(why)
             }
-            SlotError::Full(Blocker::Quoted(why))
-            | SlotError::Rejected(why)
-            | SlotError::Unreachable(why)
-            | SlotError::Uncertain(why) => f.write_str(why),
         }
     }
 }

@@ -1,88 +1,157 @@
-//! Sends one notice, with a bounded number of tries. An error never holds an address, a header or
+//! Sends one message, with a bounded number of tries. An error never holds an address, a header or
 //! the receiver's answer, since each may contain a token.
 
 use std::path::Path;
 use std::time::Duration;
 
-use super::preset::Notice;
+use chrono::DateTime;
+
+use super::preset::Message;
 use super::text::cut;
-use crate::config::notify::{HeaderSource, ROUTING_KEY_HEADER};
+use crate::config::notify::{HeaderSource, ROUTING_KEY_HEADER, read_secret};
 use crate::config::value::choice::NotifyMethod;
-use crate::config::{HttpUrl, NotifyKind, NotifyTarget};
+use crate::config::{HttpUrl, Notify, NotifyKind, NotifyTarget};
 use crate::secrets::{self, SecretScope, Secrets};
 use crate::sys::clock::Clock;
 use crate::sys::env;
 use crate::sys::exec::{self, Exec, Exit, Job};
-use crate::sys::http::{Client, Http, HttpError, Method, Request};
+use crate::sys::http::{Client, Head, Http, HttpError, Method, Request};
 use crate::sys::trust::{self, Owners};
 
 /// The time limit of one try.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The pauses before the second and the third try. A receiver that was just deployed is up by then.
-const PAUSES: [Duration; 2] = [Duration::from_secs(2), PAUSE_MAX];
-/// The longest pause, also if the receiver asks for more.
-const PAUSE_MAX: Duration = Duration::from_secs(15);
+pub(super) const PAUSES: &[Duration] = &[WAIT_MIN, Duration::from_secs(15)];
+/// The shortest wait for a receiver that asks for one, and the longest of all its waits together.
+const WAIT_MIN: Duration = Duration::from_secs(2);
+const WAITS_MAX: Duration = Duration::from_secs(600);
+/// The number of times that a receiver can ask for a wait. They do not count as tries.
+const WAIT_COUNT_MAX: usize = 10;
 /// The time between TERM and KILL for a command.
 const GRACE: Duration = Duration::from_secs(1);
-/// The most that a file with a token or an address may hold; servers take no longer header.
-const SECRET_BYTES_MAX: u64 = 8 << 10;
 /// Length at which the complaint of a command is cut.
 const COMPLAINT_BYTES_MAX: usize = 200;
 
 /// A try that failed.
-struct Miss {
-    why: String,
-    /// The least pause before the next try; `None` if that would fail in the same way.
-    retry_after: Option<Duration>,
+pub(super) struct Miss {
+    pub why: String,
+    next: NextTry,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NextTry {
+    /// It would fail in the same way.
+    Never,
+    Soon,
+    /// The receiver has asked for this wait.
+    After(Duration),
+}
+
+impl Miss {
+    /// Returns true if the receiver has refused the message itself.
+    pub fn is_final(&self) -> bool {
+        self.next == NextTry::Never
+    }
 }
 
 impl From<String> for Miss {
     fn from(why: String) -> Miss {
-        Miss { why, retry_after: Some(Duration::ZERO) }
+        Miss { why, next: NextTry::Soon }
     }
 }
 
-/// Sends a notice. `dir` is the folder of the configuration file, in which commands run.
-///
-/// # Errors
-/// The reason why the last try failed.
-pub(super) fn deliver(
-    notice: &Notice,
-    dir: &Path,
-    exec: &dyn Exec,
-    clock: &dyn Clock,
-) -> Result<(), String> {
-    let url = match &notice.receiver.target {
-        NotifyTarget::Command(words) => return run_command(notice, words, dir, exec, clock),
-        NotifyTarget::Url(url) => url.clone(),
-        NotifyTarget::UrlFile(path) => HttpUrl::parse_confidential(&read_secret(path)?)
-            .and_then(|url| notice.receiver.check_url(&url).map(|()| url))
-            .map_err(|error| format!("the address in {}: {}", path.display(), error.message))?,
-    };
-    let client = Client::from_environment().map_err(describe)?;
-    for request in requests(notice, &url)? {
-        with_retries(clock, &|| send(&client, &request))?;
-    }
-    Ok(())
+/// The way to one receiver.
+pub(super) struct Post<'a> {
+    pub receiver: &'a Notify,
+    /// The folder of the configuration file, in which commands run.
+    pub dir: &'a Path,
+    pub exec: &'a dyn Exec,
+    pub clock: &'a dyn Clock,
+    /// The pauses between the tries.
+    pub pauses: &'a [Duration],
 }
 
-fn with_retries(clock: &dyn Clock, attempt: &dyn Fn() -> Result<(), Miss>) -> Result<(), String> {
-    for pause in PAUSES {
-        let Err(miss) = attempt() else { return Ok(()) };
-        clock.sleep(miss.retry_after.ok_or(miss.why)?.clamp(pause, PAUSE_MAX));
+impl Post<'_> {
+    /// Sends a message. The error is that of the last try.
+    pub fn send(&self, message: &Message) -> Result<(), Miss> {
+        let url = match &self.receiver.target {
+            NotifyTarget::Command(words) => return run_command(self, message, words),
+            NotifyTarget::Url(url) => url.clone(),
+            NotifyTarget::UrlFile(path) => self.receiver.url_in(path)?,
+        };
+        let client = Client::from_environment().map_err(describe)?;
+        let request = request(self.receiver, message, &url)?;
+        self.with_retries(&|| match client.head(&request).map_err(describe)? {
+            answer if Some(answer.status) == message.known_as => Ok(()),
+            answer => self.judge(&answer),
+        })
     }
-    attempt().map_err(|miss| format!("{} ({} tries)", miss.why, PAUSES.len() + 1))
+
+    fn with_retries(&self, attempt: &dyn Fn() -> Result<(), Miss>) -> Result<(), Miss> {
+        let (mut pauses, mut waits) = (self.pauses.iter(), Vec::new());
+        loop {
+            let Err(miss) = attempt() else { return Ok(()) };
+            let pause = match miss.next {
+                NextTry::Never => return Err(miss),
+                NextTry::Soon if self.pauses.is_empty() => return Err(miss),
+                NextTry::Soon => {
+                    pauses.next().copied().ok_or(format!("{} tries", self.pauses.len() + 1))
+                }
+                NextTry::After(asked) => {
+                    let left = WAITS_MAX.saturating_sub(waits.iter().sum());
+                    waits.push(asked.clamp(WAIT_MIN, WAITS_MAX));
+                    let is_bearable = asked <= left && waits.len() <= WAIT_COUNT_MAX;
+                    let pause = is_bearable.then_some(asked.max(WAIT_MIN));
+                    pause.ok_or(format!("it asks for a wait of {} s", asked.as_secs()))
+                }
+            };
+            match pause {
+                Ok(pause) => self.clock.sleep(pause),
+                Err(end) => return Err(Miss { why: format!("{} ({end})", miss.why), ..miss }),
+            }
+        }
+    }
+
+    fn judge(&self, answer: &Head) -> Result<(), Miss> {
+        let (advice, next) = match (answer.status, self.receiver.kind, self.asked_wait(answer)) {
+            (204, NotifyKind::Apprise, _) => {
+                ("; Apprise has no configuration for the key in the address", NextTry::Never)
+            }
+            (200..=299, ..) => return Ok(()),
+            (300..=399, ..) => {
+                ("; redirects are not followed, so give the final address", NextTry::Never)
+            }
+            // GitHub may signal its rate limit with 403.
+            (403 | 429 | 503, _, Some(asked)) => ("", NextTry::After(asked)),
+            (401 | 403, ..) => ("; check the token", NextTry::Never),
+            (424, NotifyKind::Apprise, _) => {
+                ("; a service behind Apprise has failed", NextTry::Soon)
+            }
+            (409, NotifyKind::Gitlab, _) | (408 | 429 | 500.., ..) => ("", NextTry::Soon),
+            _ => ("; check the address and the kind", NextTry::Never),
+        };
+        Err(Miss { why: format!("it answered {}{advice}", answer.status), next })
+    }
+
+    /// Reads `Retry-After`: seconds, or a date (RFC 9110, section 10.2.3).
+    fn asked_wait(&self, answer: &Head) -> Option<Duration> {
+        let text = answer.header("retry-after")?.trim();
+        if let Ok(date) = DateTime::parse_from_rfc2822(text) {
+            return Some((date.to_utc() - self.clock.now()).to_std().unwrap_or_default());
+        }
+        Duration::try_from_secs_f64(text.parse().ok()?).ok()
+    }
 }
 
-fn requests(notice: &Notice, url: &HttpUrl) -> Result<Vec<Request>, String> {
-    let kind = notice.receiver.kind;
+fn request(receiver: &Notify, message: &Message, url: &HttpUrl) -> Result<Request, String> {
+    let kind = receiver.kind;
     let usual = if kind == NotifyKind::Matrix { NotifyMethod::Put } else { NotifyMethod::Post };
-    let method = match notice.receiver.method.unwrap_or(usual) {
+    let method = match receiver.method.unwrap_or(usual) {
         NotifyMethod::Post => Method::Post,
         NotifyMethod::Put => Method::Put,
     };
-    let mut head = Request::new(method, notice.address(url), TIMEOUT);
-    for (name, source) in &notice.receiver.headers {
+    let mut head = Request::new(method, message.address(kind, url), TIMEOUT);
+    for (name, source) in &receiver.headers {
         head = match source {
             HeaderSource::Text(text) => head.header(name, text),
             HeaderSource::File(path) => head.header(name, read_secret(path)?),
@@ -99,11 +168,9 @@ fn requests(notice: &Notice, url: &HttpUrl) -> Result<Vec<Request>, String> {
             .or(header(&head, ROUTING_KEY_HEADER))
     };
     // The name of a Telegram channel begins with `@`, which an address may have encoded.
-    let payloads = notice.payloads(&recipient.unwrap_or_default().replace("%40", "@"));
-    let requests = payloads.into_iter().map(|(content_type, body)| {
-        with_default(Request { body: body.into(), ..head.clone() }, "Content-Type", content_type)
-    });
-    Ok(requests.collect())
+    let recipient = recipient.unwrap_or_default().replace("%40", "@");
+    let (content_type, body) = message.payload(kind, &recipient);
+    Ok(with_default(Request { body: body.into(), ..head }, "Content-Type", content_type))
 }
 
 fn header<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
@@ -115,30 +182,6 @@ fn with_default(request: Request, name: &str, value: &str) -> Request {
     if header(&request, name).is_some() { request } else { request.header(name, value) }
 }
 
-fn read_secret(path: &Path) -> Result<String, String> {
-    let shown = path.display();
-    let content = trust::read(path, Owners::Root, SECRET_BYTES_MAX)
-        .map_err(|error| format!("cannot read {shown}: {}", std::io::Error::from(error)))?;
-    let text = String::from_utf8_lossy(content.trim_ascii());
-    if text.is_empty() || text.contains(char::is_control) {
-        return Err(format!("{shown} must hold exactly one line"));
-    }
-    Ok(text.into_owned())
-}
-
-fn send(client: &Client, request: &Request) -> Result<(), Miss> {
-    let answer = client.head(request).map_err(describe)?;
-    let asked = answer.header("retry-after").and_then(|seconds| seconds.parse().ok());
-    let (advice, retry_after) = match answer.status {
-        200..=299 => return Ok(()),
-        300..=399 => ("; redirects are not followed, so give the final address", None),
-        401 | 403 => ("; check the token", None),
-        408 | 429 | 500.. => ("", Some(Duration::from_secs(asked.unwrap_or_default()))),
-        _ => ("; check the address and the kind", None),
-    };
-    Err(Miss { why: format!("it answered {}{advice}", answer.status), retry_after })
-}
-
 fn describe(error: HttpError) -> String {
     // Only this error quotes the request or the answer.
     if matches!(error, HttpError::Protocol(_)) {
@@ -147,13 +190,8 @@ fn describe(error: HttpError) -> String {
     error.to_string()
 }
 
-fn run_command(
-    notice: &Notice,
-    words: &[String],
-    dir: &Path,
-    exec: &dyn Exec,
-    clock: &dyn Clock,
-) -> Result<(), String> {
+fn run_command(post: &Post<'_>, message: &Message, words: &[String]) -> Result<(), Miss> {
+    let Post { receiver, dir, exec, .. } = *post;
     let Some((program, args)) = words.split_first() else { return Ok(()) };
     let program = if program.contains('/') { dir.join(program) } else { program.into() };
     let mut job = Job { cwd: Some(dir.to_owned()), grace: GRACE, ..Job::new(program, TIMEOUT) }
@@ -170,11 +208,8 @@ fn run_command(
     if log::log_enabled!(target: "renew::sys::exec", log::Level::Debug) {
         secrets::know(tokens.clone());
     }
-    for (_, body) in notice.payloads("") {
-        job.stdin = Some(body.into());
-        with_retries(clock, &|| run_once(exec, &job, &tokens).map_err(Miss::from))?;
-    }
-    Ok(())
+    job.stdin = Some(message.payload(receiver.kind, "").1.into());
+    post.with_retries(&|| run_once(exec, &job, &tokens).map_err(Miss::from))
 }
 
 fn run_once(exec: &dyn Exec, job: &Job, tokens: &Secrets) -> Result<(), String> {

@@ -1,15 +1,22 @@
 //! Notices: a reader of the event stream that tells chats, pagers, forges and commands. No run ever
 //! waits for a receiver.
 //!
-//! In reading order: `select` decides who hears of a line; `text` words it; `preset` builds the
-//! bodies and addresses; `deliver` sends them; `outbox` queues them, with a thread per busy receiver.
+//! In reading order: `select` decides who hears of a line; `text` words it, and `markup` disarms it;
+//! `preset` builds the bodies and addresses; `deliver` sends them; `alerts` and `forge` serve the
+//! receivers that keep state, and `courier` chooses among the three; `outbox` queues the jobs, with a
+//! thread per busy receiver.
 
+mod alerts;
+mod courier;
 mod deliver;
+mod forge;
+mod markup;
 mod outbox;
 mod preset;
 mod select;
 mod text;
 
+pub(crate) use courier::{is_behind, keeps_state};
 pub use outbox::Outbox;
 pub use select::is_wanted;
 

@@ -7,12 +7,13 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use super::deliver::deliver;
+use super::courier;
+use super::deliver::{PAUSES, Post};
 use super::preset::Notice;
 use super::select::is_wanted;
-use crate::config::{Config, NotifyKind};
-use crate::events::{self, Event, EventLine};
-use crate::state::{StateDir, pushed};
+use crate::config::{Config, Notify};
+use crate::events::{self, Concern, Event, EventLine};
+use crate::state::StateDir;
 use crate::sys::clock::Clock;
 use crate::sys::exec::SystemExec;
 use crate::sys::files::Files;
@@ -39,6 +40,17 @@ struct Queue {
     config: Arc<Config>,
     waiting: VecDeque<Notice>,
     dropped: usize,
+    /// True while a notice is being sent.
+    is_sending: bool,
+    /// True if a catch-up follows the notices.
+    catches_up: bool,
+}
+
+/// The next work of a queue's thread.
+enum Job {
+    /// A notice, and the number of those dropped before it.
+    Send(Box<Notice>, usize),
+    CatchUp,
 }
 
 impl Outbox {
@@ -60,7 +72,29 @@ impl Outbox {
                 let context = status_context(config, line);
                 let (receiver, line) = (receiver.clone(), line.clone());
                 let notice = Notice { receiver, line, context, config: config.path.clone() };
-                self.enqueue(index, notice, shared.get_or_insert_with(|| Arc::new(config.clone())));
+                self.enqueue(
+                    index,
+                    shared.get_or_insert_with(|| Arc::new(config.clone())),
+                    |queue| {
+                        if queue.waiting.len() >= QUEUE_MAX {
+                            queue.waiting.pop_front();
+                            queue.dropped += 1;
+                        }
+                        queue.waiting.push_back(notice);
+                    },
+                );
+            }
+        }
+    }
+
+    /// Has the receivers that keep state brought in step with the host, and returns at once.
+    pub(crate) fn catch_up(self: &Arc<Self>, config: &Arc<Config>) {
+        for (index, receiver) in config.notify.iter().enumerate() {
+            // The notices in a queue may change what is due.
+            let is_busy =
+                courier::keeps_state(receiver) && locked(&self.queues).contains_key(&index);
+            if is_busy || courier::is_behind(config, receiver, self.clock.as_ref()) {
+                self.enqueue(index, config, |queue| queue.catches_up = true);
             }
         }
     }
@@ -71,8 +105,11 @@ impl Outbox {
         self.exec.cancel.set();
         let mut unsent = Vec::new();
         for (index, queue) in locked(&self.queues).iter_mut() {
-            let count = queue.waiting.drain(..).count() + std::mem::take(&mut queue.dropped) + 1;
-            unsent.push((*index, Arc::clone(&queue.config), count));
+            let count = queue.waiting.drain(..).count() + std::mem::take(&mut queue.dropped);
+            queue.catches_up = false;
+            if let count @ 1.. = count + usize::from(queue.is_sending) {
+                unsent.push((*index, Arc::clone(&queue.config), count));
+            }
         }
         for (index, config, count) in unsent {
             let why = format!("renew ended with notices unconfirmed: {count}");
@@ -87,47 +124,76 @@ impl Outbox {
         drop(waited.unwrap_or_else(PoisonError::into_inner));
     }
 
-    fn enqueue(self: &Arc<Self>, index: usize, notice: Notice, config: &Arc<Config>) {
+    /// Changes the queue of a receiver, and starts its thread if it has none.
+    fn enqueue(self: &Arc<Self>, index: usize, config: &Arc<Config>, add: impl FnOnce(&mut Queue)) {
         let (mut queues, config) = (locked(&self.queues), Arc::clone(config));
         if let Some(queue) = queues.get_mut(&index) {
-            if queue.waiting.len() >= QUEUE_MAX {
-                queue.waiting.pop_front();
-                queue.dropped += 1;
-            }
             queue.config = config;
-            return queue.waiting.push_back(notice);
+            return add(queue);
         }
         let (outbox, state) = (Arc::clone(self), StateDir::at(&config.state_dir));
-        match thread::Builder::new()
-            .name(format!("notify {index}"))
-            .spawn(move || outbox.serve(index, &state))
-        {
-            Ok(_) => {
-                drop(queues.insert(index, Queue { config, waiting: [notice].into(), dropped: 0 }))
-            }
-            Err(cause) => log::warn!("notify[{index}]: no thread to send a notice: {cause}"),
+        let builder = thread::Builder::new().name(format!("notify {index}"));
+        if let Err(cause) = builder.spawn(move || outbox.serve(index, &state)) {
+            return log::warn!("notify[{index}]: no thread to send a notice: {cause}");
         }
+        let waiting = VecDeque::new();
+        let empty = Queue { config, waiting, dropped: 0, is_sending: false, catches_up: false };
+        add(queues.entry(index).or_insert(empty));
     }
 
     fn serve(&self, index: usize, state: &StateDir) {
-        let _turn = self.take_turn(index, state);
-        while let Some((config, notice, dropped)) = self.next(index) {
-            if dropped > 0 {
-                let why = format!("the queue was full; notices dropped: {dropped}");
-                self.report(&config, index, Some(&why));
-            }
-            if !notice.has_content() || is_unknown_to_forge(&notice, state) {
-                continue;
-            }
-            let dir = config.path.parent().unwrap_or(Path::new("/"));
-            let EventLine { seq, event, .. } = &notice.line;
-            let failure = deliver(&notice, dir, &self.exec, self.clock.as_ref())
-                .err()
-                .map(|why| format!("event {seq} ({event}) was not delivered: {why}"));
-            if !self.exec.cancel.is_set() {
-                self.report(&config, index, failure.as_deref());
+        let turn = self.take_turn(index, state);
+        while let Some((config, job)) = self.next(index) {
+            match job {
+                Job::Send(notice, dropped) => self.send(&config, index, &notice, dropped),
+                // Without the turn, another process is at work on this receiver's state.
+                Job::CatchUp if turn.is_none() => {}
+                Job::CatchUp => self.send_state(&config, index),
             }
         }
+    }
+
+    fn send(&self, config: &Config, index: usize, notice: &Notice, dropped: usize) {
+        if dropped > 0 {
+            let why = format!("the queue was full; notices dropped: {dropped}");
+            self.report(config, index, Some(&why));
+        }
+        let post = self.post_to(config, &notice.receiver, PAUSES);
+        let Some(result) = courier::deliver(config, &post, notice) else { return };
+        let EventLine { seq, event, .. } = &notice.line;
+        let failure = result
+            .err()
+            .map(|miss| format!("event {seq} ({event}) was not delivered: {}", miss.why));
+        if !self.exec.cancel.is_set() {
+            self.report(config, index, failure.as_deref());
+        }
+    }
+
+    /// A catch-up has one try, since the next one comes soon. Only the first failure is an event.
+    fn send_state(&self, config: &Config, index: usize) {
+        let is_behind = |it: &&Notify| courier::is_behind(config, it, self.clock.as_ref());
+        let Some(receiver) = config.notify.get(index).filter(is_behind) else { return };
+        match courier::catch_up(config, &self.post_to(config, receiver, &[])) {
+            Ok(()) => self.report(config, index, None),
+            Err(_)
+                if events::own_problems(config)
+                    .iter()
+                    .any(|it| it.concern == Concern::Receiver(index)) => {}
+            Err(_) if self.exec.cancel.is_set() => {}
+            Err(miss) => {
+                self.report(config, index, Some(&format!("it is not up to date: {}", miss.why)))
+            }
+        }
+    }
+
+    fn post_to<'a>(
+        &'a self,
+        config: &'a Config,
+        receiver: &'a Notify,
+        pauses: &'a [Duration],
+    ) -> Post<'a> {
+        let dir = config.path.parent().unwrap_or(Path::new("/"));
+        Post { receiver, dir, exec: &self.exec, clock: self.clock.as_ref(), pauses }
     }
 
     /// Lets an earlier process finish, so that `recovered` does not overtake a retried `failed`.
@@ -137,12 +203,17 @@ impl Outbox {
         Lock::take(&path, Files::OWN, TURN_TIMEOUT, (self.clock.as_ref(), &self.exec.cancel)).ok()
     }
 
-    /// Takes the next notice and the number of those dropped before it, or removes the empty queue.
-    fn next(&self, index: usize) -> Option<(Arc<Config>, Notice, usize)> {
+    /// Takes the next job, or removes the empty queue.
+    fn next(&self, index: usize) -> Option<(Arc<Config>, Job)> {
         let mut queues = locked(&self.queues);
         let queue = queues.get_mut(&index)?;
-        if let Some(notice) = queue.waiting.pop_front() {
-            return Some((Arc::clone(&queue.config), notice, std::mem::take(&mut queue.dropped)));
+        let (config, notice) = (Arc::clone(&queue.config), queue.waiting.pop_front());
+        queue.is_sending = notice.is_some();
+        if let Some(notice) = notice {
+            return Some((config, Job::Send(Box::new(notice), std::mem::take(&mut queue.dropped))));
+        }
+        if std::mem::take(&mut queue.catches_up) {
+            return Some((config, Job::CatchUp));
         }
         queues.remove(&index);
         self.emptied.notify_all();
@@ -152,13 +223,6 @@ impl Outbox {
     fn report(&self, config: &Config, receiver: usize, failure: Option<&str>) {
         events::publish(config, self.clock.now(), None, Event::Delivery { receiver, failure });
     }
-}
-
-/// Returns true for the status of a commit that came by `renew push`, which a forge would reject.
-fn is_unknown_to_forge(notice: &Notice, state: &StateDir) -> bool {
-    matches!(notice.receiver.kind, NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab)
-        && matches!(pushed::load(state), Ok(Some(push))
-            if !push.in_branch && notice.line.commit.as_ref() == Some(&push.commit))
 }
 
 /// Several services get a status each, or one's success would hide another's failure.

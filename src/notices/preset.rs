@@ -2,19 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use chrono::TimeDelta;
 use serde_json::{Value, json};
 
-use super::select::{raises, resolved};
+use super::markup::Markup;
 use super::text::{self, cut};
 use crate::config::{HttpUrl, Notify, NotifyKind, SYSTEM_FILE, hints};
-use crate::decide::outcome::Outcome;
 use crate::events::{EventLevel, EventLine, EventName};
-use crate::state::StoredKey::Known;
 use crate::sys::http::escape;
 
-/// Alertmanager ends an alert without `endsAt` after five minutes, and renew sends it only once.
-const ALERT_LIFETIME: TimeDelta = TimeDelta::days(365);
+/// The flag of a Discord message that turns the previews of links off.
+const SUPPRESS_EMBEDS: u8 = 4;
+
+const JSON: &str = "application/json";
 
 /// One line for one receiver.
 #[derive(Debug, Clone)]
@@ -27,17 +26,33 @@ pub(super) struct Notice {
     pub config: PathBuf,
 }
 
-/// The body of a request, with its content type.
-pub(super) type Payload = (&'static str, String);
+/// The content of one request.
+pub(super) struct Message {
+    /// The last segment of the address, where the service has one: a commit, or a transaction.
+    pub id: String,
+    pub body: Body,
+    /// A status of the answer that means that the receiver has this already.
+    pub known_as: Option<u16>,
+}
 
-const JSON: &str = "application/json";
+/// The body of a request.
+pub(super) enum Body {
+    /// A document that still lacks its recipient.
+    Json(Value),
+    /// A content type and a text.
+    Verbatim(&'static str, String),
+}
 
-impl Notice {
+impl Message {
+    /// A message with nothing but a document.
+    pub fn of(document: Value) -> Message {
+        Message { id: String::new(), body: Body::Json(document), known_as: None }
+    }
+
     /// The address of the request. A retry gets the same, so Matrix drops it as a duplicate.
-    pub fn address(&self, url: &HttpUrl) -> String {
+    pub fn address(&self, kind: NotifyKind, url: &HttpUrl) -> String {
         let (origin, path, query) = url.parts();
-        let EventLine { host, ts, seq, commit, .. } = &self.line;
-        let path = match self.receiver.kind {
+        let path = match kind {
             // ntfy takes JSON only at its root; the topic moves into the body.
             NotifyKind::Ntfy => format!("{}/", path.rsplit_once('/').unwrap_or_default().0),
             NotifyKind::Gotify => ending_in(path, "/message"),
@@ -45,15 +60,15 @@ impl Notice {
             NotifyKind::Alertmanager => ending_in(path, "/api/v2/alerts"),
             NotifyKind::Pagerduty => return origin.to_owned() + &ending_in(path, "/v2/enqueue"),
             NotifyKind::Matrix => {
-                let path = ending_in(path, "/send/m.room.message");
-                format!("{path}/renew-{}-{}-{seq}", escape(host), ts.timestamp_millis())
+                format!("{}/{}", ending_in(path, "/send/m.room.message"), self.id)
             }
             NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => {
-                format!(
-                    "{}/{}",
-                    ending_in(path, "/statuses"),
-                    commit.as_deref().unwrap_or_default()
-                )
+                format!("{}/{}", ending_in(path, "/statuses"), self.id)
+            }
+            // Without it Discord reports no error for a message that it did not save.
+            NotifyKind::Discord if url.parameter("wait").is_none() => {
+                let joint = if query.is_empty() { '?' } else { '&' };
+                return format!("{origin}{path}{query}{joint}wait=true");
             }
             NotifyKind::Json
             | NotifyKind::Slack
@@ -64,61 +79,73 @@ impl Notice {
         format!("{origin}{path}{query}")
     }
 
-    /// Returns false if the preset has nothing to say about the line.
-    pub fn has_content(&self) -> bool {
-        !self.payloads("").is_empty()
+    /// The content type and the body. `recipient` is the topic, the chat or the routing key.
+    pub fn payload(&self, kind: NotifyKind, recipient: &str) -> (&'static str, String) {
+        let mut document = match &self.body {
+            Body::Json(document) => document.clone(),
+            Body::Verbatim(content_type, text) => return (content_type, text.clone()),
+        };
+        match kind {
+            NotifyKind::Ntfy => document["topic"] = json!(recipient),
+            NotifyKind::Telegram => document["chat_id"] = json!(recipient),
+            NotifyKind::Pagerduty => document["routing_key"] = json!(recipient),
+            _ => {}
+        }
+        (JSON, document.to_string())
     }
+}
 
-    /// The bodies to send, in order. `recipient` is the topic, the chat or the routing key.
-    pub fn payloads(&self, recipient: &str) -> Vec<Payload> {
-        let (title, text) = (text::title(&self.line), self.text());
-        let body = match self.receiver.kind {
-            NotifyKind::Json => return vec![self.plain()],
-            NotifyKind::Pagerduty => return self.incidents(recipient, &text),
-            NotifyKind::Alertmanager => self.alerts(&title, &text),
+impl Notice {
+    /// The message for a receiver that keeps no state. The others have modules of their own.
+    pub fn message(&self) -> Message {
+        let (title, text) = (self.title(), self.text());
+        let document = match self.receiver.kind {
             NotifyKind::Ntfy => json!({
-                "topic": recipient, "title": title, "message": text,
-                "priority": self.by_level(2, 3, 4),
+                "title": title, "message": text, "priority": self.by_level(2, 3, 4),
                 "tags": [self.by_level("information_source", "warning", "rotating_light")],
             }),
             NotifyKind::Gotify => {
                 json!({ "title": title, "message": text, "priority": self.by_level(2, 5, 8) })
             }
             NotifyKind::Slack => json!({ "text": text }),
-            NotifyKind::Discord => json!({ "content": text, "allowed_mentions": { "parse": [] } }),
+            NotifyKind::Discord => json!({
+                "content": text, "allowed_mentions": { "parse": [] }, "flags": SUPPRESS_EMBEDS,
+            }),
             // Without `parse_mode`: Telegram rejects unescaped text in any of its modes.
-            NotifyKind::Telegram => {
-                json!({ "chat_id": recipient, "text": text, "disable_web_page_preview": true })
-            }
+            NotifyKind::Telegram => json!({ "text": text, "disable_web_page_preview": true }),
             NotifyKind::Matrix => json!({ "msgtype": "m.text", "body": text, "m.mentions": {} }),
-            NotifyKind::Teams => adaptive_card(&title, &text),
+            NotifyKind::Teams => self.adaptive_card(&title, &text),
             NotifyKind::Apprise => {
                 let good = if self.line.is(EventName::Deferred) { "info" } else { "success" };
                 json!({ "title": title, "body": text, "type": self.by_level(good, "warning", "failure") })
             }
-            NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => {
-                let Some(state) = self.commit_state() else { return Vec::new() };
-                // GitHub rejects four-byte characters in a description.
-                let text = text.replace(|c: char| c.len_utf8() == 4, "?");
-                json!({ "state": state, "context": self.context, "description": text })
-            }
+            _ => return Message { body: self.plain(), ..Message::of(Value::Null) },
         };
-        vec![(JSON, body.to_string())]
-    }
-
-    /// The standard text, with commands that work in any directory.
-    fn body(&self) -> String {
-        let body = text::body(&self.line);
-        if self.config == Path::new(SYSTEM_FILE) {
-            body
-        } else {
-            hints::with_path(&body, &self.config)
+        let EventLine { host, ts, seq, .. } = &self.line;
+        Message {
+            id: format!("renew-{}-{}-{seq}", escape(host), ts.timestamp_millis()),
+            ..Message::of(document)
         }
     }
 
+    pub fn title(&self) -> String {
+        self.markup().disarm(&text::title(&self.line))
+    }
+
+    /// The standard text, with commands that work in any directory.
+    pub fn body(&self) -> String {
+        let body = text::body(&self.line, self.markup());
+        let is_found = self.config == Path::new(SYSTEM_FILE);
+        self.markup().disarm(&if is_found { body } else { hints::with_path(&body, &self.config) })
+    }
+
+    fn markup(&self) -> Markup {
+        Markup::of(self.receiver.kind)
+    }
+
     /// The template or the standard text, within the length that the service takes.
-    fn text(&self) -> String {
-        let (title, body) = (text::title(&self.line), self.body());
+    pub fn text(&self) -> String {
+        let (title, body) = (self.title(), self.body());
         let (whole, first) = (format!("{title}\n{body}"), body.lines().next().unwrap_or_default());
         let (standard, bytes_max) = match self.receiver.kind {
             NotifyKind::Ntfy => (body, 4000),
@@ -133,86 +160,51 @@ impl Notice {
             | NotifyKind::Apprise
             | NotifyKind::Alertmanager => (body, 8000),
         };
-        let escape =
-            if self.receiver.kind == NotifyKind::Slack { escape_slack } else { str::to_owned };
+        let disarm = |value: &str| self.markup().disarm(value);
         match &self.receiver.template {
-            Some(template) => cut(&text::fill(template, &self.line, escape), bytes_max),
-            None => cut(&escape(&standard), bytes_max),
+            Some(template) => cut(&text::fill(template, &self.line, disarm), bytes_max),
+            None => cut(&standard, bytes_max),
         }
     }
 
     /// The event itself, or the template: as JSON if it is an object or a list, else as text.
-    fn plain(&self) -> Payload {
+    fn plain(&self) -> Body {
         let Some(template) = &self.receiver.template else {
-            return (JSON, serde_json::to_string(&self.line).unwrap_or_default() + "\n");
+            return Body::Verbatim(
+                JSON,
+                serde_json::to_string(&self.line).unwrap_or_default() + "\n",
+            );
         };
         let shape = serde_json::from_str::<Value>(template);
         if shape.is_ok_and(|shape| shape.is_object() || shape.is_array()) {
-            return (JSON, text::fill(template, &self.line, escape_json));
+            return Body::Verbatim(JSON, text::fill(template, &self.line, escape_json));
         }
-        ("text/plain; charset=utf-8", text::fill(template, &self.line, str::to_owned))
+        Body::Verbatim("text/plain; charset=utf-8", text::fill(template, &self.line, str::to_owned))
     }
 
-    /// Alertmanager identifies an alert by its labels, so they hold nothing that changes.
-    fn alerts(&self, title: &str, text: &str) -> Value {
-        let line = &self.line;
-        let raised =
-            raises(&self.receiver, line).then(|| (line.reason.as_str(), line.ts + ALERT_LIFETIME));
-        let ended = resolved(&self.receiver, line).map(|reason| (reason, line.ts));
-        let alerts = raised.into_iter().chain(ended).map(|(reason, end)| {
-            json!({
-                "labels": { "alertname": reason, "job": "renew", "host": line.host, "service": self.service() },
-                "annotations": { "summary": title, "description": text },
-                "startsAt": line.since.unwrap_or(line.ts).min(line.ts),
-                "endsAt": end,
-            })
+    /// A `TextRun` has no Markdown. A template may, so it stays in a `TextBlock`.
+    fn adaptive_card(&self, title: &str, text: &str) -> Value {
+        let run = |text: &str, weight: &str| {
+            let run = json!({ "type": "TextRun", "text": text, "weight": weight });
+            json!({ "type": "RichTextBlock", "inlines": [run] })
+        };
+        let mut blocks = vec![run(title, "Bolder")];
+        match self.receiver.template {
+            Some(_) => blocks.push(
+                json!({ "type": "TextBlock", "text": text.replace('\n', "\n\n"), "wrap": true }),
+            ),
+            None => blocks.extend(text.lines().map(|line| run(line, "Default"))),
+        }
+        let card = json!({
+            "type": "AdaptiveCard", "version": "1.2", "body": blocks,
+            "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         });
-        alerts.collect()
+        let attachment =
+            json!({ "contentType": "application/vnd.microsoft.card.adaptive", "content": card });
+        json!({ "type": "message", "attachments": [attachment] })
     }
 
-    fn incidents(&self, routing_key: &str, summary: &str) -> Vec<Payload> {
-        let line = &self.line;
-        let event = |action: &str, reason: &str| {
-            let key = format!("{}/{}/{reason}", line.host, self.service());
-            json!({ "routing_key": routing_key, "event_action": action, "dedup_key": key })
-        };
-        let mut events = Vec::new();
-        if raises(&self.receiver, line) {
-            let mut trigger = event("trigger", &line.reason);
-            trigger["payload"] = json!({
-                "summary": summary, "source": line.host, "component": self.service(),
-                "severity": self.by_level("info", "warning", "error"), "timestamp": line.ts,
-                "custom_details": { "details": self.body() },
-            });
-            events.push(trigger);
-        }
-        events.extend(resolved(&self.receiver, line).map(|reason| event("resolve", reason)));
-        events.iter().map(|event| (JSON, event.to_string())).collect()
-    }
-
-    /// The state of the target commit; `None` if the line says nothing about one.
-    fn commit_state(&self) -> Option<&'static str> {
-        let (Some(_), Some(Known(result))) = (&self.line.commit, &self.line.result) else {
-            return None;
-        };
-        let failure = if self.receiver.kind == NotifyKind::Gitlab { "failed" } else { "failure" };
-        match result {
-            Outcome::Ok | Outcome::Changed | Outcome::Unverified => {
-                Some(self.by_level("success", "pending", failure))
-            }
-            Outcome::Refused | Outcome::Deferred | Outcome::Observed => Some("pending"),
-            Outcome::Failed | Outcome::RolledBack | Outcome::Quarantined | Outcome::Panicked => {
-                Some(failure)
-            }
-            Outcome::Held | Outcome::Paused | Outcome::Skipped => None,
-        }
-    }
-
-    fn service(&self) -> &str {
-        self.line.service.as_deref().unwrap_or("renew")
-    }
-
-    fn by_level<T>(&self, info: T, warn: T, error: T) -> T {
+    pub fn by_level<T>(&self, info: T, warn: T, error: T) -> T {
         match self.line.level {
             EventLevel::Info => info,
             EventLevel::Warn => warn,
@@ -225,25 +217,6 @@ impl Notice {
 fn ending_in(path: &str, end: &str) -> String {
     let path = path.rsplit_once("/{").map_or(path, |(before, _)| before);
     format!("{}{end}", path.strip_suffix(end).unwrap_or(path))
-}
-
-fn adaptive_card(title: &str, text: &str) -> Value {
-    let card = json!({
-        "type": "AdaptiveCard", "version": "1.2",
-        "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
-        "body": [
-            { "type": "TextBlock", "text": title, "weight": "Bolder", "wrap": true },
-            { "type": "TextBlock", "text": text.replace('\n', "\n\n"), "wrap": true },
-        ],
-    });
-    let attachment =
-        json!({ "contentType": "application/vnd.microsoft.card.adaptive", "content": card });
-    json!({ "type": "message", "attachments": [attachment] })
-}
-
-/// Keeps a commit message from mentioning `<!channel>`.
-fn escape_slack(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 /// Escapes a text without control characters for the inside of a JSON string.

@@ -1,7 +1,7 @@
 //! Decides which receivers hear of an event.
 
 use crate::config::{Notify, NotifyKind, NotifyOn};
-use crate::events::{EventLevel, EventLine, EventName};
+use crate::events::{Concern, EventLevel, EventLine, EventName, OpenProblem};
 
 /// Returns true if the receiver gets a notice of this line.
 pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
@@ -25,10 +25,25 @@ pub(super) fn resolved<'a>(receiver: &Notify, line: &'a EventLine) -> Option<&'a
     line.closes.as_deref().filter(|closed| *closed != line.reason && heard_opening(receiver, line))
 }
 
+/// Returns true if an open problem has an alert at this receiver.
+pub(super) fn alerts_of(receiver: &Notify, open: &OpenProblem) -> bool {
+    match open.event.as_deref().and_then(|name| name.parse::<EventName>().ok()) {
+        Some(name) => {
+            name.level() != EventLevel::Info
+                && name.topics().iter().any(|on| receiver.on.contains(on))
+        }
+        None => !matches!(open.concern, Concern::Pending(_)) && has_any(receiver, &open.topics),
+    }
+}
+
 fn subscribes(receiver: &Notify, line: &EventLine) -> bool {
     line.topics().iter().any(|topic| receiver.on.contains(topic))
 }
 
 fn heard_opening(receiver: &Notify, line: &EventLine) -> bool {
-    receiver.on.iter().any(|on| line.opened_as.iter().any(|topic| topic == on.word()))
+    has_any(receiver, &line.opened_as)
+}
+
+fn has_any(receiver: &Notify, topics: &[String]) -> bool {
+    receiver.on.iter().any(|on| topics.iter().any(|topic| topic == on.word()))
 }

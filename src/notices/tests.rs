@@ -9,6 +9,9 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::Outbox;
+
+mod receivers;
+
 use crate::config::{self, Config, NotifyKind};
 use crate::events::{self, EventLine};
 use crate::state::StateDir;
@@ -27,7 +30,7 @@ struct Pauses(Mutex<Vec<Duration>>);
 
 impl Clock for Pauses {
     fn now(&self) -> DateTime<Utc> {
-        DateTime::UNIX_EPOCH
+        failed().ts
     }
     fn monotonic(&self) -> Duration {
         self.0.lock().unwrap().iter().sum()
@@ -111,6 +114,14 @@ fn values(all: &[Asked], pointer: &str) -> Value {
 #[test]
 fn every_preset_sends_the_request_that_its_service_documents() {
     let (whole, at) = (format!("{TITLE}\n{BODY}"), "2026-03-01T03:00:00Z");
+    let quoted = whole
+        .replace("Ada: Update web", "`Ada`: `Update web`")
+        .replace("no such table", "`no such table`");
+    let run = |text: &str, weight| json!({ "type": "RichTextBlock", "inlines": [{ "type": "TextRun", "text": text, "weight": weight }] });
+    let card: Vec<Value> = [run(TITLE, "Bolder")]
+        .into_iter()
+        .chain(BODY.lines().map(|line| run(line, "Default")))
+        .collect();
     let status =
         |state| json!({ "state": state, "context": "renew/alpha", "description": "web exited" });
     #[rustfmt::skip]
@@ -119,9 +130,9 @@ fn every_preset_sends_the_request_that_its_service_documents() {
         ("ntfy", "/sub/ops", "POST /sub/", json!({ "topic": "ops", "title": TITLE, "message": BODY,
             "priority": 4, "tags": ["rotating_light"] })),
         ("gotify", "/", "POST /message", json!({ "title": TITLE, "message": BODY, "priority": 8 })),
-        ("slack", "/services/T/B/x", "POST /services/T/B/x", json!({ "text": whole })),
-        ("discord", "/api/webhooks/1/x", "POST /api/webhooks/1/x",
-            json!({ "content": whole, "allowed_mentions": { "parse": [] } })),
+        ("slack", "/services/T/B/x", "POST /services/T/B/x", json!({ "text": quoted })),
+        ("discord", "/api/webhooks/1/x", "POST /api/webhooks/1/x?wait=true",
+            json!({ "content": quoted, "allowed_mentions": { "parse": [] }, "flags": 4 })),
         ("telegram", "/bot1:x?chat_id=-42", "POST /bot1:x/sendMessage?chat_id=-42",
             json!({ "chat_id": "-42", "text": whole, "disable_web_page_preview": true })),
         ("matrix", "/_matrix/client/v3/rooms/!r:h",
@@ -130,15 +141,13 @@ fn every_preset_sends_the_request_that_its_service_documents() {
         ("teams", "/invoke?sig=x", "POST /invoke?sig=x", json!({ "type": "message", "attachments": [{
             "contentType": "application/vnd.microsoft.card.adaptive",
             "content": { "type": "AdaptiveCard", "version": "1.2",
-                "$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "body": [
-                { "type": "TextBlock", "text": TITLE, "weight": "Bolder", "wrap": true },
-                { "type": "TextBlock", "text": BODY.replace('\n', "\n\n"), "wrap": true }] } }] })),
+                "$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "body": card } }] })),
         ("apprise", "/notify/ops", "POST /notify/ops",
             json!({ "title": TITLE, "body": BODY, "type": "failure" })),
         ("alertmanager", "", "POST /api/v2/alerts", json!([{
             "labels": { "alertname": "exited", "job": "renew", "host": "alpha", "service": "shop" },
             "annotations": { "summary": TITLE, "description": BODY },
-            "startsAt": at, "endsAt": "2027-03-01T03:00:00Z" }])),
+            "startsAt": at, "endsAt": "2026-03-01T06:00:00Z" }])),
         ("pagerduty", "/v2/enqueue?routing_key=k", "POST /v2/enqueue", json!({
             "routing_key": "k", "event_action": "trigger", "dedup_key": "alpha/shop/exited",
             "payload": { "summary": "alpha: shop rolled back: web exited", "source": "alpha",
@@ -255,7 +264,7 @@ fn the_address_and_headers_may_come_from_files() {
     );
     fs::write(host.dir.path().join("near"), url + "/hook\n").unwrap();
     fs::write(host.dir.path().join("far"), "http://192.0.2.1/hook").unwrap();
-    assert!(host.send(&[failed()]).concat().ends_with("plain http is allowed only to this host"));
+    assert!(host.send(&[failed()]).concat().contains("\"allow_http\": true"));
     let asked = &log.all()[0];
     assert_eq!(asked.line, "PUT /hook");
     assert_eq!(
@@ -266,9 +275,13 @@ fn the_address_and_headers_may_come_from_files() {
 
 #[test]
 fn tries_are_bounded_and_the_error_shows_no_token() {
-    let cases: [(u16, &[_], &[u64]); 4] = [
+    let cases: [(u16, &[_], &[u64]); 8] = [
         (503, &[], &[2, 15]),
-        (429, &[("Retry-After", "86400")], &[15, 15]),
+        (429, &[("Retry-After", "86400")], &[]),
+        (429, &[("Retry-After", "250")], &[250, 250]),
+        (403, &[("Retry-After", "299.5")], &[299, 299]),
+        (429, &[("Retry-After", "0")], &[2; 10]),
+        (503, &[("Retry-After", "Sun, 01 Mar 2026 03:06:40 GMT")], &[400]),
         (401, &[], &[]),
         (307, &[("Location", "/other")], &[]),
     ];

@@ -1,22 +1,31 @@
 //! The words of a notice. Text from commits and containers never begins a line of its own, so it
 //! cannot forge a mail header or a command to type.
 
+use super::markup::Markup;
 use crate::config::notify::PLACEHOLDERS;
-use crate::events::EventLine;
+use crate::events::{EventLine, EventName};
 use crate::state::history::{HistoryEntry, ImageChange};
 use crate::text::sanitize::{one_line, short_id};
 
 /// Length at which the message is cut, so that the advice fits Discord's limit too.
 const MESSAGE_BYTES_MAX: usize = 1200;
 
-/// Host, service and what happened.
+/// Host, instance, service and what happened.
 pub(super) fn title(line: &EventLine) -> String {
-    let service = line.service.as_deref().unwrap_or("renew");
-    format!("{}: {service} {}", line.host, line.event.to_string().replace('_', " "))
+    // A change without a service is news about renew itself, which its reason names.
+    let is_own = line.service.is_none() && line.is(EventName::Changed);
+    let what = if is_own { line.reason.clone() } else { line.event.to_string() };
+    heading(&line.host, line.instance.as_deref(), line.service.as_deref().unwrap_or("renew"), &what)
+}
+
+/// A title from its parts. `what` is a key.
+pub(super) fn heading(host: &str, instance: Option<&str>, service: &str, what: &str) -> String {
+    let instance = instance.map(|name| format!("/{name}")).unwrap_or_default();
+    format!("{host}{instance}: {service} {}", what.replace('_', " "))
 }
 
 /// The standard text. The most important lines come first, since presets cut the end.
-pub(super) fn body(line: &EventLine) -> String {
+pub(super) fn body(line: &EventLine, markup: Markup) -> String {
     let mut lines = vec![cut(&line.msg.replace('\n', " "), MESSAGE_BYTES_MAX)];
     if line.reason != line.event.to_string() {
         lines.push(format!("Reason: {}", line.reason));
@@ -27,17 +36,19 @@ pub(super) fn body(line: &EventLine) -> String {
     match (&line.change, &line.service) {
         (Some(change), Some(service)) => {
             lines.push(format!("Details: `renew why {service}`"));
-            describe_change(change, &mut lines);
+            describe_change(change, markup, &mut lines);
         }
         _ => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id)))),
     }
     lines.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
 }
 
-fn describe_change(change: &HistoryEntry, lines: &mut Vec<String>) {
+fn describe_change(change: &HistoryEntry, markup: Markup, lines: &mut Vec<String>) {
     if !change.beside_git {
         let about = change.author.as_ref().zip(change.subject.as_ref());
-        let about = about.map(|(author, subject)| format!(" by {author}: {subject}"));
+        let about = about.map(|(author, subject)| {
+            format!(" by {}: {}", markup.quote(author), markup.quote(subject))
+        });
         lines.push(format!(
             "Commit: {}{}",
             short_id(change.cause_commit()),
@@ -46,7 +57,7 @@ fn describe_change(change: &HistoryEntry, lines: &mut Vec<String>) {
     }
     lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
     for evidence in &change.evidence {
-        let last = evidence.health.last().or(evidence.output.last());
+        let last = evidence.health.last().or(evidence.output.last()).map(|it| markup.quote(it));
         lines.extend(
             last.map(|last| format!("Last output of {}: {last}", evidence.compose_service)),
         );
@@ -67,7 +78,7 @@ fn image_change(image: &ImageChange) -> Option<String> {
 }
 
 /// Fills a template in one pass, so that a value cannot bring placeholders of its own.
-pub(super) fn fill(template: &str, line: &EventLine, escape: fn(&str) -> String) -> String {
+pub(super) fn fill(template: &str, line: &EventLine, escape: impl Fn(&str) -> String) -> String {
     let event = line.event.to_string();
     let result = line.result.as_ref().map_or_else(|| event.clone(), ToString::to_string);
     let values: [&str; PLACEHOLDERS.len()] = [

@@ -138,6 +138,7 @@ causes! {
         PushListener = "push_listener", Unreachable = "unreachable", NoAnswer = "no_answer",
         KeyInTree = "key_in_tree", NeedBase = "need_base", BadPack = "bad_pack",
         PushTooLarge = "push_too_large", PushSuperseded = "push_superseded",
+        PushOff = "push_off",
     }
     // Warnings about the configuration.
     (Owner::Renew, Blame::None, Retry::Later) {
@@ -199,6 +200,7 @@ causes! {
         OldTimer = "old_timer", RivalUpdater = "rival_updater", NoStacks = "no_stacks",
         LeaseTaken = "lease_taken", LeaseUnreachable = "lease_unreachable",
         LeaseMisconfigured = "lease_misconfigured", DecryptCommand = "decrypt_command",
+        EngineSnap = "engine_snap", NotifyAddress = "notify_address",
     }
     (Owner::Renew, Blame::None, Retry::Later) {
         Config = "config", ServiceRemoved = "service_removed", NoRelease = "no_release",

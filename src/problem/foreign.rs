@@ -5,6 +5,7 @@ pub(crate) mod build;
 pub mod compose;
 pub mod decrypt;
 pub mod engine;
+pub(crate) mod etcd;
 pub mod fleetlock;
 pub mod git;
 pub mod hints;

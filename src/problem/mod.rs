@@ -40,6 +40,8 @@ pub enum Trouble {
     Engine,
     /// A change is refused until a condition is met.
     Refused,
+    /// A change is refused until others have had their turn. Nobody has to act.
+    Pending,
     /// Somebody else works on the same service.
     Busy,
     /// The process was asked to stop.

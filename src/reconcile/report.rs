@@ -127,17 +127,22 @@ impl ServiceReport {
     pub fn stopped(name: &str, problem: Problem) -> ServiceReport {
         let result = match problem.trouble {
             Trouble::Busy => Outcome::Skipped,
-            Trouble::Refused => Outcome::Refused,
+            Trouble::Refused | Trouble::Pending => Outcome::Refused,
             Trouble::Setup | Trouble::Engine | Trouble::Interrupted => Outcome::Failed,
         };
         ServiceReport { result: Some(result), error: Some(problem), ..ServiceReport::new(name) }
+    }
+
+    /// Returns true if the only error of the run is that other hosts have their turn.
+    pub(crate) fn awaits_turn(&self) -> bool {
+        self.error.as_ref().is_some_and(|error| error.trouble == Trouble::Pending)
     }
 
     /// The problem that an operator should hear of: the error, the refused changes, or a tag that
     /// moves too often to age.
     pub fn lasting(&self) -> Option<Lasting> {
         let result = self.result.unwrap_or(Outcome::Failed);
-        if let Some(problem) = &self.error {
+        if let Some(problem) = self.error.as_ref().filter(|_| !self.awaits_turn()) {
             let undone = (result == Outcome::RolledBack).then(|| self.baseline.commit.clone());
             return Some(Lasting { undone, ..Lasting::of(problem, result) });
         }
@@ -150,6 +155,9 @@ impl ServiceReport {
                 &message,
                 "the next run looks again",
             ));
+        }
+        if self.awaits_turn() {
+            return None;
         }
         let mut stuck = Vec::new();
         for action in self.actions.iter().filter(|action| action.reason.needs_operator()) {

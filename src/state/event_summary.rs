@@ -46,6 +46,12 @@ pub struct OpenProblem {
     /// The configuration file that reported it. Several may share a state directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<PathBuf>,
+    /// The instance in the identity of its alert. A problem from before there were any has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) instance: Option<String>,
+    /// The type of its last line, if that was noted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) event: Option<String>,
 }
 
 /// A thing that has at most one open problem.

@@ -316,6 +316,16 @@ impl History {
         <History as StateFile>::parse(&text, &path)
     }
 
+    /// Returns true if the service has had a run, and no change of it waits for a later one. Such a
+    /// change may be outdated, so it should not be made without a fetch.
+    pub(crate) fn awaits_nothing(state: &StateDir, service: &str) -> bool {
+        let last = History::read_status(state, service).ok().and_then(|history| history.last);
+        let awaits = |wait: &PendingService| {
+            matches!(wait.reason, StoredKey::Known(Reason::Refused | Reason::Deferred))
+        };
+        last.is_some_and(|last| !last.waits.iter().any(awaits))
+    }
+
     /// Stores the history of the locked service.
     ///
     /// # Errors

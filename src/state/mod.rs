@@ -36,6 +36,7 @@ pub mod pushed;
 mod quarantine;
 pub(crate) mod rationed_digests;
 mod read_cache;
+pub(crate) mod receivers;
 mod record;
 pub mod releases;
 pub mod reported;

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use super::needs_human::Attention;
-use crate::config::SELF_LEASE;
+use crate::config::{SELF_LEASE, way_forward};
 use crate::state::StateDir;
 use crate::state::leases::{self, Journal, SlotEntry};
 
@@ -57,7 +57,7 @@ fn describe(
         (None, Some(why)) => (
             "kept",
             format!("this host keeps {slot} to stop the other hosts, because {why}"),
-            format!("push a fix, or run `renew retry {subject}`; {unlock}"),
+            format!("{}, or run `renew retry {subject}`; {unlock}", way_forward(name)),
         ),
         (None, None) => (
             if granted { "held" } else { "requested" },

@@ -7,14 +7,12 @@ use chrono::{DateTime, Local, Utc};
 use semver::Version;
 
 use super::updater::Updater;
-use crate::config::UpdateMode;
+use crate::config::{UpdateMode, splay};
 use crate::decide::window::{Opening, opening};
 use crate::problem::{Cause, Problem};
 use crate::state::history::StoredProblem;
 use crate::state::slots::{Slots, UpdateSearch};
-use crate::sys::env;
 use crate::sys::lock::Lock;
-use crate::sys::sha256::sha256;
 
 /// The first pause after a failure, and the pause between two requests for the lease.
 const RETRY_AFTER: Duration = Duration::from_secs(120);
@@ -70,12 +68,6 @@ pub(super) fn pause(interval: Duration, failures: u32) -> Duration {
     pause.min(interval.max(BACKOFF_MAX))
 }
 
-/// The stable share of `splay` for which the instance with this identity waits.
-pub(super) fn splay_of(identity: &str, splay: Duration) -> Duration {
-    let hash = u64::from_str_radix(&sha256(identity)[..15], 16).unwrap_or_default();
-    Duration::from_secs(hash.checked_rem(splay.as_secs()).unwrap_or_default())
-}
-
 /// Takes a new version as far as it may go now, and returns the condition that it waits for. The
 /// source is asked every time, so deleting a tag stops the hosts that still wait.
 fn advance(updater: &Updater<'_>, lock: &Lock) -> Result<Option<String>, Problem> {
@@ -90,11 +82,13 @@ fn advance(updater: &Updater<'_>, lock: &Lock) -> Result<Option<String>, Problem
         (search.clone(), is_news)
     })?;
     let Some(version) = &search.available else { return Ok(None) };
+    let hindrance = find_hindrance(updater, &search);
     if is_news {
-        updater.announce("update_available", &format!("renew {version} is available"));
+        let wait = hindrance.as_ref().map(|why| format!(" and waits: {why}")).unwrap_or_default();
+        updater.announce("update_available", &format!("renew {version} is available{wait}"));
     }
-    if let Some(hindrance) = find_hindrance(updater, &search) {
-        return Ok(Some(hindrance));
+    if hindrance.is_some() {
+        return Ok(hindrance);
     }
     let binary = updater.stage(lock, version)?;
     // A build can outlast a window.
@@ -113,8 +107,8 @@ fn find_hindrance(updater: &Updater<'_>, search: &UpdateSearch) -> Option<String
     if settings.mode == UpdateMode::Notify {
         return Some("the mode is notify; `renew self-update` installs it".to_owned());
     }
-    let identity = format!("{}\n{}", env::hostname(), config.state_dir.display());
-    let (splay, since) = (splay_of(&identity, settings.splay), search.available_since?.min(now));
+    let (splay, since) =
+        (splay::own_share(config, settings.splay), search.available_since?.min(now));
     if age(updater, since) < splay {
         let end = (since + splay).format("%Y-%m-%d %H:%M UTC");
         return Some(format!("the splay of this host ends at {end}"));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::download::redirect;
-use super::poller::{pause, splay_of};
+use super::poller::pause;
 use super::versions;
 use crate::config::UpdateChannel::{Pre, Stable};
 use crate::state::slots::Slots;
@@ -29,17 +29,6 @@ fn the_pause_doubles_with_each_failure() {
         let interval = Duration::from_secs(interval_s);
         assert_eq!([0, 1, 2, u32::MAX].map(|count| pause(interval, count).as_secs()), expected);
     }
-}
-
-#[test]
-fn the_splay_spreads_a_fleet_over_the_day() {
-    let mut hours = [0; 24];
-    for host in 0..2400 {
-        let delay = splay_of(&format!("web{host}"), Duration::from_secs(86400));
-        hours[usize::try_from(delay.as_secs() / 3600).unwrap()] += 1;
-    }
-    assert!(hours.iter().all(|hosts| (60..140).contains(hosts)), "{hours:?}");
-    assert_eq!(splay_of("web1", Duration::ZERO), Duration::ZERO);
 }
 
 #[test]

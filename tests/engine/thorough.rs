@@ -49,6 +49,7 @@ mod daemon {
     pub mod parked_runs;
     pub mod rounds;
     pub mod routes;
+    pub mod splay;
 }
 mod data_guards {
     pub mod accept;

@@ -123,7 +123,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "git/handle.rs",
             "git/discovery.rs",
             "git/partial_checkout.rs",
-            "notices/deliver.rs",
+            "config/notify.rs",
             "notices/preset.rs",
             "push/host/keys.rs",
             "push/sender/fleet.rs",

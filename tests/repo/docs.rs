@@ -11,7 +11,7 @@ use std::process::Command;
 
 use renew::config;
 use renew::config::field_type::Preset;
-use renew::config::fields::{FIELDS, Status};
+use renew::config::fields::FIELDS;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -118,12 +118,8 @@ fn the_configuration_page_has_exactly_one_row_for_each_field() {
             Preset::Is(text) => format!("`{text}`"),
             Preset::Described(words) => words.to_owned(),
         };
-        let later = match field.status {
-            Status::Acted => "",
-            Status::Later => " *(later)*",
-        };
         let word = field.kind.word();
-        let row = format!("| `{}` | {word} | {default} | {}{later} |", field.path, field.doc);
+        let row = format!("| `{}` | {word} | {default} | {} |", field.path, field.doc);
         assert!(page.lines().any(|line| line == row), "docs/configuration.md lacks\n{row}");
     }
     let rows = page.lines().filter(|line| line.starts_with("| `")).count();

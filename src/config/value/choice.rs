@@ -84,6 +84,8 @@ choices! {
         Both = "both",
         /// Pushes only; no remote is asked.
         Push = "push",
+        /// The branch only. Operators get status and remedies, and pushes are refused.
+        Branch = "branch",
     }
 }
 

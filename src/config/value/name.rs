@@ -72,6 +72,11 @@ pub fn compose_project(text: &str) -> Result<String, ValueError> {
     })
 }
 
+/// Checks the name of an instance.
+pub(crate) fn instance(text: &str) -> Result<String, ValueError> {
+    checked(text, "the name of an instance").map(str::to_owned)
+}
+
 /// Derives a project name from a directory name, as compose does.
 pub fn normalised_project(directory: &str) -> String {
     let kept = directory.to_ascii_lowercase();

@@ -12,8 +12,9 @@ pub(crate) const KEYS: &[&str] = &[
     "quorum_unreachable", "shared_project", "state_mounted", "unset_variable", "unused_privilege",
     "window_missed",
     "certificate_due", "clock_behind", "clock_unsynchronized", "clock_wrong", "clone_behind",
-    "disk_unknown", "engine_podman", "engine_rootless", "listen", "new_stack", "not_enrolled",
-    "old_timer", "remote_unprotected", "repo_missing", "rival_updater", "service_removed",
+    "disk_unknown", "engine_podman", "engine_rootless", "engine_snap", "listen", "new_stack",
+    "not_enrolled", "notify_address", "old_timer",
+    "remote_unprotected", "repo_missing", "rival_updater", "service_removed",
     "swarm_stack", "unit_inactive", "unit_missing", "unit_restart", "update_bad", "update_halted",
     "update_source", "update_toolchain", "webhook_secret",
 ];

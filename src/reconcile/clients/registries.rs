@@ -54,6 +54,12 @@ impl Clients<'_> {
             shared.and_then(|(shared, _)| shared.digest(&image.to_string(), here, now, every));
         let answer = match (known, self.round.engine_look()) {
             (Some(digest), _) => Ok(digest),
+            // A `renew sync` that heals before its splay has no cache, and must not ask either.
+            (None, _) if self.is_healing() && self.shared.is_none() => Err(LookupFailure {
+                why: "it is asked after the splay".to_owned(),
+                resolution: "wait",
+                kind: LookupFailureKind::Unanswered,
+            }),
             (None, Some(snapshot)) => {
                 snapshot.digest(image, here, || self.ask_for_digest(image, here))
             }

@@ -10,6 +10,7 @@ use crate::decide::plan::{Action, Reason, ServiceKey, Step, awaits_start};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
+use crate::git::outgoing::SNAPSHOT_AUTHOR;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -20,7 +21,7 @@ use crate::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunStatus,
     StoredProblem, UncheckedImage,
 };
-use crate::state::{History, Record, ServiceLock};
+use crate::state::{History, Record, ServiceLock, pushed};
 
 /// Publishes the result and the actions of a run that had the lock of its service.
 pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
@@ -31,9 +32,14 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         // An interruption says nothing about the service.
         return;
     }
+    let (result, error) = if report.awaits_turn() {
+        (Outcome::Deferred, None)
+    } else {
+        (result, report.error.as_ref())
+    };
     let status = RunStatus {
         result: Known(at_rest(result)),
-        error: report.error.as_ref().map(StoredProblem::from),
+        error: error.map(StoredProblem::from),
         gate: Known(report.gate),
         waits: report.actions.iter().filter_map(pending).chain(beside_actions(report)).collect(),
         since: cx.clients.clock.now(),
@@ -42,7 +48,9 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let change = (!report.tried.is_empty()).then(|| entry(cx, report, &status, result, began));
     let has_adopted = report.actions.iter().any(|action| action.reason == Reason::Adopted);
     let remarks = report.remarks.as_ref();
-    let unchecked = remarks.map(|remarks| unchecked_images(remarks, status.since));
+    // Healing takes old answers, which say nothing about the registries.
+    let asked = remarks.filter(|_| !cx.clients.is_healing());
+    let unchecked = asked.map(|remarks| unchecked_images(remarks, status.since));
     let is_open = report.error.is_some() || !report.undecided.is_empty();
     let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
     let details = RunDetails {
@@ -150,6 +158,12 @@ fn quarantined_since(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantin
     failed
 }
 
+/// The operator who pushed `commit`, if that is a working tree, which names nobody as its `author`.
+fn sender_of(cx: &Context<'_>, commit: &str, author: &str) -> Option<String> {
+    let push = (author == SNAPSHOT_AUTHOR).then(|| pushed::load(&cx.state).ok()?)??;
+    (push.commit == commit).then_some(push.operator)
+}
+
 /// The lasting status after a run. `Changed` becomes `Ok`, so the next settled run writes nothing.
 fn at_rest(result: Outcome) -> Outcome {
     if result == Outcome::Changed { Outcome::Ok } else { result }
@@ -168,6 +182,7 @@ fn entry(
     let about = cx.git.author_and_subject(caused_by.as_ref().unwrap_or(&baseline.commit));
     let about = about.inspect_err(|problem| log::debug!("{problem}")).ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
+    let author = author.map(|author| sender_of(cx, &baseline.commit, &author).unwrap_or(author));
     let effects = Effects::observe(cx.clients, &report.tried, began, status.since);
     let record = cx.state.record(&report.name).unwrap_or_default();
     let actions = report.tried.iter().map(|action| PastAction {

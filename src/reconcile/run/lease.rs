@@ -9,14 +9,14 @@ use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::waits;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step, Wait};
-use crate::lease::Slot;
-use crate::problem::{Cause, Problem};
+use crate::lease::{Slot, TURN_MAX};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::target::short;
 use crate::reconcile::verify::Verdict;
-use crate::state::Record;
 use crate::state::leases::{self, Journal};
+use crate::state::{History, Record};
 
 /// The state of the changes that were made under a slot.
 enum Progress {
@@ -48,13 +48,29 @@ pub(super) fn take(
     if !acting.iter().any(|action| needs_slot(plan, record, action)) {
         return Ok(());
     }
-    let Err(refusal) = slot(scope).take() else { return Ok(()) };
+    let Err(mut refusal) = slot(scope).take() else { return Ok(()) };
+    // A plan that is stuck anyway needs somebody, whoever has the slot.
+    let is_stuck = plan.actions.iter().any(|action| action.reason.needs_operator());
+    if refusal.trouble == Trouble::Pending && (is_stuck || has_lasted(scope, &refusal)) {
+        refusal.trouble = Trouble::Refused;
+    }
     if refusal.cause != Cause::LeaseTaken && plan.gate(scope).is_down(&acting, &plan.observation)? {
         report.notes.push(format!("down here, so changed without a slot: {}", refusal.message));
     } else if only_heal(scope, plan, record, &applied.tried, &refusal)? {
         applied.lease_refusal = Some(refusal);
     }
     Ok(())
+}
+
+/// Returns true if this very refusal has been the answer for a whole turn. A FleetLock server does
+/// not say since when its slots are taken.
+fn has_lasted(scope: RunScope<'_>, refusal: &Problem) -> bool {
+    let history = History::read_status(&scope.cx.state, scope.name()).unwrap_or_default();
+    history.last.is_some_and(|last| {
+        let was_reported = last.error.is_some_and(|error| error.message == refusal.message);
+        let has_waited = last.waits.iter().any(|wait| wait.detail.contains(&refusal.message));
+        was_reported || has_waited && scope.cx.clients.clock.now() - last.since >= TURN_MAX
+    })
 }
 
 /// Notes the `actions` whose results decide if the slot is given back. Call it just before they are

@@ -33,9 +33,12 @@ pub(super) fn find_error(
     report.add_error(not_reached(applied));
     report.add_error(applied.objection.clone());
     report.add_error(waits::problem(scope.name(), plan.target.waits()));
-    report.add_error(applied.lease_refusal.clone());
+    let refusal = applied.lease_refusal.clone();
+    report.add_error(refusal.clone().filter(|it| it.trouble != Trouble::Pending));
     report.add_error(checks::denied_privileges(&plan.target, record, &plan.actions));
     report.add_error(plan.open_pull().cloned());
+    // A wait for one's turn must hide no problem.
+    report.add_error(refusal);
     Ok(())
 }
 
@@ -104,7 +107,7 @@ fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Out
         let key = action.key();
         action.step != Step::Start && target.restores(&key) && applied.verdicts.contains_key(&key)
     });
-    if error.trouble == Trouble::Refused {
+    if matches!(error.trouble, Trouble::Refused | Trouble::Pending) {
         Outcome::Refused
     } else if went_back && matches!(error.cause, Cause::Quarantined | Cause::RetriedLater) {
         Outcome::RolledBack

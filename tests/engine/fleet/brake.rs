@@ -277,3 +277,36 @@ fn a_braked_host_pulls_the_good_image_again_after_a_prune() {
     hosts.renew("b", &["sync"]).expect(3);
     assert_eq!(hosts.log(), ["up b"]);
 }
+
+/// The types of the events of a host since its first deployment.
+fn events(hosts: &ThreeHosts, host: &str) -> Vec<String> {
+    let stream = fs::read_to_string(hosts.sandbox.root().join(host).join("state/events.jsonl"));
+    let lines: Vec<Value> = stream.expect("a stream").lines().flat_map(str::parse).collect();
+    lines.iter().skip(1).map(|line| text(line, "/event").to_owned()).collect()
+}
+
+#[test]
+fn waiting_for_a_holder_is_no_problem_until_it_is_overdue_or_fails() {
+    let Some((hosts, etcd)) = with_lease(json!({})) else { return };
+    hosts.push("1", 1);
+    for (id, minutes, kept, check, expected) in [
+        ("x", 1, None, 0, &["deferred"][..]),
+        ("y", 29, None, 0, &["deferred"]),
+        ("y", 31, None, 2, &["deferred", "refused"]),
+        ("y", 31, Some("web failed"), 2, &["deferred", "refused", "refused"]),
+    ] {
+        let since = chrono::Utc::now() - chrono::TimeDelta::minutes(minutes);
+        let holder = json!({ "id": id, "host": id, "since": since, "kept": kept });
+        etcd.etcdctl(&[
+            "put",
+            "renew/lease/app",
+            &json!({ "format": 1, "holders": [holder] }).to_string(),
+        ]);
+        let cron = hosts.renew("a", &["sync"]).expect(3);
+        assert_eq!(cron.stderr.is_empty(), check == 0, "{cron}");
+        let again = hosts.renew("a", &["sync", "--json"]).expect(3).json();
+        assert_eq!(again["services"][0]["error"]["reason"], "lease_taken");
+        hosts.renew("a", &["status", "--check"]).expect(check).shows(&[&format!("held by {id}")]);
+        assert_eq!(events(&hosts, "a"), expected);
+    }
+}

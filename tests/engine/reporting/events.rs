@@ -233,15 +233,20 @@ fn a_full_disk_neither_silences_nor_repeats_a_notice() {
 }
 
 #[test]
-fn a_real_alertmanager_fires_and_resolves() {
+fn a_real_alertmanager_ends_up_right_after_its_restarts() {
     let address = free_address();
     let url = format!("http://{address}/api/v2/alerts");
     let Some(sandbox) = pushed(json!([{ "kind": "alertmanager", "url": url }])) else { return };
     sandbox.write("am.yml", "route: {receiver: none}\nreceivers: [{name: none}]\n");
-    let mut command = Command::new("prometheus-alertmanager");
-    command.current_dir(sandbox.root()).arg(format!("--web.listen-address={address}"));
-    command.args(["--config.file=am.yml", "--storage.path=am", "--cluster.listen-address="]);
-    let _server = Running::start(command);
+    let start = || {
+        let mut command = Command::new("prometheus-alertmanager");
+        command.current_dir(sandbox.root()).arg(format!("--web.listen-address={address}"));
+        command.args(["--config.file=am.yml", "--storage.path=am", "--cluster.listen-address="]);
+        let server = Running::start(command);
+        wait_for("the server", 120, || curl(&[&url]));
+        server
+    };
+    let server = start();
     let alerts = |count| {
         wait_for("the alerts", 120, || {
             curl(&[&url]).filter(|all| all.as_array().map(Vec::len) == Some(count))
@@ -251,6 +256,17 @@ fn a_real_alertmanager_fires_and_resolves() {
     sandbox.commit(&[("compose.yaml", &WEB.replace("web:1", "web:9"))], "No such image");
     sandbox.renew(["sync"]).expect(2);
     assert_eq!(alerts(1)[0]["labels"]["alertname"], "image_not_found");
+    drop(server);
+    let server = start();
+    sandbox.renew(["sync"]).expect(2);
+    alerts(1);
+
+    // A daemon repeats the alert without a run.
+    sandbox.amend_config(|config| config["defaults"]["schedule"] = json!("@yearly"));
+    let _daemon = sandbox.start_renew(["run"]);
+    drop(server);
+    let _server = start();
+    alerts(1);
     sandbox.commit(&[("compose.yaml", WEB)], "Revert");
     sandbox.renew(["sync"]).expect(0);
     alerts(0);

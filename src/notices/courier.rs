@@ -1,0 +1,136 @@
+//! Takes one job to one receiver, with the state that is stored for it.
+
+use super::deliver::{Miss, Post};
+use super::preset::Notice;
+use super::{alerts, forge};
+use crate::config::notify::HeaderSource;
+use crate::config::{Config, Notify, NotifyKind, NotifyTarget};
+use crate::state::StateDir;
+use crate::state::receivers::{self, ReceiverState};
+use crate::sys::clock::Clock;
+use crate::sys::fs::real;
+use crate::sys::sha256::sha256;
+
+/// The memory of a receiver.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Keeps {
+    Nothing,
+    Alerts,
+    Statuses,
+}
+
+fn keeps(receiver: &Notify) -> Keeps {
+    match receiver.kind {
+        NotifyKind::Alertmanager | NotifyKind::Pagerduty => Keeps::Alerts,
+        NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => Keeps::Statuses,
+        _ => Keeps::Nothing,
+    }
+}
+
+/// Returns true if a receiver holds alerts or statuses, which may need a catch-up.
+pub(crate) fn keeps_state(receiver: &Notify) -> bool {
+    keeps(receiver) != Keeps::Nothing
+}
+
+/// Returns true if a catch-up has anything to send to a receiver.
+pub(crate) fn is_behind(config: &Config, receiver: &Notify, clock: &dyn Clock) -> bool {
+    match keeps(receiver) {
+        Keeps::Nothing => false,
+        Keeps::Alerts => {
+            let mut all = load(config, receiver).alerts;
+            alerts::align(&mut all, config, receiver, clock.now());
+            all.iter().any(|alert| alerts::is_due(alert, receiver))
+        }
+        Keeps::Statuses => {
+            load(config, receiver).pending.iter().any(|it| forge::outcome(it, config).is_some())
+        }
+    }
+}
+
+/// Delivers a notice. Returns `None` if it says nothing to this receiver.
+pub(super) fn deliver(
+    config: &Config,
+    post: &Post<'_>,
+    notice: &Notice,
+) -> Option<Result<(), Miss>> {
+    Some(match keeps(post.receiver) {
+        Keeps::Nothing => post.send(&notice.message()),
+        Keeps::Alerts => send_alerts(config, post, |own| alerts::note(&mut own.alerts, notice)),
+        Keeps::Statuses => {
+            let status = forge::status_of(notice, &StateDir::at(&config.state_dir))?;
+            with_state(config, post, |own| forge::send(&mut own.pending, post, notice, status))
+        }
+    })
+}
+
+/// Brings a receiver in step with the present state of the host.
+pub(super) fn catch_up(config: &Config, post: &Post<'_>) -> Result<(), Miss> {
+    match keeps(post.receiver) {
+        Keeps::Nothing => Ok(()),
+        Keeps::Alerts => send_alerts(config, post, |own| {
+            alerts::align(&mut own.alerts, config, post.receiver, post.clock.now());
+        }),
+        Keeps::Statuses => with_state(config, post, |own| {
+            forge::end(&mut own.pending, post, |status| forge::outcome(status, config))
+        }),
+    }
+}
+
+fn send_alerts(
+    config: &Config,
+    post: &Post<'_>,
+    change: impl FnOnce(&mut ReceiverState),
+) -> Result<(), Miss> {
+    with_state(config, post, |own| {
+        change(own);
+        save(config, post.receiver, own);
+        alerts::send(&mut own.alerts, post, config)
+    })
+}
+
+fn with_state<T>(
+    config: &Config,
+    post: &Post<'_>,
+    work: impl FnOnce(&mut ReceiverState) -> T,
+) -> T {
+    let mut own = load(config, post.receiver);
+    let result = work(&mut own);
+    save(config, post.receiver, &own);
+    result
+}
+
+fn load(config: &Config, receiver: &Notify) -> ReceiverState {
+    receivers::load(&StateDir::at(&config.state_dir), &key(config, receiver))
+}
+
+/// A full disk must not keep a notice from being sent.
+fn save(config: &Config, receiver: &Notify, own: &ReceiverState) {
+    if let Err(problem) =
+        receivers::save(&StateDir::at(&config.state_dir), &key(config, receiver), own)
+    {
+        log::debug!("{problem}");
+    }
+}
+
+/// Names the state of a receiver by where it leads, since its position in `notify` may change.
+/// Entries that lead to the same place are numbered.
+fn key(config: &Config, receiver: &Notify) -> String {
+    let own = destination(config, receiver);
+    let earlier = config.notify.iter().take_while(|other| *other != receiver);
+    format!("{own}-{}", earlier.filter(|other| destination(config, other) == own).count())
+}
+
+fn destination(config: &Config, receiver: &Notify) -> String {
+    let target = match &receiver.target {
+        NotifyTarget::Url(url) => url.as_str().to_owned(),
+        NotifyTarget::UrlFile(path) => path.display().to_string(),
+        NotifyTarget::Command(words) => words.join("\n"),
+    };
+    let headers = receiver.headers.iter().map(|(_, source)| match source {
+        HeaderSource::Text(text) => text.clone(),
+        HeaderSource::File(path) => path.display().to_string(),
+    });
+    let own = [real(&config.path).display().to_string(), target];
+    let parts: Vec<String> = own.into_iter().chain(headers).collect();
+    format!("{}-{:.16}", receiver.kind.word(), sha256(&parts.join("\n")))
+}
