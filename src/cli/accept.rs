@@ -1,18 +1,21 @@
 //! `renew accept`: allows the next run to make a change that the data guard refuses.
 
 use serde::Serialize;
+use serde_json::Value;
 
+use super::audit::Actor;
 use super::clients::clients;
 use super::command::{Args, Command, JSON, Operands, Usage};
 use super::signals::Signals;
 use super::sync::{SyncArgs, incoming, load_config, pass_request};
-use super::{audit, load, verb};
+use super::{load, verb};
 use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
 use crate::problem::Problem;
 use crate::reconcile::{self, Accepted, Restart};
 use crate::secrets::hide;
 use crate::sys::clock::SystemClock;
+use crate::sys::stop::Stop;
 
 /// The `accept` command.
 pub(super) const COMMAND: Command = Command {
@@ -70,42 +73,67 @@ impl From<&Danger> for DangerPart {
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let service = args.service()?;
     let signals = Signals::listen();
-    let accepted = load::require(file).and_then(|file| accept(file, service, &signals));
-    let services = accepted.map(|Accepted { now, before }| {
-        let [accepted, accepted_before] =
-            [now, before].map(|all| all.iter().map(DangerPart::from).collect());
-        vec![AcceptedPart { name: service.to_owned(), accepted, accepted_before }]
+    let accepted =
+        load::require(file).and_then(|file| accept(file, service, &signals.stop, Actor::Local));
+    let code = verb::answer(args, accepted, |all| {
+        let mut lines = summary(all);
+        let has_any =
+            all.iter().any(|it| !it.accepted.is_empty() || !it.accepted_before.is_empty());
+        lines.extend(has_any.then(|| "The next `renew sync` makes the change.".to_owned()));
+        lines
     });
-    let code = verb::answer(args, services, |all| all.iter().flat_map(summary).collect());
     Ok(signals.exit_code().unwrap_or(code))
 }
 
-fn accept(file: &ConfigFile, name: &str, signals: &Signals) -> Result<Accepted, Vec<Problem>> {
+/// Carries the command out for an operator of the fleet.
+pub fn remote(
+    file: &ConfigFile,
+    name: &str,
+    stop: &Stop,
+    actor: Actor<'_>,
+) -> Result<Value, Problem> {
+    // The errors of the file come first, and the one that stopped the command last.
+    let accepted = accept(file, name, stop, actor)
+        .map_err(|mut all| all.pop().unwrap_or_else(Problem::interrupted))?;
+    Ok(verb::remote_answer(accepted, summary))
+}
+
+fn accept(
+    file: &ConfigFile,
+    name: &str,
+    stop: &Stop,
+    actor: Actor<'_>,
+) -> Result<Vec<AcceptedPart>, Vec<Problem>> {
     let args = SyncArgs { services: vec![name.to_owned()], dry_run: true, ..SyncArgs::default() };
     let first = load_config(file, &args)?;
     let clock = SystemClock::default();
-    let clients = clients(&clock, &first.config, signals.stop.clone());
+    let clients = clients(&clock, &first.config, stop.clone());
     let usable = incoming(&clients, first, &args);
     let service = usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
     let request = pass_request(&usable.config, &args, Restart::Done);
     let accepted =
         reconcile::accept(&clients, &request, service).map_err(|problem| vec![problem])?;
     for danger in &accepted.now {
-        audit::record(&usable.config, "accept", name, &describe(danger));
+        actor.record(&usable.config, "accept", Some(name), &describe(danger));
     }
-    Ok(accepted)
+    let Accepted { now, before } = accepted;
+    let [accepted, accepted_before] =
+        [now, before].map(|all| all.iter().map(DangerPart::from).collect());
+    Ok(vec![AcceptedPart { name: name.to_owned(), accepted, accepted_before }])
 }
 
-fn summary(service: &AcceptedPart) -> Vec<String> {
-    let AcceptedPart { name, accepted, accepted_before } = service;
+fn summary(services: &[AcceptedPart]) -> Vec<String> {
     let mut lines = Vec::new();
-    for (label, dangers) in [("accepted", accepted), ("accepted before", accepted_before)] {
-        lines.extend(dangers.iter().map(|danger| format!("{name}: {label}: {}", danger.message)));
+    for AcceptedPart { name, accepted, accepted_before } in services {
+        for (label, dangers) in [("accepted", accepted), ("accepted before", accepted_before)] {
+            lines.extend(
+                dangers.iter().map(|danger| format!("{name}: {label}: {}", danger.message)),
+            );
+        }
+        if accepted.is_empty() && accepted_before.is_empty() {
+            lines.push(format!("{name}: nothing is refused that could be accepted"));
+        }
     }
-    lines.push(match lines.is_empty() {
-        true => format!("{name}: nothing is refused that could be accepted"),
-        false => "The next `renew sync` makes the change.".to_owned(),
-    });
     lines
 }
 

@@ -1,9 +1,27 @@
-//! Publishes the commands that an operator gives on the command line.
+//! Publishes the commands that an operator gives.
 
 use crate::config::Config;
 use crate::events::{self, Event};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
+
+/// The person who gave a command.
+#[derive(Debug, Clone, Copy)]
+pub enum Actor<'a> {
+    /// The user of this process.
+    Local,
+    /// The operator of the fleet with this name.
+    Fleet(&'a str),
+}
+
+impl Actor<'_> {
+    /// Records that this person applied `action` to a service, or else to the host.
+    pub fn record(self, config: &Config, action: &str, service: Option<&str>, detail: &str) {
+        let Actor::Fleet(name) = self else { return record_for(config, action, service, detail) };
+        let event = Event::FleetOperator { action, service, name, detail };
+        events::publish(config, SystemClock::default().now(), None, event);
+    }
+}
 
 /// Records that the caller applied `action` to a service. Under sudo the caller is the user who
 /// typed the command; anybody but root could forge that variable.

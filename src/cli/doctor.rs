@@ -1,5 +1,7 @@
 //! `renew doctor`: checks the host and prints its findings by cause. Repairs nothing.
 
+use std::path::Path;
+
 use serde::Serialize;
 
 use super::clients::{clients, default_clients};
@@ -10,7 +12,7 @@ use super::screen::{Screen, Tone};
 use super::signals::Signals;
 use super::{load, output};
 use crate::config::value::warning;
-use crate::config::{ConfigFile, risks};
+use crate::config::{ConfigFile, SYSTEM_FILE, hints, risks};
 use crate::doctor::{self, Finding, Severity};
 use crate::reconcile;
 use crate::sys::clock::SystemClock;
@@ -34,7 +36,8 @@ for what would work against it: other updaters, an old timer, override files
 that renew.json does not list. Each line is ok, warn or fail; the last two come
 with a way to fix it. Changes nothing.
 
-Run it as the user that renew runs as.
+Run it as the user that renew runs as. On the machine of an operator of
+`renew push`, it checks git, the fleet's files and every host.
 
 {options}
 
@@ -106,6 +109,16 @@ fn examine(file: Option<&ConfigFile>, signals: &Signals, report: &mut dyn FnMut(
         Ok(usable) => (Some(usable.config), usable.file_errors),
         Err(errors) => (None, errors),
     };
+    let (clock, stop) = (SystemClock::default(), signals.stop.clone());
+    // A file that was named, or that is the system's, belongs to a host.
+    let is_of_host = file.is_some_and(|file| {
+        config.is_none() || hints::has_config() || file.path == Path::new(SYSTEM_FILE)
+    });
+    if !is_of_host && doctor::is_operators_machine(config.as_ref()) {
+        return doctor::examine_operator(&default_clients(&clock, stop))
+            .into_iter()
+            .for_each(report);
+    }
     if let (Some(config), []) = (&config, errors.as_slice()) {
         let risks = risks::list(config).into_iter().map(|(_, risk)| risk).collect();
         let loads = format!("{} loads", config.path.display());
@@ -117,7 +130,6 @@ fn examine(file: Option<&ConfigFile>, signals: &Signals, report: &mut dyn FnMut(
         }
         report(Finding::fail("config", problem));
     }
-    let (clock, stop) = (SystemClock::default(), signals.stop.clone());
     let clients = match &config {
         Some(config) => clients(&clock, config, stop),
         None => default_clients(&clock, stop),

@@ -1,6 +1,7 @@
 //! `renew fleet`: the hosts and operators that belong together for `renew push`. Reads no renew.json.
 
 mod list;
+mod status;
 
 use std::path::PathBuf;
 
@@ -9,6 +10,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 
 use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::output;
+use super::push::results::fail;
 use super::untrusted_text::one_line;
 use crate::problem::Problem;
 use crate::push::invitation::InvitationCode;
@@ -16,15 +18,16 @@ use crate::push::pki::trust::is_name;
 use crate::push::sender::enrolment::{self, NewHost};
 use crate::push::sender::fleet::{Fleet, FleetDir};
 use crate::push::sender::link::{HostAddress, is_host};
+use crate::push::sender::upkeep::{for_each_host, gather, tell};
 use crate::sys::env;
 
 /// The `fleet` command.
 pub(super) const COMMAND: Command = Command {
     name: "fleet",
-    summary: "enrol the hosts and operators of `renew push`",
+    summary: "show the hosts of `renew push`, and enrol hosts and operators",
     help: HELP,
     options: &[ADDRESS, SAN, INVITATION, KEY, OUT_DIR, JSON],
-    operands: Operands::Keyword(&["init", "add", "list", "check", "remove", "operator"]),
+    operands: Operands::Keyword(&["init", "add", "status", "list", "check", "remove", "operator"]),
     run: |_, args| run(args),
 };
 
@@ -62,6 +65,7 @@ const OUT_DIR: Flag = Flag::with_value(
 const HELP: &str = "Usage: renew fleet init [OPERATOR]
        renew fleet add NAME --address ADDRESS [--san NAME]...
                        [--invitation CODE | --out-dir DIR]
+       renew fleet status [HOST]... [--json]
        renew fleet list|check [--json]
        renew fleet remove NAME
        renew fleet operator key [NAME]
@@ -71,16 +75,21 @@ const HELP: &str = "Usage: renew fleet init [OPERATOR]
 Manages the hosts to which `renew push` ships. Everything is kept in
 ~/.config/renew/fleet; whoever has that folder can deploy on all of them.
 
+`status` asks all hosts at once, or the named ones, for their state, commit and
+version, and lists what needs a human by cause.
+
 `init` makes the certificate authority and your own key, once. `add` enrols a
 host by its invitation, or replaces its key; with only --address it notes where
 an enrolled host is. `list` asks nobody. `check` asks every host, renews the
-certificates that are due and hands out the revocation list. `remove` revokes.
+certificates that are due and hands out the revocation list. `remove` revokes,
+and tells all hosts.
 
 A colleague joins by running `operator key` and sending you what it prints.
 
 {options}
 
-Exit codes: 0; 1 if anything failed, also on a single host.
+Exit codes: 0; 1 if anything failed, also on a single host. `status` exits with
+2 if a host needs a human or gives no answer.
 
 Example:
   renew fleet init
@@ -94,13 +103,17 @@ fn run(args: &Args) -> Usage<u8> {
     args.only(match words[..] {
         ["add", ..] => &[ADDRESS, SAN, INVITATION, OUT_DIR],
         ["operator", "add", ..] => &[KEY, OUT_DIR],
-        ["list" | "check"] => &[JSON],
+        ["list" | "check"] | ["status", ..] => &[JSON],
         _ => &[],
     })?;
     let printed = match words[..] {
         ["init"] => init(&user()),
         ["init", operator] => init(name(operator)?),
         ["add", host] => add(name(host)?, args)?,
+        ["status", ..] => {
+            return Ok(status::show(&args.operands[1..], args)
+                .unwrap_or_else(|problem| fail(problem, args)));
+        }
         ["list"] => return Ok(list::list(args)),
         ["check"] => return Ok(list::check(args)),
         ["remove", host] => remove(host),
@@ -109,9 +122,11 @@ fn run(args: &Args) -> Usage<u8> {
         ["operator", "add", operator] => add_operator(name(operator)?, args)?,
         ["operator", "remove", operator] => return Ok(remove_operator(operator, args)),
         _ => {
-            return Err("fleet needs init, add NAME, list, check, remove NAME, operator key, \
+            return Err(
+                "fleet needs init, add NAME, status, list, check, remove NAME, operator key, \
                         operator add NAME or operator remove NAME"
-                .to_owned());
+                    .to_owned(),
+            );
         }
     };
     Ok(output::print_result(printed.map_err(|problem| vec![problem])))
@@ -128,7 +143,7 @@ fn init(operator: &str) -> Printed {
 }
 
 fn add(name: &str, args: &Args) -> Usage<Printed> {
-    if super::push::KEYWORDS.contains(&name) {
+    if super::push::RESERVED.contains(&name) {
         return Err(format!("`renew push {name}` is a command, so the host needs another name"));
     }
     let address = args.value(ADDRESS).and_then(|text| HostAddress::parse(&text));
@@ -149,6 +164,7 @@ fn add(name: &str, args: &Args) -> Usage<Printed> {
         let host = NewHost { fleet: &fleet, name, address, names };
         if let Some(dir) = out_dir {
             host.bundle(dir.as_ref())?;
+            tell_hosts();
             return Ok(format!(
                 "Wrote {dir}/host.pem. A private key travels with it: copy it over a\n\
                  secure channel and delete it here. On {name}, as root:\n  \
@@ -156,6 +172,7 @@ fn add(name: &str, args: &Args) -> Usage<Printed> {
             ));
         }
         let entry = code.map_or_else(|| host.locate(), |code| host.enrol(&code))?;
+        tell_hosts();
         Ok(format!(
             "{name} is enrolled at {}.\nIts certificate ends on {}; a push in its last 30 days renews it.\n",
             entry.address,
@@ -164,16 +181,35 @@ fn add(name: &str, args: &Args) -> Usage<Printed> {
     }))
 }
 
+/// Gives the hosts that can be reached the new list of hosts, by which a stale copy is noticed.
+fn tell_hosts() {
+    if let Some(fleet) = Fleet::open().ok().filter(Fleet::has_authority) {
+        gather(&fleet);
+    }
+}
+
+/// A revocation counts for other operators once a host has the list, so all are told at once.
 fn remove(name: &str) -> Printed {
-    let fleet = Fleet::open()?;
-    enrolment::remove_host(&fleet, name)?;
-    if !fleet.has_authority() {
+    let before = Fleet::open()?;
+    enrolment::remove_host(&before, name)?;
+    if !before.has_authority() {
         return Ok(format!("{name} is removed here. Only the holder of ca.key can revoke it.\n"));
     }
-    Ok(format!(
+    let after = Fleet::open()?;
+    let names: Vec<String> = before.roster.hosts.keys().cloned().collect();
+    let missed = for_each_host(&before, &names, |host| {
+        tell(host, &after).err().map(|_| host.name.to_owned())
+    });
+    let missed: Vec<String> = missed.into_iter().flatten().filter(|other| other != name).collect();
+    let mut text = format!(
         "{name} is removed and its certificate revoked. It trusts the fleet's operators\n\
-         until pki/host.pem in its state directory is deleted.\n"
-    ))
+         until pki/host.pem in its state directory is deleted.\n\
+         Make the folders of CI jobs anew: `renew fleet operator add NAME --out-dir DIR`.\n"
+    );
+    if !missed.is_empty() {
+        text += &format!("Not told yet: {}. Run `renew fleet check` later.\n", missed.join(", "));
+    }
+    Ok(text)
 }
 
 fn operator_key(name: &str) -> Printed {

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
+use serde_json::Value;
 
+use super::audit::Actor;
 use super::command::{ALL, Args, Command, Flag, JSON, Operands, ServiceChoice, Usage};
 use super::load::{self, UsableConfig};
-use super::{audit, verb};
+use super::verb;
 use crate::config::ConfigFile;
 use crate::config::value::duration;
 use crate::problem::{Cause, Problem, Trouble};
@@ -26,13 +28,15 @@ pub(super) const COMMAND: Command = Command {
     run,
 };
 
-const FOR: Flag = Flag::with_value(
+/// Limits a pause.
+pub const FOR: Flag = Flag::with_value(
     "--for",
     "DURATION",
     "a duration like 2h",
     "end the pause after this time (90s, 1h30m, 2d); otherwise it lasts until `renew resume`",
 );
-const REASON: Flag = Flag::with_value(
+/// Explains a pause.
+pub const REASON: Flag = Flag::with_value(
     "--reason",
     "TEXT",
     "some words",
@@ -92,11 +96,24 @@ struct Paused<'p> {
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let PauseArgs { choice, duration, reason } = PauseArgs::new(args)?;
-    let clock = SystemClock::default();
-    let now = clock.now();
-    let pause = Pause::new(now, duration.and_then(|duration| end_of(now, duration)), reason);
-    let paused = change_pauses(file, |usable| pause_all(usable, choice, &pause, &clock));
+    let pause = from_now(duration, reason);
+    let paused = change_pauses(file, |usable| pause_all(usable, choice, &pause, Actor::Local));
     Ok(verb::answer(args, paused, describe))
+}
+
+/// Carries the command out for an operator of the fleet.
+pub fn remote(
+    usable: &UsableConfig,
+    args: PauseArgs<'_>,
+    actor: Actor<'_>,
+) -> Result<Value, Problem> {
+    let pause = from_now(args.duration, args.reason);
+    Ok(verb::remote_answer(pause_all(usable, args.choice, &pause, actor)?, describe))
+}
+
+fn from_now(duration: Option<Duration>, reason: Option<String>) -> Pause {
+    let now = SystemClock::default().now();
+    Pause::new(now, duration.and_then(|duration| end_of(now, duration)), reason)
 }
 
 /// Calls `change` with the configuration. A broken file is only a warning as long as there is a
@@ -133,7 +150,7 @@ fn pause_all<'p>(
     usable: &UsableConfig,
     choice: ServiceChoice<'_>,
     pause: &'p Pause,
-    clock: &dyn Clock,
+    actor: Actor<'_>,
 ) -> Result<Vec<Paused<'p>>, Problem> {
     let names: Vec<&str> = match choice {
         ServiceChoice::All => usable.config.here().map(|service| service.name.as_str()).collect(),
@@ -145,8 +162,8 @@ fn pause_all<'p>(
     let state = state(usable)?;
     let mut services = Vec::new();
     for name in names {
-        pause::begin(&state, name, pause, clock)?;
-        audit::record(&usable.config, "pause", name, &pause_in_words(pause));
+        pause::begin(&state, name, pause, &SystemClock::default())?;
+        actor.record(&usable.config, "pause", Some(name), &pause_in_words(pause));
         // The lock is taken for an instant, only to detect a run in progress.
         let busy = state.lock(name).err().filter(|error| error.trouble == Trouble::Busy);
         let busy = busy.map(|busy| busy.message.clone());
@@ -170,7 +187,8 @@ fn state(usable: &UsableConfig) -> Result<StateDir, Problem> {
     Ok(state)
 }
 
-fn positive_duration(text: &str) -> Usage<Duration> {
+/// Reads the value of `--for`.
+pub fn positive_duration(text: &str) -> Usage<Duration> {
     match duration::parse(text) {
         Ok(Duration::ZERO) => Err(format!("--for needs more than {text}")),
         Ok(duration) => Ok(duration),

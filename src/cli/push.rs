@@ -1,12 +1,20 @@
 //! `renew push`: ships the working tree or a commit to enrolled hosts. Reads no renew.json.
 
+pub mod commands;
+mod flags;
+mod remedy;
 pub mod results;
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::json;
 
-use super::command::{ALL, Args, Command, Flag, JSON, Operands, Usage};
+use super::command::{ALL, Args, Command, JSON, Operands, Usage};
+use super::pause::{FOR, REASON};
+use super::signals::Signals;
+use super::unlock::HOLDER;
 use super::untrusted_text::one_line;
 use super::{history, output};
 use crate::config::value::duration;
@@ -17,12 +25,14 @@ use crate::push::pki::trust::is_name;
 use crate::push::protocol::{FollowRequest, RollbackRequest};
 use crate::push::sender::delivery::{Errand, Shipment};
 use crate::push::sender::fleet::Fleet;
-use crate::push::sender::rollout::Rollout;
-use crate::push::sender::upkeep::{FleetMember, HOSTS_AT_ONCE_MAX};
+use crate::push::sender::rollout::{HostChoice, Rollout};
+use crate::push::sender::upkeep::{FleetMember, HOSTS_AT_ONCE_MAX, RosterGap, gather};
 use crate::reconcile::{bytes, short};
 use crate::sys::exec::SystemExec;
+use crate::sys::mutex::locked;
 use crate::sys::sha256::hex;
 use crate::sys::{env, temp};
+use flags::{BATCH, COMMIT, DRY_RUN, EXCEPT, EXIT_CODE, INCLUDE_SELF, PLAN, TIMEOUT, TO};
 
 /// The `push` command.
 pub(super) const COMMAND: Command = Command {
@@ -31,55 +41,44 @@ pub(super) const COMMAND: Command = Command {
     help: HELP,
     options: &[
         ALL.described("every enrolled host, in the order of their names"),
+        EXCEPT,
         COMMIT,
         BATCH,
         INCLUDE_SELF,
         DRY_RUN,
         PLAN,
+        EXIT_CODE,
         TIMEOUT,
         TO,
+        HOLDER.described("for `unlock`: free the slot of another host"),
+        FOR.described("for `pause`: end it after this time"),
+        REASON.described("for `pause`: a note that the status shows"),
         JSON,
     ],
-    operands: Operands::KeywordOrHosts(KEYWORDS),
+    operands: Operands::KeywordOrHosts(VERBS),
     run: |_, args| run(args),
 };
 
-/// The words after `push` that do not name a host.
-pub const KEYWORDS: &[&str] = &["rollback", "follow", "releases", "result"];
+/// The words after `push` that are commands. A host may be named like one that is not reserved.
+const VERBS: &[&str] = &[
+    "rollback", "follow", "releases", "result", "why", "retry", "accept", "unlock", "pause",
+    "resume",
+];
+/// Those of them that never name a host.
+pub const RESERVED: &[&str] = VERBS.split_at(4).0;
 
-const COMMIT: Flag = Flag::with_value(
-    "--commit",
-    "REV",
-    "a revision",
-    "ship this commit instead of the working tree",
-);
-const BATCH: Flag = Flag::with_value(
-    "--batch",
-    "N",
-    "a number",
-    "hosts at a time after the first one; 1 by default",
-);
-const INCLUDE_SELF: Flag = Flag::switch(
-    "--include-self",
-    "after a good run, have the host update renew; waits for the end of the trial",
-);
-const DRY_RUN: Flag = Flag::switch("--dry-run", "list what would ship, and ask no host");
-const PLAN: Flag = Flag::switch("--plan", "ask each host what it would do, and change nothing");
-const TIMEOUT: Flag = Flag::with_value(
-    "--timeout",
-    "DURATION",
-    "a duration like 2m",
-    "how long to keep asking a host that stopped answering; 2m by default",
-);
-const TO: Flag =
-    Flag::with_value("--to", "ID", "the number of a release", "the release to roll back to");
+const VERB_USAGE: &str =
+    "push takes releases HOST, result HOST RUN, or else the command with HOST SERVICE";
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
-const HELP: &str = "Usage: renew push (HOST... | --all) [--commit REV] [--batch N] [--include-self]
-                  [--dry-run | --plan] [--timeout DURATION] [--json]
+const HELP: &str = "Usage: renew push (HOST... | --all [--except HOST]...) [--commit REV]
+                  [--batch N] [--include-self] [--timeout DURATION] [--json]
+                  [--dry-run | --plan [--exit-code]]
+       renew push why|retry|accept|follow|resume HOST SERVICE [--json]
        renew push rollback HOST SERVICE [--to ID] [--json]
-       renew push follow HOST SERVICE [--json]
+       renew push unlock HOST SERVICE [--holder ID] [--json]
+       renew push pause HOST SERVICE [--for 2h] [--reason TEXT] [--json]
        renew push releases HOST [--json]
        renew push result HOST RUN [--json]
 
@@ -88,14 +87,17 @@ files, but no ignored ones and none that look like private keys. Each host
 deploys it like a fetched commit, verifies it, and rolls back if it fails.
 
 One host goes first, and none follows one that is not good. A host finishes its
-run even if this command is interrupted; `result` asks for it later. `rollback`,
-`follow` and `releases` are `renew rollback`, `renew follow` and `renew history`
-on the host. `renew fleet --help` says how to enrol hosts.
+run even if this command is interrupted; `result` asks for it later.
+
+`releases` is `renew history` on the host, and the other words are the commands
+of those names there. All but `why`, `unlock` and `pause` then run the service.
+`renew fleet --help` says how to enrol hosts, and how to see them all.
 
 {options}
 
 Exit codes:
-  0  every host runs the commit, or keeps it pending on purpose
+  0  every host runs the commit, or keeps it pending on purpose; with --plan,
+     every host has made a plan
   1  a problem with the fleet, git, the configuration or a compose file
   2  a change failed or was rolled back; a host is unreachable or unknown
   3  a host refused, or was not tried
@@ -120,7 +122,15 @@ fn run(args: &Args) -> Usage<u8> {
     let patience = patience.map_err(|_| "--timeout needs a duration like 2m")?;
     let request = Request { args, batch, patience };
     let words: Vec<&str> = args.operands.iter().map(String::as_str).collect();
+    // A line of hosts means what it meant before the first of them became a verb.
+    let are_hosts =
+        || Fleet::open().is_ok_and(|fleet| words.iter().all(|word| fleet.host(word).is_ok()));
+    let verb = words
+        .first()
+        .filter(|word| RESERVED.contains(word) || VERBS.contains(word) && !are_hosts());
     let done = match words[..] {
+        _ if verb.is_none() => check_shipping(args).map(|()| request.ship())?,
+        ["why", host, service] => args.only(&[JSON]).map(|()| remedy::why(host, service, args))?,
         ["rollback", host, service] => {
             args.only(&[TO, TIMEOUT, JSON])?;
             let to = args.value(TO).as_deref().map(super::rollback::release_number).transpose()?;
@@ -137,74 +147,118 @@ fn run(args: &Args) -> Usage<u8> {
             request.ask_one(host, Errand::Recall, Some(run))
         }
         ["releases", host] => args.only(&[JSON]).map(|()| releases(host, args))?,
-        [word, ..] if KEYWORDS.contains(&word) => {
-            return Err("push takes rollback HOST SERVICE, follow HOST SERVICE, releases HOST \
-                        or result HOST RUN"
-                .into());
-        }
-        _ if words.is_empty() != args.has(ALL) => {
-            return Err("push needs either the names of hosts or --all".into());
-        }
-        _ if args.has(DRY_RUN) && args.has(PLAN) => {
-            return Err("push takes --dry-run or --plan, not both".into());
-        }
-        _ => args
-            .only(&[ALL, COMMIT, BATCH, INCLUDE_SELF, DRY_RUN, PLAN, TIMEOUT, JSON])
-            .map(|()| request.ship())?,
+        [verb, host, service] => match remedy::named(verb, service, args)?.ok_or(VERB_USAGE)? {
+            remedy if remedy.has_run() => request.ask_one(host, Errand::Remedy(&remedy), None),
+            remedy => remedy::apply(host, &remedy, args),
+        },
+        _ => return Err(VERB_USAGE.into()),
     };
     Ok(done.unwrap_or_else(|problem| results::fail(problem, args)))
+}
+
+fn check_shipping(args: &Args) -> Usage<()> {
+    for (is_wrong, message) in [
+        (
+            args.operands.is_empty() != args.has(ALL),
+            "push needs either the names of hosts or --all",
+        ),
+        (args.has(DRY_RUN) && args.has(PLAN), "push takes --dry-run or --plan, not both"),
+        (args.has(EXCEPT) && !args.has(ALL), "--except needs --all"),
+        (args.has(EXIT_CODE) && !args.has(PLAN), "--exit-code needs --plan"),
+    ] {
+        if is_wrong {
+            return Err(message.to_owned());
+        }
+    }
+    args.only(&[ALL, EXCEPT, COMMIT, BATCH, INCLUDE_SELF, DRY_RUN, PLAN, EXIT_CODE, TIMEOUT, JSON])
 }
 
 impl Request<'_> {
     fn ship(&self) -> Result<u8, Problem> {
         let (args, fleet) = (self.args, Fleet::open_renewed()?);
-        let hosts = chosen_hosts(&fleet, &args.operands)?;
+        let excepted = args.values(EXCEPT).join(",");
+        let excepted: Vec<&str> =
+            excepted.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
+        let hosts = chosen_hosts(&fleet, &args.operands, &excepted)?;
         temp::sweep_shared();
         let exec = SystemExec::default();
         let repository = LocalRepository::open(&env::current_dir(), &exec)?;
-        let shipment =
+        let mut shipment =
             Shipment::prepare(repository, args.value(COMMIT).as_deref(), &fleet.operator)?;
         if args.has(DRY_RUN) {
             return dry_run(&fleet, &hosts, &shipment, args);
         }
+        // Only the holder of the authority knows by itself what was revoked.
+        let gap = if args.has(ALL) || !fleet.has_authority() {
+            gather(&fleet)
+        } else {
+            RosterGap::default()
+        };
+        let choice = if args.has(ALL) { HostChoice::All(&gap) } else { HostChoice::Named };
+        shipment.reuse_signature(&fleet, &hosts)?;
         let errand =
             if args.has(PLAN) { Errand::Plan(&shipment) } else { Errand::Deploy(&shipment) };
-        self.roll_out(&fleet, &hosts, errand, None)
+        self.roll_out(&fleet, &hosts, choice, errand, None)
     }
 
     fn ask_one(&self, host: &str, errand: Errand<'_>, run: Option<&str>) -> Result<u8, Problem> {
         let fleet = Fleet::open_renewed()?;
-        self.roll_out(&fleet, &chosen_hosts(&fleet, &[host.to_owned()])?, errand, run)
+        let hosts = chosen_hosts(&fleet, &[host.to_owned()], &[])?;
+        self.roll_out(&fleet, &hosts, HostChoice::Named, errand, run)
     }
 
     fn roll_out(
         &self,
         fleet: &Fleet,
         hosts: &[String],
+        choice: HostChoice<'_>,
         errand: Errand<'_>,
         run: Option<&str>,
     ) -> Result<u8, Problem> {
         let fresh = hex(&random::<8>()?);
         let Request { args, batch, patience } = *self;
         let includes_self = args.has(INCLUDE_SELF);
-        let rollout =
-            Rollout { fleet, errand, run: run.unwrap_or(&fresh), batch, patience, includes_self };
+        let (run, asked) = (run.unwrap_or(&fresh), Arc::default());
+        if !matches!(errand, Errand::Plan(_)) {
+            let (run, asked) = (run.to_owned(), Arc::clone(&asked));
+            Signals::exit_with(move || interruption(&run, &asked));
+        }
+        let rollout = Rollout { fleet, errand, run, batch, patience, includes_self, choice, asked };
         Ok(results::print(&rollout, &rollout.carry_out(hosts), args))
     }
 }
 
-/// The named hosts in their order and each once; all hosts if none is named.
-fn chosen_hosts(fleet: &Fleet, named: &[String]) -> Result<Vec<String>, Problem> {
+/// Says how to get the results of the hosts that have been `asked`.
+fn interruption(run: &str, asked: &Mutex<BTreeMap<String, String>>) -> String {
+    let asked = locked(asked);
+    let commands =
+        asked.iter().map(|(host, run)| format!("\n  -> `renew push result {host} {run}`"));
+    format!(
+        "run {run} was interrupted; a host that has begun it finishes it{}",
+        commands.collect::<String>()
+    )
+}
+
+/// The named hosts in their order and each once; if none is named, all but the `excepted` ones.
+pub fn chosen_hosts(
+    fleet: &Fleet,
+    named: &[String],
+    excepted: &[&str],
+) -> Result<Vec<String>, Problem> {
+    excepted.iter().try_for_each(|name| fleet.host(name).map(drop))?;
     let mut hosts = Vec::new();
     for name in named.iter().chain(fleet.roster.hosts.keys().filter(|_| named.is_empty())) {
         fleet.host(name)?;
-        if !hosts.contains(name) {
+        if !hosts.contains(name) && !excepted.contains(&name.as_str()) {
             hosts.push(name.clone());
         }
     }
     if hosts.is_empty() {
-        let resolution = "run `renew invite` on a host";
-        return Err(Problem::setup(Cause::UnknownMember, "the fleet has no host", resolution));
+        let (message, resolution) = match excepted {
+            [] => ("the fleet has no host", "run `renew invite` on a host"),
+            _ => ("--except leaves no host", "`renew fleet list` shows the hosts"),
+        };
+        return Err(Problem::setup(Cause::UnknownMember, message, resolution));
     }
     Ok(hosts)
 }
@@ -246,7 +300,8 @@ fn dry_run(
 }
 
 fn releases(name: &str, args: &Args) -> Result<u8, Problem> {
-    let releases = FleetMember { fleet: &Fleet::open_renewed()?, name }.releases()?;
+    let fleet = Fleet::open_renewed()?;
+    let releases = FleetMember { fleet: &fleet, name }.releases()?;
     if args.has(JSON) {
         return Ok(output::print_json(&releases, 0));
     }

@@ -1,16 +1,23 @@
-//! Gives the daemon's push listener the pass and the JSON documents of `renew sync`. Prints nothing.
+//! Gives the daemon's push listener the pass of `renew sync`, the remedies and the JSON documents of
+//! the commands. Prints nothing.
 
 use serde_json::{Value, json};
 
+use super::audit::Actor;
 use super::clients::clients;
+use super::command::ServiceChoice;
 use super::load::UsableConfig;
+use super::pause::{self, PauseArgs};
 use super::sync::{self, SyncArgs};
-use super::{history, render};
-use crate::config::{Config, ConfigFile};
-use crate::problem::Problem;
+use super::{accept, history, render, resume, retry, self_update, status, unlock, why};
+use crate::config::{Config, ConfigFile, PushFollow};
+use crate::decide::scheduler::Trigger;
+use crate::problem::{Cause, Problem};
 use crate::push::host::PushPasses;
+use crate::push::protocol::Remedy;
 use crate::reconcile::{Clients, PUSH_TRIGGER, Report};
 use crate::state::last_run::Runner;
+use crate::status::HostStatus;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 
@@ -24,7 +31,10 @@ pub struct PushedSync {
 
 impl PushPasses for PushedSync {
     fn clients(&self, config: &Config, stop: &Stop) -> Clients<'_> {
-        clients(&self.clock, config, stop.clone()).triggered_by(PUSH_TRIGGER)
+        // A host that takes no pushes has to ask its remote, which may have the fix by now.
+        let takes_pushes = config.push.follow != Some(PushFollow::Branch);
+        let trigger = if takes_pushes { PUSH_TRIGGER } else { Trigger::Wanted.name() };
+        clients(&self.clock, config, stop.clone()).triggered_by(trigger)
     }
 
     fn sync(&self, config: &Config, stop: &Stop, run: &str, services: &[String]) -> Report {
@@ -36,8 +46,7 @@ impl PushPasses for PushedSync {
         // The file may be newer than the daemon's copy, if a scheduled run has just moved it.
         let loaded = sync::load_config(&self.file, &args).ok();
         let loaded = loaded.filter(|loaded| loaded.config.state_dir == config.state_dir);
-        let usable = loaded
-            .unwrap_or_else(|| UsableConfig { config: config.clone(), file_errors: Vec::new() });
+        let usable = loaded.unwrap_or_else(|| usable(config));
         let mut clients = self.clients(&usable.config, stop);
         clients.run = run.to_owned();
         clients.urgency.asked_at = Some(self.clock.now());
@@ -55,7 +64,58 @@ impl PushPasses for PushedSync {
         history::document(config)
     }
 
+    fn status_document(&self, config: &Config, service: Option<&str>) -> Result<Value, Problem> {
+        let (usable, names) = (usable(config), Vec::from_iter(service.map(str::to_owned)));
+        let mut host = status::read(&usable, &names)
+            .unwrap_or_else(|problems| HostStatus { problems, ..HostStatus::default() });
+        if service.is_some() {
+            return Ok(why::remote(&usable, &host));
+        }
+        status::outages::add(&mut host, usable.config);
+        Ok(json!(host.document()))
+    }
+
+    fn remedy(
+        &self,
+        config: &Config,
+        stop: &Stop,
+        operator: &str,
+        remedy: &Remedy,
+    ) -> Result<Value, Problem> {
+        let (usable, actor) = (usable(config), Actor::Fleet(operator));
+        let names = [remedy.service().to_owned()];
+        let choice = ServiceChoice::Named(&names);
+        let said = |effect: String| json!({ "errors": [], "effect": [effect] });
+        match remedy {
+            Remedy::Retry { .. } if !remedy.has_run() => {
+                self_update::retry_remote(config, stop.cancel(), actor).map(said)
+            }
+            Remedy::Retry { service } => {
+                Ok(said(format!("{service}: {}", retry::lift(config, service, actor)?)))
+            }
+            Remedy::Accept { service } => accept::remote(&self.file, service, stop, actor),
+            Remedy::Unlock { service, holder } => {
+                unlock::remote(&usable, service, holder.as_deref(), actor)
+            }
+            Remedy::Pause { duration, reason, .. } => {
+                let duration = duration.as_deref().map(pause::positive_duration).transpose();
+                let duration =
+                    duration.map_err(|why| Problem::setup(Cause::BadRequest, why, ""))?;
+                pause::remote(
+                    &usable,
+                    PauseArgs { choice, duration, reason: reason.clone() },
+                    actor,
+                )
+            }
+            Remedy::Resume { .. } => resume::remote(&usable, choice, actor),
+        }
+    }
+
     fn plan_document(&self, report: &Report) -> Value {
         json!(render::document(report, sync::plan_code(report, &SyncArgs::default())))
     }
+}
+
+fn usable(config: &Config) -> UsableConfig {
+    UsableConfig { config: config.clone(), file_errors: Vec::new() }
 }

@@ -1,11 +1,13 @@
 //! `renew resume`: ends the pause of services. Touches no container.
 
 use serde::Serialize;
+use serde_json::Value;
 
+use super::audit::Actor;
 use super::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
-use super::{audit, verb};
+use super::verb;
 use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::state::pause;
@@ -46,16 +48,25 @@ struct Resumed {
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let choice = args.service_or_all()?;
-    let resumed = change_pauses(file, |usable| resume(usable, choice, &SystemClock::default()));
+    let resumed = change_pauses(file, |usable| resume(usable, choice, Actor::Local));
     Ok(verb::answer(args, resumed, describe))
+}
+
+/// Carries the command out for an operator of the fleet.
+pub fn remote(
+    usable: &UsableConfig,
+    choice: ServiceChoice<'_>,
+    actor: Actor<'_>,
+) -> Result<Value, Problem> {
+    Ok(verb::remote_answer(resume(usable, choice, actor)?, describe))
 }
 
 fn resume(
     usable: &UsableConfig,
     choice: ServiceChoice<'_>,
-    clock: &dyn Clock,
+    actor: Actor<'_>,
 ) -> Result<Vec<Resumed>, Problem> {
-    let state = usable.state()?;
+    let (state, clock) = (usable.state()?, &SystemClock::default());
     let paused = pause::services(&state)?;
     let names = match choice {
         ServiceChoice::All => paused,
@@ -70,7 +81,7 @@ fn resume(
     for name in names {
         let before = pause::end(&state, &name, clock)?;
         if before.is_some() {
-            audit::record(&usable.config, "resume", &name, "");
+            actor.record(&usable.config, "resume", Some(&name), "");
         }
         let was_paused = before.is_some_and(|pause| pause.is_active(clock.now()));
         services.push(Resumed { name, was_paused });

@@ -1,9 +1,11 @@
 //! `renew retry`: lifts the quarantine and the hold of a service, then syncs it.
 
+use super::audit::Actor;
 use super::command::{Args, Command, Flag, JSON, Operands, Usage};
+use super::self_update;
 use super::verb::{Direction, record_and_sync};
-use super::{audit, self_update};
-use crate::config::ConfigFile;
+use crate::config::{Config, ConfigFile};
+use crate::problem::Problem;
 use crate::reconcile;
 
 /// The `retry` command.
@@ -16,7 +18,9 @@ pub(super) const COMMAND: Command = Command {
     run,
 };
 
-const SELF: Flag = Flag::switch("--self", "allow the versions of renew that are marked bad again");
+/// Turns the command on renew itself.
+pub const SELF: Flag =
+    Flag::switch("--self", "allow the versions of renew that are marked bad again");
 
 const HELP: &str = "Usage: renew [--config PATH] retry (NAME | --self) [--json]
 
@@ -39,12 +43,15 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
             None => Ok(self_update::retry(file, args)),
         };
     }
-    record_and_sync(file, args, Direction::Forward, |config, name| {
-        let lifted = reconcile::retry(config, name)?;
-        audit::record(config, "retry", name, "");
-        Ok(match lifted {
-            true => "goes to what git declares, even if that failed before".to_owned(),
-            false => "nothing kept it from following git".to_owned(),
-        })
+    record_and_sync(file, args, Direction::Forward, |config, name| lift(config, name, Actor::Local))
+}
+
+/// Lifts the quarantine and the hold, and says what that means.
+pub fn lift(config: &Config, name: &str, actor: Actor<'_>) -> Result<String, Problem> {
+    let lifted = reconcile::retry(config, name)?;
+    actor.record(config, "retry", Some(name), "");
+    Ok(match lifted {
+        true => "goes to what git declares, even if that failed before".to_owned(),
+        false => "nothing kept it from following git".to_owned(),
     })
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use semver::Version;
 use serde_json::json;
 
+use super::audit::Actor;
 use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::output::{self, EXIT_SETUP};
 use super::signals::Signals;
@@ -16,6 +17,7 @@ use crate::state::history::StoredProblem;
 use crate::state::slot_dir::SlotDir;
 use crate::state::slots::Slots;
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::exec::Cancel;
 use crate::update::process::Package;
 use crate::update::trial::{self, TrialEvidence};
 use crate::update::{Updater, poller, start, versions};
@@ -91,13 +93,19 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 
 /// `renew retry --self`: allows bad versions again.
 pub fn retry(file: Option<&ConfigFile>, args: &Args) -> u8 {
-    let answer = with_updater(file, |updater| {
-        updater.dir.change(Slots::forgive)?;
-        audit::record_for(updater.config, "retry", None, "of renew itself");
-        let version = Updater::in_force(&updater.dir.load()?);
-        Ok(Answer::new("allowed", version, "is in use, and no version is marked bad any more"))
-    });
-    print(answer, args)
+    print(with_updater(file, |updater| forgive(updater, Actor::Local)), args)
+}
+
+/// The same for an operator of the fleet. Returns the effect in words.
+pub fn retry_remote(config: &Config, cancel: &Cancel, actor: Actor<'_>) -> Result<String, Problem> {
+    Ok(forgive(&Updater::new(config, &SystemClock::default(), cancel), actor)?.message)
+}
+
+fn forgive(updater: &Updater<'_>, actor: Actor<'_>) -> Result<Answer, Problem> {
+    updater.dir.change(Slots::forgive)?;
+    actor.record(updater.config, "retry", None, "of renew itself");
+    let version = Updater::in_force(&updater.dir.load()?);
+    Ok(Answer::new("allowed", version, "is in use, and no version is marked bad any more"))
 }
 
 /// Judges a sync that ran on trial, and polls on a host without a daemon.

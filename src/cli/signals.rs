@@ -1,6 +1,7 @@
 //! Handles INT, TERM and HUP. The first signal lets a change in progress finish and ends everything
 //! else; a second one ends the change too. The signal determines the exit code.
 
+use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::SyncSender;
@@ -69,6 +70,19 @@ impl Signals {
                 log::warn!("cannot tell signals apart: {cause}");
             }
         }
+    }
+
+    /// Has any signal end the process at once, with these last `words` on standard error.
+    pub fn exit_with(words: impl Fn() -> String + Send + 'static) {
+        let signals = Signals::default();
+        let shared = signals.clone();
+        signals.handle(move || {
+            shared.stop.ask();
+            // Nothing is left to do if that fails.
+            let _ = writeln!(io::stderr(), "renew: {}", words());
+            SystemClock::default().sleep(FLAG_POLL);
+            signal_hook::low_level::exit(shared.exit_code().unwrap_or(130).into());
+        });
     }
 
     fn handle(&self, on_signal: impl FnMut() + Send + 'static) {

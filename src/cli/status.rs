@@ -2,7 +2,7 @@
 //! human. Reads stored state and asks the daemon, or else the engine; waits for no run.
 
 mod headline;
-mod outages;
+pub mod outages;
 mod text;
 
 use std::io::{self, IsTerminal, Write};

@@ -1,11 +1,13 @@
 //! `renew unlock`: frees a lease slot. Touches no container.
 
 use serde::Serialize;
+use serde_json::Value;
 
+use super::audit::Actor;
 use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
-use super::{audit, verb};
+use super::verb;
 use crate::config::{ConfigFile, SELF_LEASE};
 use crate::lease::Slot;
 use crate::problem::Problem;
@@ -23,7 +25,8 @@ pub(super) const COMMAND: Command = Command {
     run,
 };
 
-const HOLDER: Flag = Flag::with_value(
+/// Names another holder.
+pub const HOLDER: Flag = Flag::with_value(
     "--holder",
     "ID",
     "the id of a holder",
@@ -56,11 +59,30 @@ struct Unlocked {
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let (name, holder) = (args.service()?, args.value(HOLDER));
-    let unlocked = change_pauses(file, |usable| Ok(vec![unlock(usable, name, holder.as_deref())?]));
+    let unlocked = change_pauses(file, |usable| {
+        Ok(vec![unlock(usable, name, holder.as_deref(), Actor::Local)?])
+    });
     Ok(verb::answer(args, unlocked, |all| all.iter().map(describe).collect()))
 }
 
-fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<Unlocked, Problem> {
+/// Carries the command out for an operator of the fleet.
+pub fn remote(
+    usable: &UsableConfig,
+    name: &str,
+    holder: Option<&str>,
+    actor: Actor<'_>,
+) -> Result<Value, Problem> {
+    Ok(verb::remote_answer(vec![unlock(usable, name, holder, actor)?], |all| {
+        all.iter().map(describe).collect()
+    }))
+}
+
+fn unlock(
+    usable: &UsableConfig,
+    name: &str,
+    holder: Option<&str>,
+    actor: Actor<'_>,
+) -> Result<Unlocked, Problem> {
     let (config, state) = (&usable.config, &usable.state()?);
     // A service that left the configuration may still have a slot.
     let has_journal = leases::names(state).contains(name);
@@ -81,7 +103,7 @@ fn unlock(usable: &UsableConfig, name: &str, holder: Option<&str>) -> Result<Unl
     } else {
         slot.evict(holder)?
     };
-    audit::record(config, "unlock", name, holder.unwrap_or_default());
+    actor.record(config, "unlock", Some(name), holder.unwrap_or_default());
     Ok(Unlocked { name: name.to_owned(), holder: holder.map(str::to_owned), was_held })
 }
 

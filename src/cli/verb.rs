@@ -1,6 +1,7 @@
 //! The common parts of the commands that store an operator's decision.
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::command::{Args, JSON, Usage};
 use super::load::{self, UsableConfig};
@@ -39,6 +40,12 @@ pub fn answer<T: Serialize>(
         }
     };
     output::print_json(&Document { services, errors }, code)
+}
+
+/// The document of [`answer`] for an operator on another machine, with its lines as `effect`.
+pub fn remote_answer<T: Serialize>(services: Vec<T>, describe: fn(&[T]) -> Vec<String>) -> Value {
+    let effect = describe(&services);
+    json!({ "services": services, "errors": [], "effect": effect })
 }
 
 /// The place that a decision sends a service to.

@@ -2,9 +2,10 @@
 //! cause. Reads stored state, and asks docker if it is reachable.
 
 mod explanation;
-mod text;
+pub mod text;
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::clients::clients;
 use super::command::{Args, Command, JSON, Operands, Usage};
@@ -14,12 +15,12 @@ use super::screen::Screen;
 use super::signals::Signals;
 use super::status;
 use crate::config::ConfigFile;
-use crate::problem::Problem;
 use crate::reconcile::find_incidents;
 use crate::state::StateDir;
 use crate::state::history::StoredProblem;
 use crate::status::{HostStatus, ServicePart};
 use crate::sys::clock::SystemClock;
+use crate::sys::stop::Stop;
 use explanation::Explanation;
 
 /// The `why` command.
@@ -68,7 +69,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let signals = Signals::listen();
     let read = load::load(file).and_then(|usable| Ok((status::read(&usable, &names)?, usable)));
     let code = match read {
-        Ok((host, usable)) => print(args, explanation(&usable, &host, &signals), &host),
+        Ok((host, usable)) => print(args, explanation(&usable, &host, &signals.stop), &host),
         Err(problems) => print(args, None, &HostStatus { problems, ..HostStatus::default() }),
     };
     Ok(signals.exit_code().unwrap_or(code))
@@ -78,26 +79,42 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 fn explanation<'s>(
     usable: &UsableConfig,
     host: &'s HostStatus,
-    signals: &Signals,
+    stop: &Stop,
 ) -> Option<Explanation<'s>> {
     let service = host.services.first()?;
     let clock = SystemClock::default();
-    let clients = clients(&clock, &usable.config, signals.stop.clone());
+    let clients = clients(&clock, &usable.config, stop.clone());
     let found = find_incidents(&clients, &service.record);
     Some(Explanation::new(&StateDir::at(&usable.config.state_dir), service, found))
 }
 
+/// The document for an operator of the fleet, with the explanation in words as `text`.
+pub fn remote(usable: &UsableConfig, host: &HostStatus) -> Value {
+    let explanation = explanation(usable, host, &Stop::default());
+    let text = explanation.as_ref().map(|explanation| text::explain(explanation, host.at));
+    let mut document = json!(document(explanation, host));
+    document["text"] = json!(text.unwrap_or_default());
+    document
+}
+
 fn print(args: &Args, explanation: Option<Explanation<'_>>, host: &HostStatus) -> u8 {
-    let problems: Vec<Problem> = host.problems.clone();
-    if !args.has(JSON) {
-        let text = explanation
-            .map(|explanation| text::explain(&explanation, host.at, Screen::of_stdout()));
-        return output::print_text(&text.unwrap_or_default(), problems);
+    if args.has(JSON) {
+        let code = if host.problems.is_empty() { 0 } else { EXIT_SETUP };
+        return output::print_json(&document(explanation, host), code);
     }
-    let service = explanation
-        .as_ref()
-        .map(|explanation| explanation.service.part(host.next_of(explanation.service)));
-    let errors = problems.iter().map(StoredProblem::from).collect();
-    let code = if problems.is_empty() { 0 } else { EXIT_SETUP };
-    output::print_json(&Document { service, explanation, errors }, code)
+    let passages = explanation.map(|it| text::explain(&it, host.at)).unwrap_or_default();
+    let screen = Screen::of_stdout();
+    output::print_text(
+        &text::render(&passages, screen, |lines| screen.say(lines)),
+        host.problems.clone(),
+    )
+}
+
+fn document<'s>(explanation: Option<Explanation<'s>>, host: &'s HostStatus) -> Document<'s> {
+    let service = explanation.as_ref().map(|it| it.service.part(host.next_of(it.service)));
+    Document {
+        service,
+        explanation,
+        errors: host.problems.iter().map(StoredProblem::from).collect(),
+    }
 }

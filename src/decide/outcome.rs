@@ -49,3 +49,27 @@ named_enum! {
         Refused = "refused",
     }
 }
+
+/// The results of services. The first one that occurs stands for the host.
+const WORST_FIRST: &[Outcome] = &[
+    Outcome::Panicked,
+    Outcome::Failed,
+    Outcome::RolledBack,
+    Outcome::Quarantined,
+    Outcome::Refused,
+    Outcome::Skipped,
+    Outcome::Unverified,
+    Outcome::Deferred,
+    Outcome::Held,
+    Outcome::Paused,
+    Outcome::Observed,
+    Outcome::Changed,
+];
+
+impl Outcome {
+    /// The result that stands for a host whose services have these `results`.
+    pub(crate) fn worst(results: impl Iterator<Item = Outcome>) -> Outcome {
+        let results: Vec<Outcome> = results.collect();
+        WORST_FIRST.iter().copied().find(|result| results.contains(result)).unwrap_or(Outcome::Ok)
+    }
+}

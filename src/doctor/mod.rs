@@ -8,6 +8,7 @@ mod finding;
 pub(crate) mod fuzz;
 mod jobs;
 mod leases;
+mod notices;
 mod peers;
 mod push;
 mod registries;
@@ -29,6 +30,7 @@ pub use runners::{old_timers, runner_of};
 use std::cell::RefCell;
 
 use crate::config::Config;
+use crate::push::sender::fleet::FleetDir;
 use crate::reconcile::Clients;
 
 /// The checks that need no configuration, in order.
@@ -39,6 +41,7 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
     files::state,
     files::disks,
     files::env_files,
+    notices::check,
     peers::check,
     leases::check,
     push::check,
@@ -63,6 +66,18 @@ pub fn examine(clients: &Clients<'_>, config: Option<&Config>, report: &mut dyn 
     let fleet = std::iter::once_with(push::fleet).flatten();
     let findings = tools.chain(others).chain(fleet).take_while(|_| !clients.cancel.is_set());
     findings.filter(|it| config.is_none_or(|config| !is_acknowledged(it, config))).for_each(report);
+}
+
+/// Returns true if this is the machine of an operator, and no host: it has a fleet, and either no
+/// configuration or one of a push host that has never run here.
+pub(crate) fn is_operators_machine(config: Option<&Config>) -> bool {
+    FleetDir::of_user().has_fleet()
+        && config.is_none_or(|config| config.push.listen.is_some() && !config.state_dir.exists())
+}
+
+/// Runs the checks for such a machine, which needs git and no docker.
+pub(crate) fn examine_operator(clients: &Clients<'_>) -> Vec<Finding> {
+    [tools::git(clients), push::fleet()].concat()
 }
 
 fn is_acknowledged(finding: &Finding, config: &Config) -> bool {

@@ -15,6 +15,9 @@ use crate::text::sanitize::shell_word;
 /// Runs the checks that need the repository, and adds the images that its stacks follow to `images`.
 pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
     let Host { config, clients } = host;
+    if reconcile::awaits_first_push(clients, config) {
+        return vec![Finding::ok("tree", "this host waits for the first push")];
+    }
     let git = match reconcile::open_for_plan(clients, config, DEADLINE) {
         Ok(git) => git,
         Err(problem) => return vec![Finding::fail("tree", problem)],

@@ -6,7 +6,9 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::pki::trust::is_name;
+use crate::config::SELF_LEASE;
 use crate::control::http::RequestHead;
+use crate::problem::{Cause, Problem};
 use crate::status::UpdateStatus;
 
 /// The port of a host whose address names none.
@@ -82,6 +84,11 @@ pub fn preferred_wait(head: &RequestHead) -> Duration {
     wait
 }
 
+/// The problem of a path that a host does not serve.
+pub(crate) fn no_route() -> Problem {
+    Problem::setup(Cause::NotFound, "there is no such route", "see docs/push.md")
+}
+
 fn is_hex(text: &str, lengths: &[usize]) -> bool {
     lengths.contains(&text.len())
         && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
@@ -105,6 +112,9 @@ pub struct CertificateUpdate {
     pub certificate: Option<String>,
     /// The newest revocation list that the sender has.
     pub revocations: Option<String>,
+    /// The names of all hosts, as the holder of the authority last gave them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) hosts: Option<Vec<String>>,
 }
 
 /// The body of `POST /v1/rollback`.
@@ -123,6 +133,65 @@ pub struct RollbackRequest {
 pub struct FollowRequest {
     /// The service.
     pub service: String,
+}
+
+/// A command for one service, which has a route of its name. Its body is the content of the variant.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Remedy {
+    /// Try again what has failed.
+    Retry {
+        /// The service; `renew-self` for the versions of renew that are marked bad.
+        service: String,
+    },
+    /// Allow the changes that are refused.
+    Accept {
+        /// The service.
+        service: String,
+    },
+    /// Free a lease slot.
+    Unlock {
+        /// The service.
+        service: String,
+        /// The holder, if it is another host.
+        holder: Option<String>,
+    },
+    /// Begin a pause.
+    Pause {
+        /// The service.
+        service: String,
+        /// The length, like `2h`.
+        #[serde(rename = "for")]
+        duration: Option<String>,
+        /// The operator's note.
+        reason: Option<String>,
+    },
+    /// End the pause.
+    Resume {
+        /// The service.
+        service: String,
+    },
+}
+
+impl Remedy {
+    /// The service that it is for.
+    pub(crate) fn service(&self) -> &str {
+        let (Remedy::Retry { service }
+        | Remedy::Accept { service }
+        | Remedy::Unlock { service, .. }
+        | Remedy::Pause { service, .. }
+        | Remedy::Resume { service }) = self;
+        service
+    }
+
+    /// Returns true if a run of the service follows, since nobody types a sync on the host.
+    pub(crate) fn has_run(&self) -> bool {
+        match self {
+            Remedy::Retry { service } => service != SELF_LEASE,
+            Remedy::Accept { .. } | Remedy::Resume { .. } => true,
+            Remedy::Unlock { .. } | Remedy::Pause { .. } => false,
+        }
+    }
 }
 
 /// The answer to `GET /v1/health`.

@@ -95,6 +95,25 @@ pub enum PushOrder {
     Rollback(String),
     /// End the hold of this service.
     Follow(String),
+    /// Run a service after a remedy.
+    Remedy {
+        /// The service.
+        service: String,
+        /// The effect of the remedy, in words.
+        effect: Vec<String>,
+    },
+}
+
+impl PushOrder {
+    /// Returns true if two orders came from the same request.
+    pub(crate) fn repeats(&self, other: &PushOrder) -> bool {
+        match (self, other) {
+            (PushOrder::Remedy { service, .. }, PushOrder::Remedy { service: its, .. }) => {
+                service == its
+            }
+            _ => self == other,
+        }
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -138,7 +157,11 @@ mod tests {
     fn the_formats_are_pinned() {
         let target = include_str!("../../tests/golden/pushed-v1.json");
         assert_eq!(rewritten::<TargetFile>(target), target);
-        let runs = include_str!("../../tests/golden/push-runs-v1.json");
-        assert_eq!(rewritten::<RunsFile>(runs), runs);
+        for runs in [
+            include_str!("../../tests/golden/push-runs-v1.json"),
+            include_str!("../../tests/golden/push-runs-v1-remedy.json"),
+        ] {
+            assert_eq!(rewritten::<RunsFile>(runs), runs);
+        }
     }
 }

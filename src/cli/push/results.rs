@@ -4,6 +4,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::commands::Origin;
+use super::flags::EXIT_CODE;
 use crate::cli::command::{Args, JSON};
 use crate::cli::last_output;
 use crate::cli::output::{self, EXIT_SETUP};
@@ -15,7 +17,7 @@ use crate::decide::outcome::Outcome;
 use crate::decide::plan::{Reason, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::push::sender::delivery::{DeliveryEnd, Errand};
-use crate::push::sender::rollout::{HostResult, Rollout};
+use crate::push::sender::rollout::{HostChoice, HostResult, Rollout};
 use crate::push::sender::self_update::UpdateEnd;
 use crate::reconcile::short;
 use crate::state::history::{ContainerEvidence, StoredProblem};
@@ -45,32 +47,82 @@ struct UpdatePart {
 
 /// Prints the results, and returns the exit code: 2 wins over 1, and 1 over 3.
 pub fn print(rollout: &Rollout<'_>, results: &[HostResult], args: &Args) -> u8 {
-    let rows: Vec<Row<'_>> = results.iter().map(|result| row(rollout, result)).collect();
-    let mut ranked = [EXIT_ENGINE, EXIT_SETUP, EXIT_REFUSED].into_iter();
-    let code = ranked.find(|code| rows.iter().any(|row| row.exit_code == *code)).unwrap_or(0);
+    let mut rows: Vec<Row<'_>> = results.iter().map(|result| row(rollout, result)).collect();
+    let has_taker = !results.iter().all(|result| rollout.choice.passes_over(result));
+    for (row, result) in rows.iter_mut().zip(results) {
+        if has_taker && rollout.choice.passes_over(result) {
+            row.exit_code = 0;
+        } else if args.has(EXIT_CODE) && row.exit_code == 0 {
+            row.exit_code = foreseen_code(row.answer);
+        }
+    }
+    let code = worst_code(&rows.iter().map(|row| row.exit_code).collect::<Vec<_>>());
+    let (unlisted, removed): (Vec<_>, Vec<_>) = match rollout.choice {
+        HostChoice::All(gap) => {
+            (gap.unlisted.iter().cloned().collect(), gap.removed.iter().cloned().collect())
+        }
+        HostChoice::Named => Default::default(),
+    };
+    if !removed.is_empty() {
+        log::warn!(
+            "the other hosts say that these were removed: {}; get a new fleet.json",
+            removed.join(", ")
+        );
+    }
+    if !unlisted.is_empty() {
+        let names = unlisted.join(", ");
+        log::warn!(
+            "left out, since this machine does not know them: {names}; get a new fleet.json, or note their addresses with `renew fleet add`"
+        );
+    }
     if args.has(JSON) {
         let commit = match rollout.errand {
             Errand::Deploy(shipment) | Errand::Plan(shipment) => Some(&shipment.commit.id),
-            Errand::Rollback(_) | Errand::Follow(_) | Errand::Recall => None,
+            Errand::Rollback(_) | Errand::Follow(_) | Errand::Remedy(_) | Errand::Recall => None,
         };
         let document = json!({
-            "run": rollout.run, "commit": commit, "hosts": rows, "errors": [], "exit_code": code,
+            "run": rollout.run, "commit": commit, "hosts": rows, "unlisted": unlisted, "errors": [], "exit_code": code,
         });
         return output::print_json(&document, code);
     }
-    let mut table = Table::new(&["HOST", "ADDRESS", "RESULT", "SELF", "DETAIL"]);
+    let mut head = vec!["HOST", "ADDRESS", "RESULT"];
+    head.extend(rollout.includes_self.then_some("SELF").into_iter().chain(["DETAIL"]));
+    let (mut table, mut lines) = (Table::new(&head), Vec::new());
     for row in &rows {
-        let update = row.update.as_ref().map_or("-", |update| update.result);
-        table.row(&[row.name, row.address, row.result, update, &detail(row)].map(one_line));
+        let update = rollout.includes_self.then(|| row.update.as_ref().map_or("-", |it| it.result));
+        let detail = detail(row);
+        let cells = [row.name, row.address, row.result].into_iter().chain(update).chain([&*detail]);
+        table.row(&cells.map(one_line).collect::<Vec<_>>());
+        lines.extend(notes(row, &Origin::of(rollout.fleet, row.name)));
     }
-    let notes: Vec<String> = rows.iter().flat_map(notes).collect();
-    let gap = if notes.is_empty() { "" } else { "\n" };
+    let gap = if lines.is_empty() { "" } else { "\n" };
     let screen = Screen::of_stdout();
-    output::print_text(
-        &(table.render(screen.table_width()) + gap + &screen.quote(&notes)),
-        Vec::new(),
-    )
-    .max(code)
+    let text = table.render(screen.table_width()) + gap + &screen.quote(&lines);
+    output::print_text(&text, Vec::new()).max(code)
+}
+
+fn worst_code(codes: &[u8]) -> u8 {
+    [EXIT_ENGINE, EXIT_SETUP, EXIT_REFUSED]
+        .into_iter()
+        .find(|code| codes.contains(code))
+        .unwrap_or(0)
+}
+
+/// The exit code of a push with this plan, as far as a plan can tell.
+fn foreseen_code(plan: &Value) -> u8 {
+    let mut codes = Vec::from_iter(items(&plan["errors"]).first().map(|_| EXIT_SETUP));
+    for service in items(&plan["services"]) {
+        let before = codes.len();
+        for action in items(&service["actions"]) {
+            match text(&action["reason"]).parse() {
+                Ok(Reason::Quarantined | Reason::Blocked) => codes.push(EXIT_ENGINE),
+                Ok(reason) if reason.needs_operator() => codes.push(EXIT_REFUSED),
+                _ => {}
+            }
+        }
+        codes.extend((codes.len() == before && service["error"].is_object()).then_some(EXIT_SETUP));
+    }
+    worst_code(&codes)
 }
 
 /// Reports a problem that came before any result, and returns the exit code.
@@ -130,8 +182,11 @@ fn detail(row: &Row<'_>) -> String {
     let release = &row.answer["services"][0]["release"];
     match &row.error {
         // The notes explain a host that did not run anything.
+        Some(error) if row.answer.is_null() && error.reason == row.result => "see below".to_owned(),
         Some(error) if row.answer.is_null() => error.reason.clone(),
         Some(StoredProblem { reason, message, .. }) => {
+            // A command that is cut off, or meant for the host, would mislead. The notes have it.
+            let message = message.split('`').next().unwrap_or_default();
             let more = if message.chars().count() > DETAIL_CHARS_MAX { "…" } else { "" };
             format!("{reason}: {message:.DETAIL_CHARS_MAX$}{more}")
         }
@@ -150,41 +205,52 @@ fn has_result(answer: &Value, result: Outcome) -> bool {
 }
 
 /// The actions of a host, its errors with their resolutions, and the output of failed containers.
-fn notes(row: &Row<'_>) -> Vec<String> {
-    let (host, mut lines) = (row.name, Vec::new());
+fn notes(row: &Row<'_>, origin: &Origin<'_>) -> Vec<String> {
+    let host = row.name;
+    let effect = items(&row.answer["effect"]).iter();
+    let mut lines: Vec<String> =
+        effect.map(|line| format!("{host}: {}", origin.translate(text(line), None))).collect();
+    let is_run = row.answer["run"].is_string();
     for service in items(&row.answer["services"]) {
-        let subject = format!("{host}: {}", text(&service["name"]));
+        let name = text(&service["name"]);
+        let subject = format!("{host}: {name}");
+        let mut own = Vec::new();
         for action in items(&service["actions"]) {
-            let [step, name, reason, detail] =
+            let [step, member, reason, detail] =
                 ["action", "compose_service", "reason", "detail"].map(|key| text(&action[key]));
+            let is_stuck =
+                |reason: Reason| reason.needs_operator() || !is_run && reason.is_pending();
             if step != Step::Nothing.name() {
-                lines.push(format!("{subject}: {step} {name} ({reason}) {detail}"));
-            } else if reason.parse().is_ok_and(Reason::needs_operator) {
-                lines.push(format!("{subject}: {name} stays ({reason}) {detail}"));
+                let lead = if is_run && !detail.is_empty() { "; before:" } else { "" };
+                own.push(format!("{subject}: {step} {member} ({reason}){lead} {detail}"));
+            } else if reason.parse().is_ok_and(is_stuck) {
+                own.push(format!("{subject}: {member} stays ({reason}) {detail}"));
             }
         }
-        lines.extend(explain(&subject, &service["error"]));
+        own.extend(explain(&subject, &service["error"]));
+        lines.extend(own.iter().map(|line| origin.translate(line, Some(name))));
         let evidence = Vec::<ContainerEvidence>::deserialize(&service["evidence"]);
         lines.extend(last_output::lines(&evidence.unwrap_or_default(), "  "));
         if Cause::from_key(text(&service["error"]["reason"])) == Cause::LeaseTaken {
-            lines.push("  -> if this push is the fix, push it to the holder first".to_owned());
+            lines.push("  -> if this push is the fix, push it to the holder first: `renew fleet status` shows it with lease_kept".to_owned());
         }
-        if has_result(service, Outcome::Refused) && row.answer["run"].is_string() {
+        if has_result(service, Outcome::Refused) && is_run {
             lines.push(format!("{subject}: the host keeps the commit, and tries it at each tick"));
         }
         if has_result(service, Outcome::Held) {
-            let name = text(&service["name"]);
             lines.push(format!("{subject}: held until `renew push follow {host} {name}`"));
         }
     }
-    lines.extend(items(&row.answer["errors"]).iter().flat_map(|error| explain(host, error)));
+    let mut own: Vec<String> =
+        items(&row.answer["errors"]).iter().flat_map(|error| explain(host, error)).collect();
     if let Some(UpdatePart { version, error, .. }) = &row.update {
-        lines.extend(version.as_ref().map(|version| format!("{host}: runs renew {version}")));
-        lines.extend(explain(host, &json!(error)));
+        own.extend(version.as_ref().map(|version| format!("{host}: runs renew {version}")));
+        own.extend(explain(host, &json!(error)));
     }
     if row.answer.is_null() {
-        lines.extend(explain(host, &json!(row.error)));
+        own.extend(explain(host, &json!(row.error)));
     }
+    lines.extend(own.iter().map(|line| origin.translate(line, None)));
     lines
 }
 

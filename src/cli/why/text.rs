@@ -1,6 +1,7 @@
 //! The explanation of a service as text.
 
 use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
 
 use super::explanation::{Explanation, LaterIncident};
 use crate::cli::history::images;
@@ -14,8 +15,27 @@ use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
 use crate::status::ServiceStatus;
 use crate::status::time::{ago, minute, took};
 
-/// Renders the state, the incidents, the last change and the releases.
-pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>, screen: Screen) -> String {
+/// Some lines of an explanation.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Passage {
+    /// The words of renew, whose commands are completed for the reader.
+    Said(Vec<String>),
+    /// The output of a container.
+    Quoted(Vec<String>),
+}
+
+/// Renders passages. `say` renders the words of renew.
+pub fn render(passages: &[Passage], screen: Screen, say: impl Fn(&[String]) -> String) -> String {
+    let parts = passages.iter().map(|passage| match passage {
+        Passage::Said(lines) => say(lines),
+        Passage::Quoted(lines) => screen.quote(lines),
+    });
+    parts.collect()
+}
+
+/// Words the state, the incidents, the last change and the releases.
+pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>) -> Vec<Passage> {
     let service = explanation.service;
     let mut lines = Vec::new();
     push_state(service, now, &mut lines);
@@ -29,7 +49,7 @@ pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>, screen: Screen
     if explanation.change.is_none() {
         lines.push("No run has changed anything yet.".to_owned());
     }
-    let mut text = screen.say(&lines);
+    let mut text = vec![Passage::Said(lines)];
     let failed = explanation.failed_change.iter().chain(&explanation.other_failed_changes);
     let last = explanation.change.iter().map(|entry| ("Last change", entry));
     for (heading, entry) in last.chain(failed.map(|entry| ("Failed change", entry))) {
@@ -44,14 +64,17 @@ pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>, screen: Screen
             push_error(error, &mut lines);
             push_quarantine(entry, &service.name, &mut lines);
         }
-        text.push_str(&screen.say(&lines));
-        text.push_str(&screen.quote(&last_output::lines(&entry.evidence, "  ")));
+        text.extend([
+            Passage::Said(lines),
+            Passage::Quoted(last_output::lines(&entry.evidence, "  ")),
+        ]);
     }
-    text + &screen.say(&releases::lines(
+    text.push(Passage::Said(releases::lines(
         &service.name,
         service.record.release,
         &explanation.releases,
-    ))
+    )));
+    text
 }
 
 fn incident(found: &LaterIncident, now: DateTime<Utc>) -> String {

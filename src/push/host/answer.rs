@@ -43,7 +43,7 @@ pub fn refuse_with(problem: Problem, mut details: Value) -> ServerResponse {
         (_, Trouble::Interrupted) | (Cause::Stopping, _) => 503,
         (Cause::BadRequest, _) => 400,
         (Cause::CertificateRequired | Cause::InvitationRefused | Cause::UpdateOff, _) => 403,
-        (Cause::CertificateExpired, _) => 403,
+        (Cause::CertificateExpired | Cause::PushOff, _) => 403,
         (Cause::NotFound | Cause::NoRelease, _) => 404,
         (Cause::Method, _) => 405,
         (Cause::Busy | Cause::GitLock | Cause::NeedBase | Cause::BackAlready, _) => 409,

@@ -69,7 +69,7 @@ pub fn enrol(host: &PushHost, keys: &HostKeys, request: &mut OpenRequest<'_, '_>
     keys.save(&lock, &membership).map_err(refuse)?;
     let fleet = fleet_id(&membership.certificate).unwrap_or_default();
     host.note("enrolled", None, &format!("enrolled as {} in fleet {fleet}", asked.name));
-    Ok(confirmation(&membership))
+    Ok(confirmation(&membership, None))
 }
 
 /// Checks the operator's proof. If it holds, burns the invitation and returns its key and the host's
@@ -121,7 +121,13 @@ pub fn update(
         keys.save(&lock, &own).map_err(refuse)?;
         log::info!("{} updated the certificate or the revocation list", operator.name());
     }
-    Ok(confirmation(&own))
+    let known = keys.fellows();
+    if let Some(hosts) = update.hosts.as_ref().filter(|hosts| Some(*hosts) != known.as_ref())
+        && let Err(problem) = keys.save_fellows(&lock, hosts)
+    {
+        log::warn!("{problem}");
+    }
+    Ok(confirmation(&own, update.hosts.or(known)))
 }
 
 /// Accepts a certificate only if the authority issued it for this host's name and key.
@@ -153,9 +159,9 @@ fn take_revocations(
         .ok_or_else(|| malformed("the revocation list is not one of this fleet"))
 }
 
-fn confirmation(own: &HostMembership) -> ServerResponse {
+fn confirmation(own: &HostMembership, hosts: Option<Vec<String>>) -> ServerResponse {
     let revocations = own.trust.revocations.as_ref().map(revocations_pem);
-    ServerResponse::json(200, &CertificateUpdate { certificate: None, revocations })
+    ServerResponse::json(200, &CertificateUpdate { certificate: None, revocations, hosts })
 }
 
 /// One answer for every reason, so that a stranger learns nothing from it.

@@ -18,7 +18,7 @@ use crate::push::pki::encoding::{
     CertificateBytes, RevocationList, certificate_pem, revocations_pem,
 };
 use crate::push::pki::tls::{ENROL_AGAIN, Operator, pin};
-use crate::push::pki::trust::{CertificateFlaw, FleetRole, FleetTrust};
+use crate::push::pki::trust::{CertificateFlaw, FleetRole, FleetTrust, is_name};
 use crate::sys::clock::SystemClock;
 use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
@@ -29,6 +29,8 @@ use crate::sys::{fs, temp};
 /// The file with the key, the certificate, the authority and the revocation list.
 pub const MEMBERSHIP_FILE: &str = "host.pem";
 const INVITATION_FILE: &str = "invitation.json";
+/// The names of the fleet's hosts, one a line. They only let an operator notice a stale list.
+const FELLOWS_FILE: &str = "hosts";
 
 /// The largest file: a list of some twenty thousand revocations.
 pub const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -183,6 +185,17 @@ impl HostKeys {
     /// Replaces the membership. The next connection uses it.
     pub(super) fn save(&self, _lock: &Lock, membership: &HostMembership) -> Result<(), Problem> {
         self.write(MEMBERSHIP_FILE, membership.to_pem().as_bytes())
+    }
+
+    /// The names of the fleet's hosts; `None` if this host was never told.
+    pub(super) fn fellows(&self) -> Option<Vec<String>> {
+        self.read(FELLOWS_FILE, |text| Some(text.lines().map(str::to_owned).collect())).ok()?
+    }
+
+    /// Replaces them.
+    pub(super) fn save_fellows(&self, _lock: &Lock, names: &[String]) -> Result<(), Problem> {
+        let lines = names.iter().filter(|name| is_name(name)).map(|name| format!("{name}\n"));
+        self.write(FELLOWS_FILE, lines.collect::<String>().as_bytes())
     }
 
     fn save_invitation(&self, _lock: &Lock, invitation: &PendingInvitation) -> Result<(), Problem> {

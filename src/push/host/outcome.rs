@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::config::Config;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::push::protocol::ReleaseSummary;
+use crate::push::protocol::{ReleaseSummary, Remedy, no_route};
 use crate::reconcile::{Clients, Outcome, Report, ServiceReport, short};
 use crate::state::StoredKey::Known;
 use crate::state::pushed::{PushOrder, PushRun};
@@ -19,21 +19,6 @@ use crate::sys::stop::Stop;
 /// The longest wait for another run of a service, and the number of such waits.
 const BUSY_PATIENCE: Duration = Duration::from_secs(600);
 const BUSY_WAITS: usize = 5;
-
-/// The results of services. The first one that occurs stands for the host.
-const WORST_FIRST: &[Outcome] = &[
-    Outcome::Failed,
-    Outcome::RolledBack,
-    Outcome::Quarantined,
-    Outcome::Refused,
-    Outcome::Skipped,
-    Outcome::Unverified,
-    Outcome::Deferred,
-    Outcome::Held,
-    Outcome::Paused,
-    Outcome::Observed,
-    Outcome::Changed,
-];
 
 /// The parts of `renew sync` that a push uses.
 pub trait PushPasses: Send + Sync {
@@ -47,6 +32,20 @@ pub trait PushPasses: Send + Sync {
     fn plan_document(&self, report: &Report) -> Value;
     /// Renders the document of `history --json`, or fails if the state is unreadable.
     fn history_document(&self, config: &Config) -> Result<Value, Problem>;
+    /// Renders the document of `status --json`, or with a service that of `why --json`.
+    ///
+    /// # Errors
+    /// Fails if there is no such service.
+    fn status_document(&self, _: &Config, _service: Option<&str>) -> Result<Value, Problem> {
+        Err(no_route())
+    }
+    /// Applies a remedy for an operator. Returns the document of its command, with `effect` in words.
+    ///
+    /// # Errors
+    /// Fails like that command.
+    fn remedy(&self, _: &Config, _: &Stop, _operator: &str, _: &Remedy) -> Result<Value, Problem> {
+        Err(no_route())
+    }
 }
 
 /// The surroundings of one run.
@@ -70,9 +69,9 @@ impl RunSetting<'_> {
         unfinished.retain(|name| self.state.record(name).is_ok_and(|old| !old.attempts.is_empty()));
         let mut report = match &run.order {
             PushOrder::Deploy(_) => self.sync(run, &[]),
-            PushOrder::Rollback(service) | PushOrder::Follow(service) => {
-                self.sync(run, std::slice::from_ref(service))
-            }
+            PushOrder::Rollback(service)
+            | PushOrder::Follow(service)
+            | PushOrder::Remedy { service, .. } => self.sync(run, std::slice::from_ref(service)),
         };
         for service in &mut report.services {
             self.repeat_while_busy(service, run);
@@ -183,6 +182,9 @@ impl RunSetting<'_> {
         let result = host_result(report);
         log::info!("run {}: {result}", run.id);
         (document["run"], document["result"]) = (json!(run.id), json!(result.name()));
+        if let PushOrder::Remedy { effect, .. } = &run.order {
+            document["effect"] = json!(effect);
+        }
         (if document["exit_code"] == 0 { 200 } else { 409 }, document)
     }
 
@@ -207,13 +209,7 @@ impl RunSetting<'_> {
 fn host_result(report: &Report) -> Outcome {
     let of_pass =
         report.problems.iter().map(|problem| ServiceReport::stopped("", problem.clone()).result);
-    let results: Vec<_> =
-        report.services.iter().map(|service| service.result).chain(of_pass).collect();
-    WORST_FIRST
-        .iter()
-        .copied()
-        .find(|result| results.contains(&Some(*result)))
-        .unwrap_or(Outcome::Ok)
+    Outcome::worst(report.services.iter().map(|service| service.result).chain(of_pass).flatten())
 }
 
 /// Reads the current release of a service.

@@ -5,22 +5,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::answer::{OpenRequest, Routed, malformed, refuse, refuse_with, unreadable};
 use super::keys::{HostKeys, identify};
 use super::outcome::current_release;
 use super::runs::PushHost;
 use super::{enrol, self_update};
-use crate::config::Config;
+use crate::config::{Config, PushFollow};
 use crate::control::http::{RequestHead, ServerResponse};
 use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::random;
 use crate::push::pki::tls::Operator;
 use crate::push::protocol::{
-    self, FollowRequest, HostHealth, PackHeaders, RollbackRequest, preferred_wait,
+    self, FollowRequest, HostHealth, PackHeaders, Remedy, RollbackRequest, no_route, preferred_wait,
 };
 use crate::reconcile::{self, PushIntake, bytes, short};
+use crate::state::commits;
 use crate::state::pushed::{self, PushOrder, PushRun};
 use crate::state::slot_dir::SlotDir;
 use crate::status::UpdateStatus;
@@ -37,18 +39,26 @@ const ROUTES: &[(&str, &str, Handler)] = &[
     ("POST", "/v1/plan", plan),
     ("POST", "/v1/rollback", rollback),
     ("POST", "/v1/follow", follow),
+    ("POST", "/v1/retry", remedy),
+    ("POST", "/v1/accept", remedy),
+    ("POST", "/v1/unlock", remedy),
+    ("POST", "/v1/pause", remedy),
+    ("POST", "/v1/resume", remedy),
     ("POST", "/v1/update-self", self_update::order),
     ("POST", "/v1/certificate", certificate),
     ("GET", RUNS, run),
     ("GET", "/v1/releases", releases),
     ("GET", "/v1/health", health),
+    ("GET", "/v1/status", status),
+    ("GET", WHY, why),
 ];
 
 const PUSH: &str = "/v1/push";
 const RUNS: &str = "/v1/runs/";
+const WHY: &str = "/v1/why/";
 
 /// The longest body of an order for one service.
-const ORDER_BYTES_MAX: u64 = 1024;
+const ORDER_BYTES_MAX: u64 = 8192;
 
 /// Time that such an order waits for a scheduled run of its service.
 const ORDER_PATIENCE: Duration = Duration::from_secs(20);
@@ -66,10 +76,7 @@ pub fn route(
     let found = ROUTES
         .iter()
         .find(|(_, known, _)| path == known || known.ends_with('/') && path.starts_with(known));
-    let Some((method, known, handler)) = found else {
-        let problem = Problem::setup(Cause::NotFound, "there is no such route", "see docs/push.md");
-        return Err(refuse(problem));
-    };
+    let (method, known, handler) = found.ok_or_else(|| refuse(no_route()))?;
     if request.head.method != *method {
         let problem = Problem::setup(Cause::Method, format!("{known} takes {method}"), "use that");
         return Err(refuse(problem).with("Allow", method));
@@ -118,6 +125,11 @@ fn with_pack<T>(
     work: impl FnOnce(&PushIntake<'_>, &Path) -> Result<T, Problem>,
 ) -> Result<T, ServerResponse> {
     let (config, length) = (host.config(), request.head.length);
+    if config.push.follow == Some(PushFollow::Branch) {
+        let message = format!("this host follows {} only, and takes no pushes", config.repo.branch);
+        let resolution = "push to that branch, or change push.follow on the host";
+        return Err(refuse(Problem::setup(Cause::PushOff, message, resolution)));
+    }
     if length > config.push.max_bytes {
         return Err(refuse(Problem::setup(
             Cause::PushTooLarge,
@@ -209,6 +221,28 @@ fn follow(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'
     host.answer(&run.id, preferred_wait(request.head))
 }
 
+fn remedy(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'_, '_>) -> Routed {
+    let (head, config) = (request.head, host.config());
+    let verb = head.path.rsplit('/').next().unwrap_or_default();
+    let remedy = Remedy::deserialize(json!({ verb: request.json::<Value>(ORDER_BYTES_MAX)? }))
+        .map_err(|cause| malformed(&format!("bad body: {cause}")))?;
+    let apply =
+        || host.passes.remedy(&config, &host.stop, operator.name(), &remedy).map_err(refuse);
+    if !remedy.has_run() {
+        return Ok(ServerResponse::json(200, &apply()?));
+    }
+    check_service(&config, remedy.service())?;
+    let order = |effect| PushOrder::Remedy { service: remedy.service().to_owned(), effect };
+    let run = new_run(host, head, order(Vec::new()))?;
+    if let Some(permit) = host.admit(&run)? {
+        wait_until_idle(host, remedy.service())?;
+        // As with `follow`, a repetition after a crash does no harm.
+        let effect = Vec::deserialize(&apply()?["effect"]).unwrap_or_default();
+        permit.with_order(order(effect)).start().map_err(refuse)?;
+    }
+    host.answer(&run.id, preferred_wait(head))
+}
+
 fn check_service(config: &Config, service: &str) -> Result<(), ServerResponse> {
     let Err(mut problem) = config.service_here(service) else { return Ok(()) };
     problem.cause = Cause::NotFound;
@@ -249,18 +283,38 @@ fn releases(host: &Arc<PushHost>, _: &Operator, _: &mut OpenRequest<'_, '_>) -> 
     Ok(ServerResponse::json(200, &host.passes.history_document(&host.config()).map_err(refuse)?))
 }
 
+fn status(host: &Arc<PushHost>, _: &Operator, _: &mut OpenRequest<'_, '_>) -> Routed {
+    let mut document = host.passes.status_document(&host.config(), None).map_err(refuse)?;
+    document["health"] = json!(health_of(host));
+    document["target"] = json!(commits::head(&host.state()).map(|(commit, _)| commit));
+    Ok(ServerResponse::json(200, &document))
+}
+
+fn why(host: &Arc<PushHost>, _: &Operator, request: &mut OpenRequest<'_, '_>) -> Routed {
+    let (config, service) =
+        (host.config(), request.head.path.strip_prefix(WHY).unwrap_or_default());
+    check_service(&config, service)?;
+    Ok(ServerResponse::json(
+        200,
+        &host.passes.status_document(&config, Some(service)).map_err(refuse)?,
+    ))
+}
+
 fn health(host: &Arc<PushHost>, _: &Operator, _: &mut OpenRequest<'_, '_>) -> Routed {
+    Ok(ServerResponse::json(200, &health_of(host)))
+}
+
+fn health_of(host: &PushHost) -> HostHealth {
     let (config, state) = (host.config(), host.state());
     let current =
         config.here().filter_map(|service| current_release(&state, service.name.as_str()));
     let newest = current.max_by_key(|release| release.since);
-    let health = HostHealth {
+    HostHealth {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         started: host.started,
         since: newest.as_ref().and_then(|release| release.since),
         commit: newest.map(|release| release.commit),
         now: host.clock.now(),
         self_update: UpdateStatus::read(&SlotDir::at(state.root())).ok().map(|(status, _)| status),
-    };
-    Ok(ServerResponse::json(200, &health))
+    }
 }

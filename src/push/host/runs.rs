@@ -86,6 +86,8 @@ impl PushHost {
             PushOrder::Deploy(_) => ("push", None),
             PushOrder::Rollback(service) => ("rollback", Some(service.as_str())),
             PushOrder::Follow(service) => ("follow", Some(service.as_str())),
+            // A remedy has an event of its own.
+            PushOrder::Remedy { .. } => return,
         };
         let event = Event::FleetOperator { action, service, name: operator.name(), detail };
         events::publish(&self.config(), self.clock.now(), Some(&run.id), event);
@@ -103,7 +105,7 @@ impl PushHost {
     ) -> Result<Option<PushPermit>, ServerResponse> {
         let mut runs = locked(&self.runs);
         match self.find(&runs, &run.id).map_err(refuse)? {
-            Some(known) if known.order == run.order => Ok(None),
+            Some(known) if known.order.repeats(&run.order) => Ok(None),
             Some(_) => Err(malformed("Renew-Run is the id of another request")),
             None => self.occupy(&mut runs, run).map(Some),
         }
@@ -208,6 +210,12 @@ pub struct PushPermit {
 }
 
 impl PushPermit {
+    /// Replaces the order of the run, once its effect is known.
+    pub(super) fn with_order(mut self, order: PushOrder) -> PushPermit {
+        self.run.order = order;
+        self
+    }
+
     /// Carries the run out in the background.
     pub fn start(self) -> Result<(), Problem> {
         locked(&self.host.runs).is_started = true;

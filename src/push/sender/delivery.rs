@@ -5,12 +5,15 @@ use std::collections::BTreeSet;
 use std::io::{self, Seek};
 use std::time::Duration;
 
-use super::fleet::{LastPush, now};
+use chrono::{DateTime, Utc};
+use serde::Deserialize;
+
+use super::fleet::{Fleet, LastPush, now};
 use super::link::HostAnswer;
-use super::upkeep::{FleetMember, log_unsaved};
+use super::upkeep::{FleetMember, for_each_host, log_unsaved};
 use crate::git::outgoing::{ALLOW_ATTRIBUTE, LocalRepository, OutgoingCommit};
 use crate::problem::{Cause, Problem};
-use crate::push::protocol::{BASES_MAX, FollowRequest, PackHeaders, RollbackRequest};
+use crate::push::protocol::{BASES_MAX, FollowRequest, PackHeaders, Remedy, RollbackRequest};
 use crate::reconcile::{bytes, short};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::sha256::copy_hashing;
@@ -71,6 +74,30 @@ impl<'a> Shipment<'a> {
         Ok(Shipment { repository, commit })
     }
 
+    /// Ships this machine's newest push again if this is the same signed working tree, since a
+    /// signature is new each time. A host that has had a later push would refuse that as a replay.
+    pub(crate) fn reuse_signature(
+        &mut self,
+        fleet: &Fleet,
+        hosts: &[String],
+    ) -> Result<(), Problem> {
+        let pushes = fleet.roster.hosts.values().filter_map(|host| host.last_push.as_ref());
+        let Some(last) = pushes.max_by_key(|push| push.at) else { return Ok(()) };
+        let has_later = |host: FleetMember<'_>| {
+            let Ok(status) = host.status() else { return true };
+            let at = DateTime::<Utc>::deserialize(&status["pushed"]["at"]);
+            status["pushed"]["commit"] != last.commit && at.is_ok_and(|at| at >= last.at)
+        };
+        if self.commit.committed.as_ref() != Some(&self.commit.id)
+            && !self.repository.common_bases(std::slice::from_ref(&last.commit))?.is_empty()
+            && self.repository.are_twins(&self.commit.id, &last.commit)?
+            && !for_each_host(fleet, hosts, has_later).contains(&true)
+        {
+            self.commit.id.clone_from(&last.commit);
+        }
+        Ok(())
+    }
+
     /// Guesses a commit that a host has: its last push, else the newest regular commit.
     ///
     /// # Errors
@@ -122,6 +149,8 @@ pub enum Errand<'a> {
     Rollback(&'a RollbackRequest),
     /// End the hold that a rollback has left.
     Follow(&'a FollowRequest),
+    /// Apply a remedy to a service, and run it.
+    Remedy(&'a Remedy),
     /// Give the result of an earlier run.
     Recall,
 }
@@ -185,6 +214,7 @@ impl HostDelivery<'_> {
         let shipment = match self.errand {
             Errand::Deploy(shipment) | Errand::Plan(shipment) => shipment,
             Errand::Recall => return self.ask(),
+            Errand::Remedy(remedy) => return self.host.send_remedy(remedy, &headers),
             Errand::Follow(request) => {
                 return self.host.connect_refreshed()?.post_json("/v1/follow", &headers, request);
             }
@@ -205,9 +235,11 @@ impl HostDelivery<'_> {
             Errand::Plan(_) => {
                 ("/v1/plan", self.host.connect().inspect(|link| link.limit_silence(PLAN_TIMEOUT))?)
             }
-            Errand::Deploy(_) | Errand::Rollback(_) | Errand::Follow(_) | Errand::Recall => {
-                ("/v1/push", self.host.connect_refreshed()?)
-            }
+            Errand::Deploy(_)
+            | Errand::Rollback(_)
+            | Errand::Follow(_)
+            | Errand::Remedy(_)
+            | Errand::Recall => ("/v1/push", self.host.connect_refreshed()?),
         };
         self.pack_bytes = Some(pack.length);
         let label = format!("{}: {}", self.host.name, short(&pack.headers.commit));

@@ -55,6 +55,7 @@ impl NewHost<'_> {
         let update = CertificateUpdate {
             certificate: Some(certificate_pem(&certificate)),
             revocations: fleet.roster.revocations.clone(),
+            hosts: None,
         };
         link.post_json("/v1/certificate", "", &update)?.success::<CertificateUpdate>()?;
         self.register(&certificate, Some(serial))

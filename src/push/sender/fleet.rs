@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
@@ -23,6 +23,7 @@ use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
 use crate::sys::lock::Lock;
+use crate::sys::mutex::locked;
 use crate::sys::{self, fs, trust};
 use crate::text::suggest::nearest;
 
@@ -215,6 +216,8 @@ pub struct Fleet {
     /// The certificate of that operator.
     pub certificate: CertificateBytes,
     pub(super) key: Arc<CertifiedKey>,
+    /// The lists that hosts have sent since. They count at once, also if the folder is read-only.
+    learnt: Mutex<Vec<FleetTrust>>,
 }
 
 impl Fleet {
@@ -234,7 +237,7 @@ impl Fleet {
             let path = dir.0.join(OPERATOR_CERTIFICATE);
             return Err(unusable(&path, "it is not an operator's certificate for operator.key"));
         };
-        Ok(Fleet { dir, roster, trust, operator, certificate, key })
+        Ok(Fleet { dir, roster, trust, operator, certificate, key, learnt: Mutex::default() })
     }
 
     /// Like [`Fleet::open`], but first renews the operator's certificate if that is due and possible.
@@ -311,6 +314,7 @@ impl Fleet {
         if of_host.update(list.clone(), &self.certificate, FleetRole::Operator).is_err() {
             return Ok(None);
         }
+        locked(&self.learnt).push(of_host.clone());
         self.dir.change(|roster| {
             if self.has_authority() {
                 self.extend_revocations(roster, of_host.revoked())?;
@@ -322,6 +326,24 @@ impl Fleet {
             roster.revocations = Some(revocations_pem(&list));
             Ok(None)
         })
+    }
+
+    /// The authority with each revocation list that is known by now.
+    pub(super) fn trusts(&self) -> Vec<FleetTrust> {
+        let mut all = vec![self.trust.clone()];
+        for learnt in locked(&self.learnt).iter() {
+            if all.iter().all(|known| !known.revoked().is_superset(&learnt.revoked())) {
+                all.push(learnt.clone());
+            }
+        }
+        all
+    }
+
+    /// The fullest of those lists that drops nothing from this machine's, as PEM.
+    pub(super) fn revocations(&self) -> Option<String> {
+        let full =
+            self.trusts().into_iter().filter(|it| it.revoked().is_superset(&self.trust.revoked()));
+        full.max_by_key(|trust| trust.revoked().len())?.revocations.as_ref().map(revocations_pem)
     }
 
     /// Signs a list with the present revocations and `serials`, unless these are all on it.

@@ -149,7 +149,11 @@ impl HostLink {
     /// Connects to the host `name` of a fleet as its operator.
     pub fn to_member(fleet: &Fleet, name: &str, address: &str) -> Result<HostLink, Problem> {
         let expected = ExpectedHost::Member(fleet.trust.clone(), name.to_owned(), now());
-        HostLink::open(address, expected, Some(Arc::clone(&fleet.key)))
+        let link = HostLink::open(address, expected, Some(Arc::clone(&fleet.key)))?;
+        for trust in fleet.trusts().into_iter().skip(1) {
+            ExpectedHost::Member(trust, name.to_owned(), now()).check(&link.certificate)?;
+        }
+        Ok(link)
     }
 
     /// Connects and completes the handshake.

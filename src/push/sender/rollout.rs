@@ -1,13 +1,16 @@
 //! The order in which hosts get a push: one first, then batches, and none after one that is not good.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::delivery::{DeliveryEnd, Errand, HostDelivery};
 use super::fleet::Fleet;
 use super::self_update::{self, UpdateEnd};
-use super::upkeep::{FleetMember, for_each_host};
+use super::upkeep::{FleetMember, RosterGap, for_each_host};
 use crate::problem::Cause;
 use crate::reconcile::Outcome;
+use crate::sys::mutex::locked;
 
 /// An errand for several hosts.
 pub struct Rollout<'a> {
@@ -23,6 +26,31 @@ pub struct Rollout<'a> {
     pub patience: Duration,
     /// True if a host updates renew itself after a good run.
     pub includes_self: bool,
+    /// The origin of the list of hosts.
+    pub(crate) choice: HostChoice<'a>,
+    /// The id of the run of each host that has been asked, for the case of an interruption.
+    pub(crate) asked: Arc<Mutex<BTreeMap<String, String>>>,
+}
+
+/// The ways to choose the hosts of a rollout.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum HostChoice<'a> {
+    /// The operator has named each.
+    Named,
+    /// All of the fleet. One that takes no pushes, or was removed meanwhile, is passed over.
+    All(&'a RosterGap),
+}
+
+impl HostChoice<'_> {
+    /// Returns true if this result only shows that the host is not among the chosen ones.
+    pub(crate) fn passes_over(self, result: &HostResult) -> bool {
+        let (HostChoice::All(gap), Some(DeliveryEnd::Untouched(problem))) = (self, &result.end)
+        else {
+            return false;
+        };
+        let is_gone = matches!(problem.cause, Cause::CertificateRevoked | Cause::Unreachable);
+        problem.cause == Cause::PushOff || is_gone && gap.removed.contains(&result.name)
+    }
 }
 
 /// The part of one host in a rollout.
@@ -53,10 +81,19 @@ impl Rollout<'_> {
     /// Takes the errand to the hosts. A plan changes nothing, so all of them are asked at once.
     pub fn carry_out(&self, names: &[String]) -> Vec<HostResult> {
         match self.errand {
-            Errand::Deploy(_) => in_batches(names, self.batch, |batch| self.deploy_batch(batch)),
-            Errand::Plan(_) | Errand::Rollback(_) | Errand::Follow(_) | Errand::Recall => {
-                self.deliver_all(names, self.run)
+            Errand::Deploy(_) => {
+                let mut results =
+                    in_batches(names, (self.batch, self.choice), |batch| self.deploy_batch(batch));
+                if self.includes_self {
+                    self.update_in_turn(&mut results);
+                }
+                results
             }
+            Errand::Plan(_)
+            | Errand::Rollback(_)
+            | Errand::Follow(_)
+            | Errand::Remedy(_)
+            | Errand::Recall => self.deliver_all(names, self.run),
         }
     }
 
@@ -65,7 +102,8 @@ impl Rollout<'_> {
     fn deploy_batch(&self, names: &[String]) -> Vec<HostResult> {
         let (mut results, mut n_asked) = (self.deliver_all(names, self.run), names.len());
         for round in 2..=names.len() {
-            let bad: Vec<_> = results.iter_mut().filter(|one| signal(one) == Signal::Bad).collect();
+            let bad: Vec<_> =
+                results.iter_mut().filter(|one| signal(one, self.choice) == Signal::Bad).collect();
             if bad.len() == n_asked || !bad.iter().all(|result| lacked_slot(result)) {
                 break;
             }
@@ -79,18 +117,18 @@ impl Rollout<'_> {
             }
             n_asked = waiting.len();
         }
-        if self.includes_self {
-            self.update_in_turn(&mut results);
-        }
         results
     }
 
-    /// Updates renew on the hosts that had a good run. One at a time, as the lease of self-updates allows.
+    /// Updates renew on the hosts that had a good run, once all have the application. One at a time,
+    /// as the lease of self-updates allows, and none after one that speaks against the version.
     fn update_in_turn(&self, results: &mut [HostResult]) {
-        for result in results.iter_mut().filter(|result| signal(result) == Signal::Proven) {
+        for result in
+            results.iter_mut().filter(|result| signal(result, self.choice) == Signal::Proven)
+        {
             let host = FleetMember { fleet: self.fleet, name: &result.name };
-            result.update = Some(self_update::carry_out(host, self.patience));
-            if signal(result) == Signal::Bad {
+            let end = result.update.insert(self_update::carry_out(host, self.patience));
+            if end.version().is_err_and(|problem| problem.cause != Cause::UpdateOff) {
                 break;
             }
         }
@@ -103,39 +141,47 @@ impl Rollout<'_> {
     fn deliver(&self, host: FleetMember<'_>, run: &str) -> HostResult {
         let Rollout { errand, patience, .. } = *self;
         let mut delivery = HostDelivery { host, errand, run, patience, pack_bytes: None };
-        let end = Some(delivery.carry_out());
-        let (name, pack_bytes) = (host.name.to_owned(), delivery.pack_bytes);
-        HostResult { name, end, pack_bytes, update: None }
+        locked(&self.asked).insert(host.name.to_owned(), run.to_owned());
+        let end = delivery.carry_out();
+        HostResult {
+            end: Some(end),
+            pack_bytes: delivery.pack_bytes,
+            ..HostResult::untried(host.name)
+        }
+    }
+}
+
+impl HostResult {
+    fn untried(name: &str) -> HostResult {
+        HostResult { name: name.to_owned(), end: None, pack_bytes: None, update: None }
     }
 }
 
 fn in_batches(
     mut waiting: &[String],
-    batch: usize,
+    (batch, choice): (usize, HostChoice<'_>),
     mut deliver: impl FnMut(&[String]) -> Vec<HostResult>,
 ) -> Vec<HostResult> {
     let mut results = Vec::new();
-    while !waiting.is_empty() && results.iter().all(|result| signal(result) != Signal::Bad) {
-        let is_proven = results.iter().any(|result| signal(result) == Signal::Proven);
+    while !waiting.is_empty() && results.iter().all(|result| signal(result, choice) != Signal::Bad)
+    {
+        let is_proven = results.iter().any(|result| signal(result, choice) == Signal::Proven);
         let (next, rest) =
             waiting.split_at(if is_proven { batch.clamp(1, waiting.len()) } else { 1 });
         results.extend(deliver(next));
         waiting = rest;
     }
-    results.extend(waiting.iter().map(|name| HostResult {
-        name: name.clone(),
-        end: None,
-        pack_bytes: None,
-        update: None,
-    }));
+    results.extend(waiting.iter().map(|name| HostResult::untried(name)));
     results
 }
 
-fn signal(result: &HostResult) -> Signal {
+fn signal(result: &HostResult, choice: HostChoice<'_>) -> Signal {
+    if choice.passes_over(result) {
+        return Signal::Untried;
+    }
     let Some(DeliveryEnd::Answered(answer)) = &result.end else { return Signal::Bad };
     match answer.document["result"].as_str().unwrap_or_default().parse() {
         _ if answer.status != 200 => Signal::Bad,
-        _ if result.update.as_ref().is_some_and(|end| end.version().is_err()) => Signal::Bad,
         Ok(Outcome::Ok | Outcome::Changed) => Signal::Proven,
         Ok(Outcome::Deferred | Outcome::Held | Outcome::Paused | Outcome::Observed) => {
             Signal::Untried
@@ -158,12 +204,7 @@ mod tests {
     /// Each host answers with its name as the result.
     fn answer(name: &str) -> HostResult {
         let answer = HostAnswer { status: 200, document: serde_json::json!({ "result": name }) };
-        HostResult {
-            name: name.into(),
-            end: Some(DeliveryEnd::Answered(answer)),
-            pack_bytes: None,
-            update: None,
-        }
+        HostResult { end: Some(DeliveryEnd::Answered(answer)), ..HostResult::untried(name) }
     }
 
     #[test]
@@ -177,7 +218,7 @@ mod tests {
         ] {
             let names: Vec<String> = hosts.split(' ').map(String::from).collect();
             let mut sizes = Vec::new();
-            let results = in_batches(&names, 2, |batch| {
+            let results = in_batches(&names, (2, HostChoice::Named), |batch| {
                 sizes.push(batch.len());
                 batch.iter().map(|name| answer(name)).collect()
             });

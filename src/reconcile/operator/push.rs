@@ -44,7 +44,11 @@ impl<'a> PushIntake<'a> {
         let deadline = pass::git_deadline(&request);
         let git = match open_or_clone(clients, config, deadline) {
             Err(problem)
-                if is_missing(&problem) && config.push.follow != Some(PushFollow::Both) =>
+                if is_missing(&problem)
+                    && !matches!(
+                        config.push.follow,
+                        Some(PushFollow::Both | PushFollow::Branch)
+                    ) =>
             {
                 git::blank::create(&config.repo.dir, deadline, clients.exec.as_ref())?;
                 open(clients, config, deadline)?

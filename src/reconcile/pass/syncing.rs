@@ -8,7 +8,7 @@ use super::{PassRequest, Restart, Synced, git_deadline, removed_services, reposi
 use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::Git;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::freshness::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
@@ -16,7 +16,7 @@ use crate::reconcile::record::publish;
 use crate::reconcile::report::Report;
 use crate::reconcile::resolve::reuse;
 use crate::reconcile::source::fetch;
-use crate::reconcile::source::open::open_or_clone;
+use crate::reconcile::source::open::{awaits_first_push, open_or_clone};
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
 use crate::reconcile::source::target::{self, TargetChoice};
@@ -76,6 +76,14 @@ impl Pass {
         clients: &Clients<'_>,
         request: &PassRequest<'_>,
     ) -> Result<Synced, Wakeup> {
+        if self.waiting.is_none() && awaits_first_push(clients, request.config) {
+            // Nothing is wrong with the host, so the pass is published without this problem.
+            let (message, resolution) =
+                ("this host waits for its first push", "push to it from an operator's machine");
+            let problem = Problem::setup(Cause::RepoMissing, message, resolution);
+            publish::pass(clients, request.config, &Report::default());
+            return Ok(Synced::Done(stopped(request, problem)));
+        }
         clients.fallback.may_write.set(true);
         let mut turn = self.take_turn(clients, request);
         let synced = loop {

@@ -3,11 +3,15 @@
 use std::time::Duration;
 
 use super::validate::clone_check;
-use crate::config::{Config, PushFollow};
+use crate::config::Config;
 use crate::git::clone::CloneLock;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
+use crate::state::{StateDir, pushed};
+
+/// The time for a git command that only reads the repository.
+const LOCAL_DEADLINE: Duration = Duration::from_secs(30);
 
 /// Opens the working tree with the configured credentials. If these are missing or accessible to
 /// other users, only requests to the remote fail.
@@ -99,11 +103,29 @@ pub fn open_for_plan<'a>(
 }
 
 fn with_push_hint(config: &Config, problem: Problem) -> Problem {
-    let awaits_push = config.push.listen.is_some() && config.push.follow != Some(PushFollow::Both);
-    if !awaits_push || !is_missing(&problem) {
+    if !config.push.may_start_blank() || !is_missing(&problem) {
         return problem;
     }
-    problem.with_resolution("the first `renew push` to this host creates it".to_owned())
+    problem.with_resolution("the first push to this host creates it".to_owned())
+}
+
+/// Returns true if the host has no files to deploy, and has never had any.
+pub(crate) fn awaits_first_push(clients: &Clients<'_>, config: &Config) -> bool {
+    let (repo, state) = (&config.repo, StateDir::at(&config.state_dir));
+    if !config.push.may_start_blank()
+        || repo.url.is_some()
+        || !state.recorded().is_empty()
+        || pushed::load(&state) != Ok(None)
+    {
+        return false;
+    }
+    // A plan leaves a repository with one blank commit.
+    let head = open(clients, config, LOCAL_DEADLINE)
+        .and_then(|git| git::position::read(&git, &repo.remote, &repo.branch));
+    match head {
+        Ok(position) => position.upstream.is_none() && git::blank::is_blank(&position.head),
+        Err(problem) => is_missing(&problem) || problem.cause == Cause::NothingCommitted,
+    }
 }
 
 /// Returns true if the problem is that there is no working tree.

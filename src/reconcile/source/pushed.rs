@@ -17,7 +17,7 @@ pub const PUSH_TRIGGER: &str = "push";
 /// Fails if git cannot be run, or the state cannot be read.
 pub fn follows_branch(config: &Config, git: &Git<'_>) -> Result<bool, Problem> {
     if let Some(follow) = config.push.follow {
-        return Ok(follow == PushFollow::Both);
+        return Ok(follow != PushFollow::Push);
     }
     let takes_pushes =
         config.push.listen.is_some() || pushed::load(&StateDir::at(&config.state_dir))?.is_some();
@@ -57,7 +57,7 @@ pub fn wanted(
     let has_branch = config.push.follow != Some(PushFollow::Push)
         && (position.upstream.is_some() || tip != position.head);
     // The commit is gone if the repository was cloned anew.
-    let push = match push {
+    let push = match push.filter(|_| config.push.follow != Some(PushFollow::Branch)) {
         Some(push) if push.commit == position.head.id || git.commit(&push.commit)?.is_some() => {
             push
         }

@@ -81,7 +81,10 @@ fn signature_and_fast_forward_rules_apply_to_pushes() {
     let earlier = [("GIT_COMMITTER_DATE", "2020-01-01T00:00:00Z")];
     let first = crate::support::run(sandbox.operator("ann", "push web1 --json", &earlier))
         .hosts_are(&["changed"]);
-    push(&sandbox, "c", "changed");
+    let signed = push(&sandbox, "c", "changed");
+    let later = [("GIT_COMMITTER_DATE", "2090-01-01T00:00:00Z")];
+    let again = crate::support::run(sandbox.operator("ann", "push web1 --json", &later));
+    assert_eq!(again.hosts_are(&["ok"])["commit"], signed["commit"]);
     let replay = format!("push web1 --json --commit {}", text(&first, "/commit"));
     sandbox.as_operator(&replay).hosts_are(&["refused not_fast_forward"]);
     let unrelated = sandbox.author("commit-tree -S -m Unrelated HEAD^{tree}");

@@ -43,9 +43,48 @@ fn a_working_tree_is_deployed_and_a_bad_one_is_rolled_back() {
     assert!(text(&run, "/services/0/probes/restored/0/status").starts_with("Up"), "{run}");
     assert_eq!(run["services"][0]["release"]["id"], release["id"]);
     let table = sandbox.as_operator(&format!("push result web1 {}", text(&bad, "/run"))).expect(2);
-    table.shows(&["HOST ADDRESS RESULT SELF DETAIL", "rolled_back - exited:", "no database"]);
+    table.shows(&["HOST ADDRESS RESULT DETAIL", "rolled_back exited:", "no database"]);
 
     let (status, health) = sandbox.curl_as_operator("/v1/health", &[]);
     assert_eq!((status, text(&health, "/version")), (200, env!("CARGO_PKG_VERSION")));
     assert!(health["commit"] == good["commit"] && health["since"].is_string(), "{health}");
+}
+
+#[test]
+fn a_failure_is_seen_and_mended_from_the_operators_machine() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let _daemon = sandbox.start_enrolled();
+    let gate = sandbox.root().join("gate");
+    std::fs::create_dir(&gate).expect("a folder");
+    sandbox.draft("compose.yaml", WEB);
+    let good = sandbox.as_operator("push web1 --json").hosts_are(&["changed"]);
+    let sound = sandbox.as_operator("fleet status").expect(0);
+    sound.shows(&[&format!("web1 ok {}", &text(&good, "/commit")[..12]), "Nothing needs a human"]);
+
+    let command = "[sh, -c, 'test -e /gate/open && exec sleep 1000; echo shut; exit 3']";
+    sandbox.draft(
+        "compose.yaml",
+        &format!("{WEB}    command: {command}\n    volumes: ['{}:/gate']\n", gate.display()),
+    );
+    let bad = sandbox.as_operator("push web1").expect(2);
+    assert!(!bad.stdout.contains("`renew retry") && !bad.stdout.contains("`docker"), "{bad}");
+    sandbox.as_operator("push web1 --plan").expect(0).shows(&["web stays (quarantined)"]);
+    sandbox.as_operator("push web1 --plan --exit-code").expect(2);
+    sandbox
+        .as_operator("fleet status")
+        .expect(2)
+        .shows(&["web1 quarantined", "app on web1 (quarantined)"]);
+    sandbox.as_operator("push why web1 app").expect(0).shows(&[
+        "by ann",
+        "shut",
+        "`renew push retry web1 app`",
+    ]);
+
+    sandbox.write("gate/open", "");
+    sandbox.as_operator("push retry web1 app --json").expect(0).hosts_are(&["changed"]);
+    assert_eq!(
+        sandbox.as_operator("fleet status --json").expect(0).json()["hosts"][0]["state"],
+        "ok"
+    );
 }

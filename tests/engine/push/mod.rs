@@ -6,6 +6,8 @@ mod leases;
 mod listener;
 mod namespaces;
 mod packs;
+mod remedies;
+mod several;
 mod ticks;
 
 use std::process::Command;
