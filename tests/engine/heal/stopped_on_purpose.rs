@@ -142,6 +142,7 @@ fn the_daemon_heals_everything_but_the_stop_of_a_labelled_container() {
         ("off", "restart: always, labels: [docker-volume-backup.stop-during-backup=false]"),
     ]);
     deploy(&sandbox, "all", &services);
+    sandbox.amend_config(|config| config["run_on_start"] = json!(true));
     let daemon = sandbox.start_renew(["run"]);
     wait_for("its first run", 120, || sandbox.last_runs().filter(|runs| !runs[0].is_null()));
     docker_on(&sandbox, "stop", &["db"]);
