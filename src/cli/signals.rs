@@ -1,7 +1,8 @@
 //! Handles INT, TERM and HUP. The first signal lets a change in progress finish and ends everything
 //! else; a second one ends the change too. The signal determines the exit code.
 
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
+use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::SyncSender;
@@ -11,7 +12,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use crate::daemon::{CANCELLED, DRAIN, Message};
 use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::Stop;
+use crate::sys::stop::{Stop, is_ignored};
 
 /// The flag of a signal is set a moment after the handler wakes, so the handler polls for it. It
 /// finds none if an earlier call has forwarded the signal already.
@@ -72,17 +73,14 @@ impl Signals {
         }
     }
 
-    /// Has any signal end the process at once, with these last `words` on standard error.
-    pub fn exit_with(words: impl Fn() -> String + Send + 'static) {
-        let signals = Signals::default();
-        let shared = signals.clone();
-        signals.handle(move || {
-            shared.stop.ask();
-            // Nothing is left to do if that fails.
-            let _ = writeln!(io::stderr(), "renew: {}", words());
-            SystemClock::default().sleep(FLAG_POLL);
-            signal_hook::low_level::exit(shared.exit_code().unwrap_or(130).into());
-        });
+    /// Has a signal end the process at once, with these last `words` on standard error. A signal
+    /// that the caller had ignored stays ignored, as `nohup` expects.
+    pub(crate) fn exit_with(words: impl Fn() -> String + Clone + Send + 'static) {
+        for signal in [SIGINT, SIGTERM, SIGHUP].into_iter().filter(|signal| !is_ignored(*signal)) {
+            if let Err(cause) = exit_on(signal, words.clone()) {
+                log::warn!("cannot listen to signals: {cause}");
+            }
+        }
     }
 
     fn handle(&self, on_signal: impl FnMut() + Send + 'static) {
@@ -109,6 +107,19 @@ impl Signals {
             number => u8::try_from(128 + number).ok(),
         }
     }
+}
+
+/// Does without ctrlc, which takes all three signals or none.
+fn exit_on(signal: i32, words: impl FnOnce() -> String + Send + 'static) -> io::Result<()> {
+    let (mut waiting, waker) = UnixStream::pair()?;
+    std::thread::Builder::new().spawn(move || {
+        if waiting.read_exact(&mut [0]).is_ok() {
+            // Nothing is left to do if that fails.
+            let _ = writeln!(io::stderr(), "renew: {}", words());
+            signal_hook::low_level::exit(128 + signal);
+        }
+    })?;
+    signal_hook::low_level::pipe::register(signal, waker).map(drop)
 }
 
 /// Cancels everything after `pause`, and exits if the process still does not end. It may be blocked

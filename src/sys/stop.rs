@@ -73,6 +73,16 @@ impl Stop {
     }
 }
 
+/// Returns true if this process ignores `signal`. Reads the kernel's mask, since
+/// `sigaction` would need unsafe code.
+#[expect(clippy::disallowed_methods, reason = "reads /proc")]
+pub(crate) fn is_ignored(signal: i32) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok())
+        .is_some_and(|mask| mask & (1 << (signal - 1)) != 0)
+}
+
 #[cfg(test)]
 mod tests {
     use super::Stop;

@@ -1,5 +1,8 @@
 //! The remedies from an operator's machine, and a host that follows git only.
 
+use std::process::Command;
+
+use rustix::process::{Signal, kill_process};
 use serde_json::json;
 
 use super::{events, restart, running, stack};
@@ -88,4 +91,20 @@ fn an_interrupted_push_names_the_command_for_its_result() {
     let command =
         said.split('`').nth(1).and_then(|it| it.strip_prefix("renew ")).expect("a command");
     sandbox.as_operator(&format!("{command} --json")).expect(0).hosts_are(&["changed"]);
+}
+
+#[test]
+fn a_push_under_nohup_outlives_its_terminal() {
+    let Some((sandbox, daemon)) = running() else { return };
+    let _daemon =
+        restart(&sandbox, daemon, |config| config["defaults"]["verify"]["soak"] = json!("4s"));
+    sandbox.draft("compose.yaml", &stack("b"));
+    let (renew, mut nohup) = (sandbox.operator("ann", "push web1", &[]), Command::new("nohup"));
+    nohup.arg(renew.get_program()).args(renew.get_args()).env_clear();
+    nohup.envs(renew.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    nohup.current_dir(renew.get_current_dir().expect("a directory"));
+    let push = Running::start(nohup);
+    push.wait_for_log("(run ");
+    kill_process(push.pid(), Signal::HUP).expect("to signal the process");
+    push.finish().expect(0).shows(&["changed"]);
 }
