@@ -92,7 +92,7 @@ pub struct Config {
     /// The file it came from, absolute.
     pub path: PathBuf,
     /// The name that tells it from other configurations of the host; `None` for the default one.
-    pub(crate) instance: Option<String>,
+    pub instance: Option<String>,
     /// The repository that is followed.
     pub repo: Repo,
     /// Everything that must survive a restart.

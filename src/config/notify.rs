@@ -38,7 +38,7 @@ pub struct Notify {
     /// Text to send instead of the standard one.
     pub template: Option<String>,
     /// True if the address may be plain http to another host.
-    pub(crate) allows_http: bool,
+    pub allows_http: bool,
 }
 
 /// The destination of notices.

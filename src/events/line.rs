@@ -32,7 +32,7 @@ pub struct EventLine {
     /// The instance on that host, unless it is the default one. The lines of a problem keep that of
     /// its first, so that its alert ends under the identity that it began with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) instance: Option<String>,
+    pub instance: Option<String>,
     /// The service; `None` if it is about the host.
     pub service: Option<String>,
     /// Advice for the operator.

@@ -114,7 +114,7 @@ pub struct CertificateUpdate {
     pub revocations: Option<String>,
     /// The names of all hosts, as the holder of the authority last gave them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) hosts: Option<Vec<String>>,
+    pub hosts: Option<Vec<String>>,
 }
 
 /// The body of `POST /v1/rollback`.

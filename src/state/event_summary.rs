@@ -48,10 +48,10 @@ pub struct OpenProblem {
     pub config: Option<PathBuf>,
     /// The instance in the identity of its alert. A problem from before there were any has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) instance: Option<String>,
+    pub instance: Option<String>,
     /// The type of its last line, if that was noted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) event: Option<String>,
+    pub event: Option<String>,
 }
 
 /// A thing that has at most one open problem.

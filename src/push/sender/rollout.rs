@@ -27,14 +27,14 @@ pub struct Rollout<'a> {
     /// True if a host updates renew itself after a good run.
     pub includes_self: bool,
     /// The origin of the list of hosts.
-    pub(crate) choice: HostChoice<'a>,
+    pub choice: HostChoice<'a>,
     /// The id of the run of each host that has been asked, for the case of an interruption.
-    pub(crate) asked: Arc<Mutex<BTreeMap<String, String>>>,
+    pub asked: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 /// The ways to choose the hosts of a rollout.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum HostChoice<'a> {
+pub enum HostChoice<'a> {
     /// The operator has named each.
     Named,
     /// All of the fleet. One that takes no pushes, or was removed meanwhile, is passed over.

@@ -177,7 +177,7 @@ fn news(fleet: &Fleet) -> CertificateUpdate {
 
 /// The differences between this machine's list of hosts and the lists that the hosts were given.
 #[derive(Debug, Default)]
-pub(crate) struct RosterGap {
+pub struct RosterGap {
     /// The hosts that only they know.
     pub unlisted: BTreeSet<String>,
     /// The hosts that only this machine knows.
