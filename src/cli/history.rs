@@ -244,8 +244,17 @@ mod tests {
             let (project, compose_service) = ("shop".to_owned(), "web".to_owned());
             let (action, reason) = ("recreate".into(), "image".into());
             let detail = detail.to_owned();
-            let down_ms = None;
-            images(&PastAction { project, compose_service, action, reason, detail, image, down_ms })
+            let (down_ms, stopped_first) = (None, None);
+            images(&PastAction {
+                project,
+                compose_service,
+                action,
+                reason,
+                detail,
+                image,
+                down_ms,
+                stopped_first,
+            })
         };
         assert_eq!(told("web:1", "b", ""), some("web:1 -> web:2"));
         assert_eq!(told("web:2", "b", "another"), some("web:2 moved"));

@@ -1,6 +1,7 @@
 //! `renew validate`: checks the configuration offline and shows how renew reads it. Uses neither
 //! git nor the engine nor the network, and writes nothing but its report.
 
+mod overlaps;
 mod privileges;
 
 use std::io;
@@ -166,6 +167,7 @@ where
     warnings.extend(config::missed_windows(&loaded, path, now, zone));
     let asked = privileges::check(&loaded, path);
     warnings.extend(asked.warnings);
+    warnings.extend(overlaps::check(&loaded, path));
     warnings.retain(|Diagnostic { service, reason, .. }| {
         !reason.as_ref().is_some_and(|key| loaded.config.acknowledges_key(service.as_deref(), key))
     });

@@ -30,7 +30,7 @@ pub use lookup::tree_top;
 pub use notify::{Notify, NotifyTarget};
 pub use peers::unreachable_peers;
 pub use place::{Place, PlaceKind};
-pub use policy::EffectivePolicy;
+pub use policy::{DataSharing, Drain, EffectivePolicy};
 pub use push::PushSettings;
 pub use self_update::{SELF_LEASE, SelfUpdate};
 pub use service::{Health, Service, Timeouts, Verify};

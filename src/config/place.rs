@@ -41,4 +41,6 @@ pub enum PlaceKind {
     Contained,
     /// One entry of `contained.allow`.
     Allowed(Ask),
+    /// The `update_order` of a service if that starts first, else its `per_service`.
+    UpdateOrder,
 }

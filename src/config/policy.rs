@@ -2,6 +2,7 @@
 //! `overridable` row in the field table, a field here or in [`Policy`], and a line in [`read`].
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::unknown_keys;
 use crate::config::read::{Found, Reader};
@@ -22,8 +23,37 @@ pub struct EffectivePolicy {
     pub on_failure: Option<OnFailure>,
     /// The order in which its replicas are replaced.
     pub update_order: UpdateOrder,
+    /// The farewell of an old container that has served beside its successor.
+    pub drain: Drain,
+    /// The right of two versions to write the same data.
+    pub data: DataSharing,
     /// The settings that the planner reads. A run fills in the fields that are not configured.
     pub planner: Policy,
+}
+
+/// The steps between the verification of a new container and the stop of the old one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Drain {
+    /// `drain_command`; empty for none.
+    pub command: Vec<String>,
+    /// `drain`.
+    pub time: Duration,
+}
+
+impl Default for Drain {
+    fn default() -> Drain {
+        Drain { command: Vec::new(), time: Duration::from_secs(5) }
+    }
+}
+
+/// `share_data`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum DataSharing {
+    /// One version at a time writes.
+    #[default]
+    Exclusive,
+    /// Two versions may write at once.
+    Shared,
 }
 
 /// Reads the settings of one object. Missing ones come from `base`.
@@ -52,6 +82,11 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
         update_order: reader
             .optional("update_order", UpdateOrder::parse)
             .unwrap_or(base.update_order),
+        drain: Drain {
+            command: reader.command("drain_command").unwrap_or(base.drain.command),
+            time: reader.optional("drain", duration::parse).unwrap_or(base.drain.time),
+        },
+        data: base.data,
         planner,
     }
 }
@@ -72,7 +107,12 @@ pub fn read_per_service(
                 Found { node: &member.node, path: unknown_keys::join(&map.path, &member.key) };
             let name = reader.check(&entry, name::compose_service(&member.key));
             let mut inner = Reader::of_entry(entry, None, "services[].per_service.*.", reader.sink);
-            let policy = read(&mut inner, all.get(&*member.key).unwrap_or(service).clone());
+            let mut policy = read(&mut inner, all.get(&*member.key).unwrap_or(service).clone());
+            policy.data = match inner.flag("share_data") {
+                Some(true) => DataSharing::Shared,
+                Some(false) => DataSharing::Exclusive,
+                None => policy.data,
+            };
             if let Some(name) = name {
                 all.insert(name, policy);
             }
@@ -113,7 +153,8 @@ mod tests {
         let mut entry = json!({});
         for field in fields::FIELDS.iter() {
             if let Some(key) = field.path.strip_prefix("services[].per_service.*.")
-                && let Preset::Is(text) = fields::find(&format!("services[].{key}")).unwrap().preset
+                && let Some(of_service) = fields::find(&format!("services[].{key}"))
+                && let Preset::Is(text) = of_service.preset
             {
                 entry[key] = field.kind.preset_json(text);
             }

@@ -10,7 +10,7 @@ use super::json::{Node, Value};
 use super::unknown_keys::join;
 use crate::config::diagnostic::Sink;
 use crate::config::fields;
-use crate::config::value::{ValueError, duration, number, size};
+use crate::config::value::{ValueError, duration, number, plain, size};
 
 /// Reads the fields of one object of the document.
 #[derive(Debug)]
@@ -232,6 +232,24 @@ impl<'a, 's> Reader<'a, 's> {
     pub fn missing(&mut self, key: &str) {
         let (offset, path) = (self.offset(), join(&self.shown, key));
         self.sink.error(offset, path, "is required");
+    }
+
+    /// Reads a program and its arguments.
+    pub(crate) fn command(&mut self, key: &str) -> Option<Vec<String>> {
+        let words = self.list(key, |text| plain(text).map(str::to_owned))?;
+        let found = self.find(key)?;
+        let Some(program) = found.items().next() else {
+            let problem = ValueError::new("is empty", "name a program and its arguments");
+            return self.check(&found, Err(problem));
+        };
+        // A path may have a space.
+        let parts = program.node.text().and_then(|text| text.split_once(' '));
+        if parts.is_some_and(|(first, rest)| !first.contains('/') || rest.starts_with(['-', '/'])) {
+            let hint = "no shell splits it: give each word its own string, like [\"sops\", \"-d\"]";
+            let problem = ValueError::new("is taken as the name of one program", hint);
+            self.sink.warning(program.node.offset, program.path, problem);
+        }
+        Some(words)
     }
 
     /// Returns the parsed value, or reports the error at its position in the text.

@@ -13,12 +13,12 @@ use super::value::privilege::Ask;
 use crate::config::policy::{self, EffectivePolicy};
 use crate::config::read::{Found, Reader};
 use crate::config::stack::{self, Mark};
-use crate::config::value::choice::Whole;
+use crate::config::value::choice::{UpdateOrder, Whole};
 use crate::config::value::glob::HostGlob;
 use crate::config::value::name::{self, ServiceName};
 use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
-use crate::config::value::{ValueError, path, plain};
+use crate::config::value::{ValueError, path};
 use crate::decide::plan::Builder;
 use crate::decide::schedule::Schedule;
 use crate::problem::Cause;
@@ -220,7 +220,12 @@ pub(super) fn read_settings(
     check_encrypted_env(reader);
     let pre_script = script(reader, "pre_script", index, marks);
     let clean_script = script(reader, "clean_script", index, marks);
+    let order = match policy.as_ref().map(|service| service.policy.update_order) {
+        Some(UpdateOrder::StartFirst) => "update_order",
+        _ => "per_service",
+    };
     for (key, subject) in [
+        (order, PlaceKind::UpdateOrder),
         ("health", PlaceKind::Health),
         ("windows", PlaceKind::Windows),
         ("contained", PlaceKind::Contained),
@@ -262,7 +267,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         policy,
         env_file,
         env_command,
-        decrypt_command: read_command(reader, "decrypt_command"),
+        decrypt_command: reader.command("decrypt_command").unwrap_or_default(),
         encrypted_env: reader.optional("encrypted_env", path::file_name),
         compose_project_name: reader.optional("compose_project_name", parse_project),
         image_check_every: reader.duration("image_check_every"),
@@ -302,7 +307,7 @@ fn parse_project(text: &str) -> Result<String, ValueError> {
 /// Reads `env_file` and `env_command`. One of them in a service replaces the other in `defaults`.
 fn read_env(reader: &mut Reader, config_dir: &Path) -> (Option<PathBuf>, Vec<String>) {
     let file = reader.optional("env_file", |text| path::on_host(config_dir, text));
-    let command = read_command(reader, "env_command");
+    let command = reader.command("env_command").unwrap_or_default();
     let Some(found) = reader.find("env_command").filter(|_| !command.is_empty()) else {
         return (file, command);
     };
@@ -312,25 +317,6 @@ fn read_env(reader: &mut Reader, config_dir: &Path) -> (Option<PathBuf>, Vec<Str
         reader.sink.error(found.node.offset, found.path, problem);
     }
     if is_file_own { (file, Vec::new()) } else { (None, command) }
-}
-
-/// Reads a program and its arguments; empty for none.
-fn read_command(reader: &mut Reader, key: &str) -> Vec<String> {
-    let words = reader.list(key, |text| plain(text).map(str::to_owned));
-    let (Some(words), Some(found)) = (words, reader.find(key)) else { return Vec::new() };
-    let Some(program) = found.items().next() else {
-        let problem = ValueError::new("is empty", "name a program and its arguments");
-        reader.sink.error(found.node.offset, found.path, problem);
-        return words;
-    };
-    // A path may have a space.
-    let parts = program.node.text().and_then(|text| text.split_once(' '));
-    if parts.is_some_and(|(first, rest)| !first.contains('/') || rest.starts_with('-')) {
-        let hint = "no shell splits it: give each word its own string, like [\"sops\", \"-d\"]";
-        let problem = ValueError::new("is taken as the name of one program", hint);
-        reader.sink.warning(program.node.offset, program.path, problem);
-    }
-    words
 }
 
 /// Warns of a `{name}` in another letter case, which is not filled in. `${NAME}` is a shell's.

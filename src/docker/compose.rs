@@ -196,7 +196,7 @@ impl<'a> Compose<'a> {
         job.args.splice(..0, ["--ansi", "never", "--progress", "plain"].map(Into::into));
         // Compose accepts `--host` only before its own options. `DOCKER_HOST` has to stay as it
         // is, because a compose file may use that variable.
-        if let Some(host) = &scope.one_replica_host {
+        if let Some(host) = scope.one_replica_host.as_ref().or(scope.view_host.as_ref()) {
             job.args.splice(..0, ["--host".into(), host.into()]);
         }
         Job { deadline, ..job }

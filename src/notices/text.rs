@@ -65,6 +65,8 @@ fn describe_change(change: &HistoryEntry, markup: Markup, lines: &mut Vec<String
     for action in &change.actions {
         let images = image_change(&action.image);
         lines.extend(images.map(|images| format!("Image of {}: {images}", action.compose_service)));
+        let why = action.stopped_first.as_ref().map(|why| markup.quote(why));
+        lines.extend(why.map(|why| format!("{} stopped first: {why}", action.compose_service)));
     }
 }
 

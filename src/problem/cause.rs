@@ -146,6 +146,7 @@ causes! {
         WindowMissed = "window_missed", QuorumUnreachable = "quorum_unreachable",
         SharedProject = "shared_project", UnusedPrivilege = "unused_privilege",
         PrivilegesUnknown = "privileges_unknown", ConfigInRepository = "config_in_repository",
+        StopsFirst = "stops_first",
     }
     // Self-update.
     (Owner::Renew, Blame::None, Retry::Later) {

@@ -3,14 +3,17 @@
 mod batch;
 pub mod blind;
 mod compose_up;
+mod drain;
 mod from_worktree;
 pub mod launch;
 mod leftovers;
 pub mod networks;
 pub mod order;
+mod overlap;
 mod remove;
 mod replicas;
 pub mod restart;
+pub mod set_aside;
 mod signal;
 mod stack_waves;
 mod wave;

@@ -200,14 +200,14 @@ impl<'a> Clients<'a> {
         engine.as_ref().map_err(Problem::clone)
     }
 
-    /// The containers of a project, from the round's snapshot while the run uses that.
+    /// The containers of a project, outgoing ones too, from the round's snapshot while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_containers(&self, project: &str) -> Result<Vec<Container>, Problem> {
         match self.round.engine_look() {
             Some(snapshot) => snapshot.containers(self.engine()?, project),
-            None => Ok(self.engine()?.containers(project)?),
+            None => Ok(self.engine()?.containers_with_outgoing(project)?),
         }
     }
 

@@ -7,6 +7,7 @@ pub mod build;
 pub mod data;
 pub mod hooks;
 pub mod mounts;
+pub mod overlap;
 pub mod ports;
 pub mod private_paths;
 pub mod privileges;
@@ -54,7 +55,7 @@ impl<'m> Model<'m> {
     }
 
     /// The active compose services.
-    pub fn services(&self) -> impl Iterator<Item = (&'m String, &'m Value)> {
+    pub fn services(&self) -> impl Iterator<Item = (&'m String, &'m Value)> + use<'m> {
         self.section("services")
     }
 
@@ -256,7 +257,7 @@ impl<'m> Model<'m> {
 
     /// Classifies a service. It is a one-shot if another waits for its completion, or if it has no
     /// permanent restart policy, no health check and no ports.
-    fn lifetime(&self, name: &str, service: &Value) -> Lifetime {
+    pub fn lifetime(&self, name: &str, service: &Value) -> Lifetime {
         let awaited = self.services().any(|(_, other)| {
             other["depends_on"][name]["condition"] == "service_completed_successfully"
         });

@@ -15,6 +15,7 @@ pub mod local_image;
 pub mod mounts;
 pub mod networks;
 mod origin;
+pub mod outgoing;
 pub mod sharing;
 pub mod topology;
 
@@ -24,7 +25,7 @@ use crate::config::Service;
 use crate::decide::plan::{
     ContainerFact, ContainerState, Definition, Desired, Join, Mount, Observed, ServiceKey,
 };
-use crate::docker::engine::{Container, State};
+use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
@@ -42,11 +43,13 @@ use sharing::Joins;
 pub struct Observation {
     /// The planner's input.
     pub observed: Observed,
-    /// The containers as the engine lists them.
+    /// The containers as the engine lists them, without the outgoing ones.
     pub containers: Vec<Container>,
+    /// The old containers that run beside their successors. The planner knows nothing of them.
+    pub outgoing: Vec<Container>,
     /// The record, plus the attempts whose containers exist.
     pub record: Record,
-    /// The compose services of those attempts. They are not verified yet.
+    /// The compose services of those attempts and of the outgoing containers. They are not verified yet.
     pub unproven: BTreeSet<ServiceKey>,
 }
 
@@ -59,6 +62,17 @@ impl Observation {
     /// The containers of a compose service, without half-made replacements.
     pub fn containers_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
         self.containers.iter().filter(|c| c.belongs_to(key) && !is_temporary(&c.name))
+    }
+
+    /// The outgoing containers of a compose service.
+    pub fn outgoing_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
+        self.outgoing.iter().filter(|container| container.belongs_to(key))
+    }
+
+    /// Returns true if an outgoing container of the compose service runs, and was not drained.
+    pub fn is_still_served(&self, key: &ServiceKey) -> bool {
+        self.outgoing_of(key)
+            .any(|old| old.state == State::Running && Outgoing::of(old) == Some(Outgoing::Serving))
     }
 
     /// The planner's facts about all containers of a compose service.
@@ -103,12 +117,8 @@ pub fn observe(
     record: &Record,
 ) -> Result<Observation, Problem> {
     let clients = cx.clients;
-    let mut containers = Vec::new();
-    for project in stacks.projects() {
-        containers.extend(clients.observed_containers(&project)?);
-    }
-    // Compose removes the highest numbers first, and so does renew.
-    containers.sort_by_key(|c| (c.compose_service.clone(), c.number));
+    let running = fallback.map_or(desired, |(fallback, _)| fallback);
+    let (containers, outgoing) = list(cx, stacks, running)?;
     let top = cx.git.top();
     let files = stacks.list.iter().map(|stack| stack.files_label(top)).collect();
     let models = cx.state.models();
@@ -121,8 +131,9 @@ pub fn observe(
                 .for_container(container)
                 .is_ok_and(|joins| made_from(cx, stacks, container, &joins) == Definition::Foreign)
     };
-    let (mut record, unproven) =
+    let (mut record, mut unproven) =
         interrupted::apply_attempts(record, &containers, &models, &files, is_foreign);
+    unproven.extend(outgoing.iter().map(Container::key));
     topology::forget(clients, desired, &containers, &mut record)?;
     elsewhere::forget_vanished(&mut record);
     let mut notes = condition::Notes::default();
@@ -151,7 +162,6 @@ pub fn observe(
             lost_networks,
         });
     }
-    let running = fallback.map_or(desired, |(fallback, _)| fallback);
     clients.fallback.patience.set(down::patience(running, &facts, &record, clients.clock.now()));
     let sources = Sources::of(stacks, service);
     let aging = Aging::of(desired, &sources);
@@ -172,7 +182,27 @@ pub fn observe(
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
     let begun = begun_changes(&record, &facts, &unproven);
     let observed = Observed { containers: facts, images, unhealthy, begun };
-    Ok(Observation { observed, containers, record, unproven })
+    Ok(Observation { observed, containers, outgoing, record, unproven })
+}
+
+/// Lists the current and the outgoing containers. All of a compose service that is not `wanted` count
+/// as current, so that they are orphans together.
+fn list(
+    cx: &Context<'_>,
+    stacks: &Stacks,
+    wanted: &Desired,
+) -> Result<(Vec<Container>, Vec<Container>), Problem> {
+    let mut containers = Vec::new();
+    for project in stacks.projects() {
+        containers.extend(cx.clients.observed_containers(&project)?);
+    }
+    // Compose removes the highest numbers first, and so does renew.
+    containers.sort_by_key(|c| (c.compose_service.clone(), c.number));
+    let old = containers.iter().filter(|it| outgoing::is_outgoing(it, &containers));
+    let old: Vec<Container> =
+        old.filter(|it| wanted.service(&it.key()).is_some()).cloned().collect();
+    containers.retain(|container| old.iter().all(|old| old.id != container.id));
+    Ok((containers, old))
 }
 
 /// The compose services with a change that renew began and has not verified.

@@ -6,6 +6,7 @@ pub mod accepted;
 pub mod exposure;
 pub mod handover_order;
 pub mod obstacles;
+pub mod overlap;
 pub mod quorum_gate;
 pub mod values;
 pub mod vanished;

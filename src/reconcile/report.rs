@@ -70,10 +70,35 @@ pub struct ServiceReport {
     pub undecided: BTreeMap<ServiceKey, String>,
     /// Compose services whose image a person has to build, although their action has another reason.
     pub unbuilt: BTreeMap<ServiceKey, String>,
+    /// The order of each change that was meant to start first.
+    pub orders: BTreeMap<ServiceKey, Order>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
     /// Findings that need no action; `None` if the run ended before it observed.
     pub remarks: Option<Remarks>,
+}
+
+/// The order of a change under `update_order: "start_first"`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Order {
+    /// The old containers serve until the new ones are verified.
+    StartFirst,
+    /// They stop first, for this reason.
+    StopFirst(String),
+}
+
+impl Order {
+    /// The reason for stopping first.
+    pub(crate) fn obstacle(&self) -> Option<&str> {
+        match self {
+            Order::StartFirst => None,
+            Order::StopFirst(why) => Some(why),
+        }
+    }
+
+    fn without_secrets(&self) -> Order {
+        self.obstacle().map_or(Order::StartFirst, |why| Order::StopFirst(hide(why)))
+    }
 }
 
 /// The starting point of a run, from which the history explains its changes.
@@ -207,6 +232,7 @@ impl ServiceReport {
             tried: self.tried.into_iter().map(action_without_secrets).collect(),
             undecided: self.undecided.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
             unbuilt: self.unbuilt.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
+            orders: self.orders.into_iter().map(|(key, it)| (key, it.without_secrets())).collect(),
             evidence: self.evidence,
             remarks,
         }

@@ -20,6 +20,7 @@ mod lease;
 mod meanwhile;
 mod orders;
 mod outcome;
+mod overlap;
 mod own_url;
 pub mod pause;
 mod plan;

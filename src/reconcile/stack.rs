@@ -3,6 +3,7 @@
 pub mod builds;
 pub mod containment;
 pub mod desired;
+pub mod overlaps;
 pub mod policy;
 pub mod providers;
 pub mod recorded;

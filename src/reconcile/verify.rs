@@ -24,7 +24,7 @@ use track::{STEADY, Track};
 pub type Verdicts = BTreeMap<ServiceKey, Verdict>;
 
 /// The time between two inspections of a container that is starting.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The result of verifying one compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]

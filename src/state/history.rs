@@ -224,6 +224,9 @@ pub struct PastAction {
     /// Time from the end of the old container to the start of the new one; `None` if unknown, as
     /// with several containers.
     pub down_ms: Option<u64>,
+    /// The reason why the old container stopped first, although the new one was meant to start first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_first: Option<String>,
 }
 
 /// The image of a compose service before and after.

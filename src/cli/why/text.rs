@@ -187,6 +187,7 @@ fn push_action(done: &PastAction, lines: &mut Vec<String>) {
     let down = done.down_ms.map(|ms| format!(", down for {}", took(ms))).unwrap_or_default();
     let (action, compose_service) = (&done.action, &done.compose_service);
     lines.push(format!("  {action} {compose_service} ({}){down}", done.reason));
+    lines.extend(done.stopped_first.as_ref().map(|why| format!("    stopped first: {why}")));
     let Some(images) = images(done) else {
         return lines.extend((!done.detail.is_empty()).then(|| format!("    {}", done.detail)));
     };

@@ -141,6 +141,8 @@ choices! {
         Together = "together",
         /// Each is verified before the next.
         OneByOne = "one_by_one",
+        /// The old ones serve until the new ones are verified.
+        StartFirst = "start_first",
     }
 }
 

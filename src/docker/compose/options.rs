@@ -26,6 +26,8 @@ pub struct Scope {
     pub variables: BTreeMap<String, String>,
     /// The address of a view of the engine in which each service of an `up` has one replica.
     pub one_replica_host: Option<String>,
+    /// The address of a view of the engine that changes no number of replicas.
+    pub view_host: Option<String>,
 }
 
 impl Scope {

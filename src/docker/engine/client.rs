@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::error::EngineError;
 use super::types::Info;
@@ -160,6 +161,16 @@ impl Engine {
             // 304: already in the requested state.
             200..=299 | 304 => Ok(()),
             _ => Err(refusal(path, &answer)),
+        }
+    }
+
+    /// Sends a document and returns the answer, which is `null` if it has no body.
+    pub(super) fn post_json(&self, path: &str, body: &Value) -> Result<Value, EngineError> {
+        let request = self.request(Method::Post, path, self.limits.change);
+        let answer = self.send(&request.body("application/json", body.to_string()))?;
+        match answer.head.ok() {
+            true => Ok(serde_json::from_slice(&answer.body).unwrap_or_default()),
+            false => Err(refusal(path, &answer)),
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::client::Engine;
 use super::error::EngineError;
+use super::outgoing::Outgoing;
 use super::types::{Container, ContainerId, ImageId, Inspected, State};
 use super::wire;
 use crate::sys::http::{Method, escape};
@@ -19,16 +20,26 @@ const HOOK: &str = "com.docker.compose.hook";
 
 impl Engine {
     /// All containers of a compose project, running or not, without those of `compose run` and of
-    /// lifecycle hooks.
+    /// lifecycle hooks, and without those that renew has set aside for their successors.
     ///
     /// # Errors
     /// See [`EngineError`].
     pub fn containers(&self, project: &str) -> Result<Vec<Container>, EngineError> {
+        let mut containers = self.containers_with_outgoing(project)?;
+        containers.retain(|container| Outgoing::of(container).is_none());
+        Ok(containers)
+    }
+
+    /// Like [`Engine::containers`], with those that were set aside.
+    pub(crate) fn containers_with_outgoing(
+        &self,
+        project: &str,
+    ) -> Result<Vec<Container>, EngineError> {
         self.list(&format!("{PROJECT}={project}"))
     }
 
-    /// Like [`Engine::containers`], for all compose projects of the host in one request, sorted by
-    /// project.
+    /// The containers of all compose projects of the host in one request, sorted by project. Includes
+    /// those that were set aside.
     ///
     /// # Errors
     /// See [`EngineError`].

@@ -256,6 +256,7 @@ impl From<Image> for types::Image {
             architecture: Some(raw.architecture).filter(|text| !text.is_empty()),
             volumes: raw.config.volumes.into_keys().collect(),
             labels: raw.config.labels,
+            healthcheck: raw.config.healthcheck.known(),
         }
     }
 }

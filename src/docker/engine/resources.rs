@@ -9,7 +9,7 @@ use chrono::{DateTime, Utc};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::client::{Engine, refusal};
+use super::client::Engine;
 use super::containers::PROJECT;
 use super::error::EngineError;
 use super::types::{BoundVolume, Image, ImageId, NetworkInspected, Platform};
@@ -194,12 +194,7 @@ impl Engine {
             "Labels": labels,
             "HostConfig": { "NetworkMode": "none", "Mounts": mounts },
         });
-        let request = self.request(Method::Post, &path, self.limits.change);
-        let answer = self.send(&request.body("application/json", body.to_string()))?;
-        match answer.head.status {
-            201 => Ok(()),
-            _ => Err(refusal(&path, &answer)),
-        }
+        self.post_json(&path, &body).map(drop)
     }
 
     /// Gives an image a name, which another image loses.

@@ -207,6 +207,13 @@ impl Container {
         binds.find(|mount| path.starts_with(crate::sys::fs::real(Path::new(&mount.source))))
     }
 
+    /// Returns true if it runs, and has passed its health check if it has one.
+    pub(crate) fn is_working(&self) -> bool {
+        self.state == State::Running
+            && !StatusText::Unhealthy.is_in(&self.status)
+            && !StatusText::HealthStarting.is_in(&self.status)
+    }
+
     /// Returns true if the status text shows an uptime below two minutes (docker/go-units
     /// `HumanDuration`: from "Less than a second" over "59 seconds" to "About a minute").
     pub fn is_young(&self) -> bool {
@@ -380,6 +387,8 @@ pub struct Image {
     pub volumes: BTreeSet<String>,
     /// The labels, which its containers inherit. Set by an inspection, not by a listing.
     pub labels: BTreeMap<String, String>,
+    /// The health check that its containers inherit. Set by an inspection, not by a listing.
+    pub healthcheck: Option<Healthcheck>,
 }
 
 impl Image {

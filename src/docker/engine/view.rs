@@ -3,7 +3,8 @@
 //!
 //! Compose has no way to recreate a single replica. Removing one and scaling up again would lose
 //! its name and its anonymous volumes. Through this view compose sees only that replica, and
-//! recreates it as it would any container.
+//! recreates it as it would any container. An old container that serves beside its successor is
+//! hidden in the same way.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read, Write};

@@ -226,6 +226,7 @@ wire!(Image {
 wire!(ImageConfig {
     volumes: BTreeMap<String, serde::de::IgnoredAny>,
     labels: BTreeMap<String, String>,
+    healthcheck: Healthcheck,
 });
 
 wire!(Network {

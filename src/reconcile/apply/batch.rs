@@ -9,7 +9,7 @@ use super::work::StackWork;
 use crate::decide::plan::Action;
 use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
-use crate::docker::engine::{Container, State};
+use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::foreign::hints::{VANISHED, diagnose};
 use crate::problem::{Cause, Problem, Trouble};
@@ -119,9 +119,11 @@ fn blame(names: &[&str], result: Result<String, Problem>) -> Result<Complaints, 
     Ok(names.iter().map(|name| ((*name).to_owned(), complaint.clone())).collect())
 }
 
-/// Selects the containers of a compose service, without unfinished replacements.
+/// Selects the containers of a compose service, without unfinished replacements and those that
+/// were set aside.
 pub(super) fn containers_of<'c>(containers: &'c [Container], name: &str) -> Vec<&'c Container> {
-    containers.iter().filter(|c| c.compose_service == name && !is_temporary(&c.name)).collect()
+    let own = containers.iter().filter(|container| container.compose_service == name);
+    own.filter(|c| !is_temporary(&c.name) && Outgoing::of(c).is_none()).collect()
 }
 
 /// Adds compose's complaints to the bad verdicts that do not quote them yet, with a resolution if

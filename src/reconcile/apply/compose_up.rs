@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::launch::view_without;
 use super::work::StackWork;
-use super::{from_worktree, leftovers};
+use super::{from_worktree, leftovers, set_aside};
 use crate::decide::plan::{Action, Parent, Reason, Shared, Step};
 use crate::docker::compose::{Existing, Scope, Up};
 use crate::docker::engine::{Container, State};
@@ -96,6 +97,9 @@ pub(super) fn up(
         lock => Some(lock?),
     };
     stop_first(work, names);
+    let hidden = Some(set_aside::hidden(work)?).filter(|hidden| !hidden.is_empty());
+    let view = hidden.map(|it| view_without(work.apply.clients, it, deadline)).transpose()?;
+    let scope = &Scope { view_host: view.as_ref().map(|view| view.host.clone()), ..scope.clone() };
     for pause in RETRY_PAUSES.iter().map(Some).chain([None]) {
         leftovers::sweep(work.apply.clients, work.stack.project())?;
         make_room(work, names)?;

@@ -214,8 +214,8 @@ pub(super) fn up(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
         return up_by_hand(work, up);
     }
     log::debug!("the files of {} in the working tree may differ from the plan", stack.project());
-    let one_replica_host = up.scope.one_replica_host.clone();
-    let scope = Scope { one_replica_host, ..write_model(work, &stack.resolved.model)? };
+    let Scope { one_replica_host, view_host, .. } = up.scope.clone();
+    let scope = Scope { one_replica_host, view_host, ..write_model(work, &stack.resolved.model)? };
     up_by_hand(work, &Up { scope: &scope, ..*up })
 }
 

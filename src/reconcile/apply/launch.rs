@@ -1,6 +1,9 @@
 //! Starts and restarts existing containers: through the engine, or through compose if they have
 //! lifecycle hooks. Only the hooks of the definition that a container was created from may run.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::config::Service;
@@ -112,7 +115,7 @@ impl Launcher<'_> {
         launch: Launch,
     ) -> Result<Option<EngineView>, Problem> {
         let (engine, key) = (self.clients.engine()?, fact.key());
-        let mut others = engine.containers(&key.project)?;
+        let mut others = engine.containers_with_outgoing(&key.project)?;
         others.retain(|other| other.belongs_to(&key) && other.id.0 != fact.id);
         let mut timeout = self.service.timeouts.up;
         match launch {
@@ -123,12 +126,23 @@ impl Launcher<'_> {
             return Ok(None);
         }
         let hidden = others.into_iter().map(|other| other.id).collect();
-        EngineView::open(engine, hidden, timeout).map(Some).map_err(|cause| {
-            let message =
-                format!("cannot open a socket to start a replica of {}: {cause}", key.service);
-            Problem::setup(Cause::TempDir, message, "make the temporary directory writable")
-        })
+        view_without(self.clients, hidden, timeout).map(Some)
     }
+}
+
+/// Opens a view of the engine in which compose does not see the `hidden` containers.
+///
+/// # Errors
+/// When its socket cannot be created, or the engine does not answer.
+pub(super) fn view_without(
+    clients: &Clients<'_>,
+    hidden: BTreeSet<ContainerId>,
+    timeout: Duration,
+) -> Result<EngineView, Problem> {
+    EngineView::open(clients.engine()?, hidden, timeout).map_err(|cause| {
+        let message = format!("cannot open a socket to hide containers from compose: {cause}");
+        Problem::setup(Cause::TempDir, message, "make the temporary directory writable")
+    })
 }
 
 fn not_started(name: &str, complaint: &str) -> Problem {

@@ -1,8 +1,10 @@
 //! Removes orphans and surplus replicas through the engine. Never removes a volume.
 
+use std::time::Duration;
+
 use super::work::Apply;
 use crate::decide::plan::{Action, Reason, Sequence};
-use crate::docker::engine::{Container, ContainerId, EngineError};
+use crate::docker::engine::{Container, ContainerId, Engine, EngineError};
 use crate::problem::Problem;
 use crate::reconcile::preflight::claimed;
 use crate::reconcile::report::STEP_LOG;
@@ -60,12 +62,19 @@ pub(super) fn remove(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> 
             apply.service.name.as_str(),
             action.detail
         );
-        let engine = apply.clients.engine()?;
-        let id = ContainerId(id.clone());
-        gone_is_fine(engine.stop(&id, grace))?;
-        gone_is_fine(engine.remove_by_force(&id))?;
+        stop_and_remove(apply.clients.engine()?, &ContainerId(id.clone()), grace)?;
     }
     Ok(())
+}
+
+/// Gives a container `grace` to stop, and removes it.
+pub(super) fn stop_and_remove(
+    engine: &Engine,
+    id: &ContainerId,
+    grace: Duration,
+) -> Result<(), EngineError> {
+    gone_is_fine(engine.stop(id, grace))?;
+    gone_is_fine(engine.remove_by_force(id))
 }
 
 /// Treats a container that no longer exists as removed.

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 
 use super::batch::containers_of;
 use super::compose_up::{check_containers, up};
+use super::launch::view_without;
 use super::restart::watching;
 use super::work::{StackWork, subject};
-use super::{from_worktree, remove};
+use super::{from_worktree, remove, set_aside};
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{Action, Reason, Shared, Step};
 use crate::docker::compose::{Existing, Scope};
-use crate::docker::engine::{Container, EngineView, State};
-use crate::problem::foreign::engine::StatusText;
+use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::verify::{Verdict, Watch};
@@ -57,7 +57,7 @@ impl OneByOne {
             || numbers.len().max(wanted) < 2
             || !own
                 .iter()
-                .any(|container| is_working(container) || was_left_at_work(work, container))
+                .any(|container| container.is_working() || was_left_at_work(work, container))
             || work.is_created_together(name)
         {
             return None;
@@ -168,7 +168,7 @@ impl OneByOne {
 /// starting or between two crashes. The others follow by number.
 fn rank(work: &StackWork<'_>, container: &Container) -> impl Ord + use<> {
     let unreleased = (!is_recorded(work, container)).then_some(container.created);
-    (is_working(container), Reverse(unreleased), container.number)
+    (container.is_working(), Reverse(unreleased), container.number)
 }
 
 fn stalled(name: &str) -> Problem {
@@ -188,13 +188,9 @@ fn replace(
 ) -> Result<String, Problem> {
     log::info!("{}: replacing {}", work.apply.service.name.as_str(), old.name);
     let others = all.iter().filter(|other| other.number != old.number);
-    let hidden = others.map(|other| other.id.clone()).collect();
+    let hidden = others.map(|other| other.id.clone()).chain(set_aside::hidden(work)?).collect();
     let timeout = work.apply.service.timeouts.up + work.apply.stop_grace(&old.key());
-    let view =
-        EngineView::open(work.apply.clients.engine()?, hidden, timeout).map_err(|cause| {
-            let message = format!("cannot open a socket to replace {} alone: {cause}", old.name);
-            Problem::setup(Cause::TempDir, message, "make the temporary directory writable")
-        })?;
+    let view = view_without(work.apply.clients, hidden, timeout)?;
     let scope = Scope { one_replica_host: Some(view.host.clone()), ..scope };
     up(work, &[&old.compose_service], &scope, Existing::Replace)
 }
@@ -206,7 +202,7 @@ fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bo
     work.stack.recorded.contains(name)
         && matches!(action.reason, Reason::Image | Reason::Config)
         && ties.all(|tie| tie.shared == Shared::Restarts)
-        && is_working(container)
+        && container.is_working()
         && !work.apply.observation.unproven.contains(&action.key())
         && is_recorded(work, container)
 }
@@ -230,12 +226,6 @@ fn was_left_at_work(work: &StackWork<'_>, container: &Container) -> bool {
 fn is_recorded(work: &StackWork<'_>, container: &Container) -> bool {
     let recorded = work.apply.observation.record.service(&container.key());
     recorded.is_some_and(|recorded| recorded.containers.contains(&container.id.0))
-}
-
-fn is_working(container: &Container) -> bool {
-    container.state == State::Running
-        && !StatusText::Unhealthy.is_in(&container.status)
-        && !StatusText::HealthStarting.is_in(&container.status)
 }
 
 /// Lists the containers of a compose service, with unfinished replacements.

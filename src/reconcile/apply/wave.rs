@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use super::batch::{self, Complaints, containers_of};
 use super::launch::Launcher;
+use super::overlap::Overlap;
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
-use super::{compose_up, networks, restart, signal};
+use super::{compose_up, networks, restart, set_aside, signal};
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Reason, Sequence, Step};
 use crate::docker::compose::{Existing, Launch};
@@ -27,6 +28,8 @@ pub(super) struct StartedWave {
     judged: BTreeMap<String, Verdict>,
     /// Those whose replicas are replaced in turn, once the others are verified.
     one_by_one: BTreeMap<String, OneByOne>,
+    /// Those whose old containers run until the new ones have proved good.
+    overlaps: BTreeMap<String, Overlap>,
     /// The watch of the others.
     watch: Watch,
     complaints: Complaints,
@@ -55,10 +58,12 @@ impl StartedWave {
             let done = match action.step {
                 Step::Signal => signal::send(work, action),
                 _ if action.starts_again() => start(work, action),
-                _ => {
-                    by_compose.insert(name, (action, compose_up::existing(work, action)));
-                    continue;
+                _ if set_aside::can_put_back(work, &action.key()) => {
+                    set_aside::put_back(work.apply, action)
                 }
+                _ => set_aside::make_way(work.apply, action).map(|()| {
+                    by_compose.insert(name, (action, compose_up::existing(work, action)));
+                }),
             };
             match done {
                 Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
@@ -78,7 +83,8 @@ impl StartedWave {
             Err(problem) => return Ok(all_bad(work, wave, &problem)),
             Ok(complaints) => complaints,
         };
-        let containers = match work.apply.clients.engine()?.containers(work.stack.project()) {
+        let engine = work.apply.clients.engine()?;
+        let containers = match engine.containers_with_outgoing(work.stack.project()) {
             Ok(containers) => containers,
             Err(error) => return Ok(all_bad(work, wave, &error.into())),
         };
@@ -88,16 +94,18 @@ impl StartedWave {
                 bad.insert(name, problem);
             }
         }
-        let mut subjects = Vec::new();
+        let (mut subjects, mut overlaps) = (Vec::new(), BTreeMap::new());
         for (name, action) in wave
             .iter()
             .filter(|(name, _)| !bad.contains_key(**name) && !one_by_one.contains_key(**name))
         {
             subjects.extend(subject(work, name, *action, &containers_of(&containers, name)));
+            overlaps
+                .extend(Overlap::find(work, name, &containers).map(|it| ((*name).to_owned(), it)));
         }
         let bad = bad.into_iter().map(|(name, problem)| (name.to_owned(), Verdict::Bad(problem)));
         let watch = Watch::new(work.apply.clients, subjects);
-        Ok(StartedWave { judged: bad.collect(), one_by_one, watch, complaints })
+        Ok(StartedWave { judged: bad.collect(), one_by_one, overlaps, watch, complaints })
     }
 
     /// Waits for the verdict on each compose service of the wave.
@@ -108,6 +116,7 @@ impl StartedWave {
         let clients = work.apply.clients;
         let verified = restart::watching(clients, &mut self.watch, |watch| watch.verify(clients));
         let verified = verified.and_then(|()| self.replace_replicas(work));
+        let verified = verified.and_then(|()| self.end_overlaps(work));
         let mut verdicts = self.verdicts();
         match verified {
             Ok(()) => batch::add_complaints(&mut verdicts, &self.complaints),
@@ -121,7 +130,7 @@ impl StartedWave {
 
     fn verdicts(&self) -> BTreeMap<String, Verdict> {
         let watched = self.watch.verdicts().map(|(key, verdict)| (key.service, verdict));
-        self.judged.clone().into_iter().chain(watched).collect()
+        watched.chain(self.judged.clone()).collect()
     }
 
     /// Leaves the remaining replicas without a verdict once the change has failed: the rollback
@@ -130,17 +139,32 @@ impl StartedWave {
         while !self.has_failed(work)
             && let Some(mut next) = self.one_by_one.first_entry()
         {
-            let verdict = match next.get_mut().advance(work) {
-                Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
-                    Verdict::Bad(problem)
-                }
-                result => result?,
-            };
+            let verdict = failure_as_verdict(next.get_mut().advance(work))?;
             let (name, finished) = next.remove_entry();
             self.complaints.insert(name.clone(), finished.complaint);
             self.judged.insert(name, verdict);
         }
         Ok(())
+    }
+
+    /// Ends all overlaps side by side. Once the change has failed, the old containers stay for the
+    /// rollback.
+    fn end_overlaps(&mut self, work: &StackWork<'_>) -> Resumable<()> {
+        let mut wakeups = Vec::new();
+        for (name, verified) in self.verdicts() {
+            let has_failed = self.overlaps.is_empty() || self.has_failed(work);
+            let Some(overlap) = self.overlaps.get_mut(&name).filter(|_| !has_failed) else {
+                continue;
+            };
+            match failure_as_verdict(overlap.advance(work, verified)) {
+                Err(Halt::Wait(wakeup)) => wakeups.push(wakeup),
+                verdict => {
+                    self.overlaps.remove(&name);
+                    self.judged.insert(name, verdict?);
+                }
+            }
+        }
+        wakeups.into_iter().min().map_or(Ok(()), |wakeup| Err(Halt::Wait(wakeup)))
     }
 
     /// Returns true if a verdict of this wave takes the whole change back.
@@ -152,6 +176,16 @@ impl StartedWave {
                 && action.is_some_and(|action| changes_version(work, action))
                 && work.apply.service.for_compose_service(&name).on_failure != Some(OnFailure::Keep)
         })
+    }
+}
+
+/// Holds the failure of a step against its compose service, and not against the run.
+fn failure_as_verdict(result: Resumable<Verdict>) -> Resumable<Verdict> {
+    match result {
+        Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
+            Ok(Verdict::Bad(problem))
+        }
+        other => other,
     }
 }
 
@@ -185,6 +219,7 @@ fn all_bad(work: &StackWork<'_>, wave: &Wave<'_>, problem: &Problem) -> StartedW
     StartedWave {
         judged: bad.collect(),
         one_by_one: BTreeMap::new(),
+        overlaps: BTreeMap::new(),
         watch,
         complaints: Complaints::new(),
     }

@@ -14,6 +14,8 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::model::{STOP_GRACE, stop_grace};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_order::Turn;
+use crate::reconcile::preflight::overlap::Orders;
+use crate::reconcile::preflight::quorum_gate::QuorumGate;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::subject::{Outset, Subject, Watched};
 use crate::reconcile::verify::{Verdict, Verdicts};
@@ -45,6 +47,10 @@ pub struct Apply<'a> {
     pub tree: Tree,
     /// The handovers within the plan.
     pub turns: &'a [Turn],
+    /// The orders of the changes that are meant to start first.
+    pub orders: &'a Orders,
+    /// Asks `health.local_url`.
+    pub gate: QuorumGate<'a>,
 }
 
 impl Apply<'_> {
@@ -162,13 +168,15 @@ pub(super) fn subject(
     // The engine does not forget the restarts of a container that is restarted by hand.
     let plain_start = action.filter(|action| action.step == Step::Start && !action.restarts());
     let key = work.key(name);
-    let ran_before = work.apply.observation.containers_of(&key).filter(|container| {
-        matches!(container.state, State::Running | State::Restarting)
-            && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
-    });
+    let observation = work.apply.observation;
+    let ran_before =
+        observation.containers_of(&key).chain(observation.outgoing_of(&key)).filter(|container| {
+            matches!(container.state, State::Running | State::Restarting)
+                && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
+        });
     let origin = match action {
         Some(action) if action.step == Step::Signal => Watched::Signal,
-        None if work.apply.observation.unproven.contains(&key) => Watched::EarlierRun,
+        None if observation.unproven.contains(&key) => Watched::EarlierRun,
         Some(_) | None => Watched::ThisRun,
     };
     let timeout = work.apply.service.verify.timeout;

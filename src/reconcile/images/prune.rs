@@ -223,6 +223,7 @@ mod tests {
                 architecture: None,
                 volumes: BTreeSet::new(),
                 labels: BTreeMap::new(),
+                healthcheck: None,
             };
             let pulled_as = set("web:1 web:stable");
             let found = needed.allows(&image, &pulled_as);

@@ -14,7 +14,7 @@ use crate::git::outgoing::SNAPSHOT_AUTHOR;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
+use crate::reconcile::report::{Baseline, Order, Outcome, Remarks, ServiceReport};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::history::{
@@ -198,7 +198,15 @@ fn entry(
             now: effects.images.get(&action.key()).cloned(),
             tried: quarantined_image(&record, action, began),
         },
-        down_ms: effects.down_ms.get(&action.key()).copied(),
+        down_ms: match report.orders.get(&action.key()) {
+            Some(Order::StartFirst) => report.error.is_none().then_some(0),
+            Some(Order::StopFirst(_)) | None => effects.down_ms.get(&action.key()).copied(),
+        },
+        stopped_first: report
+            .orders
+            .get(&action.key())
+            .and_then(Order::obstacle)
+            .map(str::to_owned),
     });
     HistoryEntry {
         id: record.release,

@@ -22,7 +22,7 @@ pub(super) fn look(cx: &Context<'_>, report: &ServiceReport) -> Result<Sighting,
     let members = members(&record, report);
     let mut containers = Vec::new();
     for project in members.iter().map(|key| &key.project).collect::<BTreeSet<_>>() {
-        containers.extend(cx.clients.engine()?.containers(project)?);
+        containers.extend(cx.clients.engine()?.containers_with_outgoing(project)?);
     }
     containers.retain(|container| !is_temporary(&container.name));
     let mut seen = Sighting { release_runs: !members.is_empty(), ..Sighting::default() };

@@ -58,7 +58,8 @@ pub(super) struct Applied {
 impl Applied {
     /// No effects yet, after the first observation of a run.
     pub fn new(observation: &Observation) -> Applied {
-        let running = observation.containers.iter().filter(|c| c.state == State::Running);
+        let all = observation.containers.iter().chain(&observation.outgoing);
+        let running = all.filter(|c| c.state == State::Running);
         Applied { ran_before: running.map(|c| c.id.clone()).collect(), ..Applied::default() }
     }
 

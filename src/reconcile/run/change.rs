@@ -8,9 +8,10 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{evidence, lease, release, ties};
+use super::{evidence, lease, overlap, release, ties};
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
+use crate::reconcile::apply::set_aside::restore_names;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::images::tags;
@@ -70,6 +71,9 @@ impl Applying {
         let postponed = if self.remaining.is_some() {
             self.run_waves(scope, plan, applied)?
         } else {
+            restore_names(scope.cx.clients, &plan.observation);
+            let Todo { actions, turns, .. } = &self.todo;
+            self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
             if !actions.is_empty() || !observation.unproven.is_empty() {
                 let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
@@ -111,7 +115,9 @@ impl Applying {
                 applied.tried.push(action);
             }
         }
-        Ok(plan.observe_again(scope, record)?)
+        plan.observe_again(scope, record)?;
+        restore_names(scope.cx.clients, &plan.observation);
+        Ok(())
     }
 
     /// Continues the waves. Returns the compose services that are left for a later run.
@@ -229,5 +235,7 @@ fn applier<'a>(
         sequence: Sequence::Forward,
         tree: if scope.cx.trusts_tree() { Tree::Mixed } else { Tree::Barred },
         turns: &todo.turns,
+        orders: &todo.orders,
+        gate: plan.gate(scope),
     }
 }

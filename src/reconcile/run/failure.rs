@@ -60,19 +60,22 @@ pub(super) fn find(
     let unready = tied_to(&(&undecided - &applied.verified), &all);
     let waiting = with_bound(&unready | &undecided, &all);
     let one_shot = completed_one_shot(plan, &changed);
+    // An old container that has served through a migration suits its result.
+    let hindrance_of = |key: &ServiceKey| {
+        hindrance(scope, record, key, one_shot.filter(|_| !plan.observation.is_still_served(key)))
+    };
     failed.retain(|key, _| {
         let is_first = !record.is_release() && record.service(key).is_none();
         if scope.is_rollback || !changed.contains_key(key) && !is_first {
             return false;
         }
         let awaited = applied.undecided().next().filter(|_| waiting.contains(key));
-        let why = hindrance(scope, record, key, one_shot).or(awaited.map(|(_, why)| why.clone()));
+        let why = hindrance_of(key).or(awaited.map(|(_, why)| why.clone()));
         withheld.extend(why.clone().map(|why| (key.clone(), why)));
         why.is_none()
     });
     let mut reversible: BTreeSet<ServiceKey> = changed.keys().cloned().collect();
-    reversible
-        .retain(|key| hindrance(scope, record, key, one_shot).is_none() && !waiting.contains(key));
+    reversible.retain(|key| hindrance_of(key).is_none() && !waiting.contains(key));
     // The parts of a change are judged together, but a later change is not held up.
     let is_fresh = undecided.iter().any(|key| applied.action(key).is_some());
     let mut open = undecided;

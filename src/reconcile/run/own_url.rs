@@ -11,6 +11,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::ties::calls;
+use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{Action, Changes, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::health::HealthUrl;
@@ -206,15 +207,23 @@ pub(super) fn notes(
         let dependents = running_dependents(plan, applied, key, &containers).map(Container::key);
         for dependent in dependents.collect::<BTreeSet<_>>() {
             let (name, other) = (&key.service, &dependent.service);
+            let starts_first =
+                scope.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
             let what = match applied.restarted.contains(&dependent) {
                 true => "was restarted, because local_url was silent",
+                false if starts_first && plan.gate(scope).answered().is_some() => continue,
                 false if has_moved => "runs on and may keep the old one",
                 false => continue,
             };
-            notes.push(format!(
-                "{name} got another address; {other} {what}. With `depends_on: {{{name}: \
-                 {{condition: service_started, restart: true}}}}` it follows {name} at once"
-            ));
+            let advice = match starts_first {
+                true => "It has to look the name up again; health.local_url shows that it does"
+                    .to_owned(),
+                false => format!(
+                    "With `depends_on: {{{name}: {{condition: service_started, restart: true}}}}` \
+                     it follows {name} at once"
+                ),
+            };
+            notes.push(format!("{name} got another address; {other} {what}. {advice}"));
         }
     }
     Ok(notes)

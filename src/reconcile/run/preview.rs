@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{backoff, handover, orders, pause, probation, skipped_updates, summary, todo};
+use super::{backoff, handover, orders, overlap, pause, probation, skipped_updates, summary, todo};
 use crate::config::Service;
 use crate::config::risks::MOUNT_LESS;
 use crate::decide::plan::{ServiceKey, Step};
@@ -103,6 +103,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
+    overlap::choose(scope, &plan, (&plan.actions, &checks.turns), &mut report)?;
     add_notes(scope, &plan, &checks, &mut report);
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
@@ -129,6 +130,7 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks, report: &mut Ser
             "{name} runs and is not active: none of its profiles is on; it is left alone"
         ));
     }
+    notes.extend(overlap::ignored_orders(plan));
     notes.extend(left_out_of_builds(scope, plan));
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));
     let moving = if checks.may_move { &checks.moving } else { &Moving::Nothing };

@@ -12,7 +12,7 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::rollback::kept;
 use crate::decide::verdict::excuse::{ChangeTimes, Relation};
 use crate::decide::verdict::{Period, Ruling, Sign, Time, judge};
-use crate::docker::engine::{Container, Inspected, State};
+use crate::docker::engine::{Container, Inspected, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
@@ -90,6 +90,7 @@ impl Review<'_> {
                 if names.contains(&key.service)
                     && !is_steady(&container)
                     && !is_temporary(&container.name)
+                    && Outgoing::of(&container).is_none()
                     && recorded.is_some_and(|known| known.containers.contains(&container.id.0))
                     && let Some(seen) = clients.engine()?.inspect(&container.id)?
                     && let Some(fault) = self.fault(&container, &seen, withheld)?

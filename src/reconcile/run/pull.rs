@@ -101,7 +101,7 @@ impl Pulling {
         }
         let unmoved = plan.target.unmoved(scope)?;
         let actions = early_starts(scope, plan, record, &unmoved)?;
-        let todo = Todo { actions, unmoved, turns: Vec::new() };
+        let todo = Todo { actions, unmoved, ..Todo::default() };
         let early = (!todo.actions.is_empty()).then(|| Applying::new(todo));
         Ok(Pulling { wanted, orders, early, pulls: None })
     }

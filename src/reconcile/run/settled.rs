@@ -7,6 +7,7 @@ use super::checks::is_refused_elsewhere;
 use super::scope::RunScope;
 use super::target::Target;
 use crate::decide::plan::Step;
+use crate::docker::engine::Outgoing;
 use crate::problem::Problem;
 use crate::reconcile::clients::freshness::Freshness;
 use crate::reconcile::observe::Observation;
@@ -59,6 +60,7 @@ fn has_work(
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
         || !observation.unproven.is_empty()
+        || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
         || !observation.record.images.private.is_empty()
         || observation.observed.images.values().any(|image| image.is_untagged)
         // An older commit would pass for a revert, and free a slot that has to be kept.

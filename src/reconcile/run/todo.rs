@@ -14,11 +14,13 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::handover_order::Turn;
 use crate::reconcile::preflight::obstacles::{Obstacles, possible};
+use crate::reconcile::preflight::overlap::Orders;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::unmoved::Unmoved;
 
 /// Actions that are ready to be applied.
+#[derive(Default)]
 pub(super) struct Todo {
     /// The actions.
     pub actions: Vec<Action>,
@@ -26,6 +28,8 @@ pub(super) struct Todo {
     pub unmoved: Unmoved,
     /// The handovers between the actions.
     pub turns: Vec<Turn>,
+    /// The orders of the actions; none until the apply begins.
+    pub orders: Orders,
 }
 
 impl Todo {
@@ -59,7 +63,8 @@ impl Todo {
         }
         report.error = moved.problem.clone().or(report.error.take());
         applied.unmoved.clone_from(&moved.unmoved);
-        Todo { actions, unmoved: moved.unmoved.clone(), turns: checks.turns.clone() }
+        let (unmoved, turns) = (moved.unmoved.clone(), checks.turns.clone());
+        Todo { actions, unmoved, turns, ..Todo::default() }
     }
 }
 

@@ -169,6 +169,7 @@ pub fn definition_from_labels(
     let scope = Scope {
         home: None,
         one_replica_host: None,
+        view_host: None,
         project: Some(container.project.clone()),
         directory: PathBuf::from(container.working_dir.as_deref()?),
         files,

@@ -34,6 +34,7 @@ fn entry(commit: &str, result: &str, minutes: i64) -> HistoryEntry {
         detail: "exited with code 1".to_owned(),
         image: ImageChange::default(),
         down_ms: Some(minutes.unsigned_abs()),
+        stopped_first: None,
     };
     HistoryEntry {
         id: 1,

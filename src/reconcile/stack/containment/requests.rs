@@ -33,35 +33,14 @@ pub fn asked_for(
     config: &Config,
     service: &Service,
 ) -> Result<BTreeMap<String, BTreeSet<Ask>>, Problem> {
-    let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
+    let top = tree_top(&config.repo.dir);
     let git = top.join(".git");
     let closed = [config.state_dir.as_path(), &git];
     let Some(mut contained) = Contained::for_service(service, &top, closed, clients) else {
         return Ok(BTreeMap::new());
     };
-    let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
-    let repository = open(clients, config, service.timeouts.git);
-    let tracked = repository.and_then(|repository| tracked::list(&repository)).ok();
-    let mut stacks = Vec::new();
-    for files in &service.stacks {
-        let given = service.env_file.clone().filter(|file| file.is_file());
-        let scope = scope_in_tree(service, files, &here, given);
-        let mut survey =
-            Survey { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
-        survey.checked_files(Authors::Contained)?;
-        let (text, _) = compose.config(&survey.scope, DEADLINE).map_err(|problem| match service
-            .decrypt_command
-            .is_empty()
-        {
-            true => problem,
-            false => problem.with_resolution(NOT_DECRYPTED.to_owned()),
-        })?;
-        let model: Value = serde_json::from_slice(&text).unwrap_or_default();
-        survey.scope.project = Some(Model::new(&model).project().to_owned());
-        let reached = with_untracked(survey.reached()?, &top, tracked.as_ref());
-        contained.learn(Model::new(&model));
-        stacks.push((model, reached));
-    }
+    let stacks = in_working_tree(clients, config, service)?;
+    stacks.iter().for_each(|(model, _)| contained.learn(Model::new(model)));
     let mut asked: BTreeMap<String, BTreeSet<Ask>> = BTreeMap::new();
     for (model, reached) in &stacks {
         let model = Model::new(model);
@@ -72,6 +51,42 @@ pub fn asked_for(
         }
     }
     Ok(asked)
+}
+
+/// Resolves the stacks of a service in the working tree, each with the files that it reaches outside git.
+///
+/// # Errors
+/// Fails if compose is missing or cannot resolve a stack.
+pub(in crate::reconcile::stack) fn in_working_tree(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<Vec<(Value, Reached)>, Problem> {
+    let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
+    let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
+    let repository = open(clients, config, service.timeouts.git);
+    let tracked = repository.and_then(|repository| tracked::list(&repository)).ok();
+    let authors = if service.contained.is_some() { Authors::Contained } else { Authors::Trusted };
+    let mut stacks = Vec::new();
+    for files in &service.stacks {
+        let given = service.env_file.clone().filter(|file| file.is_file());
+        let scope = scope_in_tree(service, files, &here, given);
+        let mut survey =
+            Survey { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
+        survey.checked_files(authors)?;
+        let (text, _) = compose.config(&survey.scope, DEADLINE).map_err(|problem| match service
+            .decrypt_command
+            .is_empty()
+        {
+            true => problem,
+            false => problem.with_resolution(NOT_DECRYPTED.to_owned()),
+        })?;
+        let model: Value = serde_json::from_slice(&text).unwrap_or_default();
+        survey.scope.project = Some(Model::new(&model).project().to_owned());
+        let reached = with_untracked(survey.reached()?, &top, tracked.as_ref());
+        stacks.push((model, reached));
+    }
+    Ok(stacks)
 }
 
 /// Adds the untracked inputs in the working tree `top` to the paths outside it, as a survey of an

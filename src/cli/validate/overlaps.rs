@@ -1,0 +1,51 @@
+//! Warns of compose services that are meant to start first and cannot. Runs compose on the files in
+//! the working tree, and only for services with that order.
+
+use std::path::Path;
+
+use crate::cli::clients::clients;
+use crate::config::value::ValueError;
+use crate::config::value::choice::UpdateOrder;
+use crate::config::{Diagnostic, Loaded, PlaceKind};
+use crate::problem::Cause;
+use crate::reconcile::{StopsFirst, obstacles_to_overlap};
+use crate::sys::clock::SystemClock;
+use crate::sys::stop::Stop;
+
+/// Checks all services. A stack that does not resolve here is passed over, since `renew plan` tells.
+pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {
+    let (config, clock, mut warnings) = (&loaded.config, SystemClock::default(), Vec::new());
+    for (index, service) in config.services.iter().enumerate() {
+        let mut policies = service.per_service.values().chain([&service.policy]);
+        if !policies.any(|policy| policy.update_order == UpdateOrder::StartFirst) {
+            continue;
+        }
+        let clients = clients(&clock, config, Stop::default());
+        for (name, why) in obstacles_to_overlap(&clients, config, service).unwrap_or_default() {
+            let mut places = loaded.places.iter().filter(|place| place.service == index);
+            let place = places.find(|place| place.subject == PlaceKind::UpdateOrder);
+            let warning =
+                place.map(|place| Diagnostic::of_place(file, place, explain(&name, &why)));
+            warnings.extend(
+                warning.map(|it| it.about(service.name.as_str()).because(&Cause::StopsFirst)),
+            );
+        }
+    }
+    warnings
+}
+
+fn explain(name: &str, why: &StopsFirst) -> ValueError {
+    let message = match why {
+        StopsFirst::NoHealthCheck => format!("{name} stops first: {why} in its compose file"),
+        _ => format!("{name} stops first: {why}"),
+    };
+    let hint = match why {
+        StopsFirst::NoHealthCheck => "add a healthcheck, unless its image has one",
+        StopsFirst::Port(_) => "let a proxy publish the port",
+        StopsFirst::WritableMount(_) => {
+            "mount it read-only, or set share_data under per_service if two versions can share it"
+        }
+        _ => "remove that, or give it \"update_order\": \"together\" under per_service",
+    };
+    ValueError::new(message, hint)
+}

@@ -1,0 +1,99 @@
+//! Lets a proxy drop old containers while they still answer. Nothing here fails a change.
+
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use super::work::Apply;
+use crate::config::Drain;
+use crate::config::value::duration::show;
+use crate::docker::engine::{Container, ExecId, Inspected};
+use crate::problem::Problem;
+
+/// The health checks that pass after `drain_command` before it counts as not meant to fail them.
+const PASSES_MAX: usize = 2;
+
+/// The drain of the running containers of one compose service.
+pub(super) struct Draining {
+    /// The containers that a proxy may still take for good.
+    pending: Vec<(Container, Awaited)>,
+    /// The monotonic time at which the commands began.
+    began: Duration,
+    /// The monotonic time at which `drain` is over, once no container is pending.
+    ends: Option<Duration>,
+}
+
+/// The next sign that a container is drained.
+enum Awaited {
+    /// The end of `drain_command`.
+    Exit(ExecId),
+    /// A failing health check, after the command ended at this time.
+    Unhealthy(DateTime<Utc>),
+}
+
+impl Draining {
+    /// Starts `drain_command` in each of the `running` containers.
+    pub fn begin(apply: &Apply<'_>, drain: &Drain, running: &[&Container]) -> Draining {
+        let mut pending = Vec::new();
+        for &old in running.iter().filter(|_| !drain.command.is_empty()) {
+            match apply.clients.engine().and_then(|it| Ok(it.exec(&old.id, &drain.command)?)) {
+                Ok(exec) => pending.push((old.clone(), Awaited::Exit(exec))),
+                Err(problem) => warn(apply, old, &format!("did not start: {}", problem.message)),
+            }
+        }
+        let began = apply.clients.clock.monotonic();
+        Draining { pending, began, ends: running.is_empty().then_some(began) }
+    }
+
+    /// Looks at the containers, and returns true once they may stop.
+    pub fn is_over(&mut self, apply: &Apply<'_>, drain: &Drain) -> bool {
+        let (now, timeout) = (apply.clients.clock.monotonic(), apply.service.verify.timeout);
+        self.pending.retain_mut(|(old, awaited)| {
+            let trouble = match awaited.look(apply, old) {
+                Ok(Look::Drained) => return false,
+                Ok(Look::Pending) if now - self.began < timeout => return true,
+                Ok(Look::Pending) => format!("has not had its effect after {}", show(timeout)),
+                Ok(Look::Failed(code)) => format!("exited with code {code}"),
+                Err(problem) => format!("cannot be followed: {}", problem.message),
+            };
+            warn(apply, old, &trouble);
+            false
+        });
+        self.pending.is_empty() && now >= *self.ends.get_or_insert(now.saturating_add(drain.time))
+    }
+}
+
+enum Look {
+    Pending,
+    Drained,
+    Failed(i64),
+}
+
+impl Awaited {
+    fn look(&mut self, apply: &Apply<'_>, old: &Container) -> Result<Look, Problem> {
+        let engine = apply.clients.engine()?;
+        match self {
+            Awaited::Exit(exec) => match engine.exit_code(exec)? {
+                None => {}
+                Some(0) => *self = Awaited::Unhealthy(apply.clients.clock.now()),
+                Some(code) => return Ok(Look::Failed(code)),
+            },
+            Awaited::Unhealthy(since) => {
+                if !engine.inspect(&old.id)?.is_some_and(|seen| may_turn_unhealthy(&seen, *since)) {
+                    return Ok(Look::Drained);
+                }
+            }
+        }
+        Ok(Look::Pending)
+    }
+}
+
+fn may_turn_unhealthy(seen: &Inspected, since: DateTime<Utc>) -> bool {
+    let checks = seen.probes.iter().filter(|probe| probe.start > since).count();
+    seen.has_process() && seen.is_healthy() && (seen.failed_probes > 0 || checks < PASSES_MAX)
+}
+
+fn warn(apply: &Apply<'_>, old: &Container, trouble: &str) {
+    let (service, name) = (&apply.service.name, &old.compose_service);
+    log::warn!("{service}: drain_command in the old {name} {trouble}; it is stopped all the same");
+}

@@ -1,0 +1,161 @@
+//! Ends the overlap of a compose service whose new containers are good: soaks them, then drains and
+//! removes the old ones. Every step waits without a worker.
+
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use super::batch::containers_of;
+use super::drain::Draining;
+use super::remove::stop_and_remove;
+use super::restart::watching;
+use super::work::{StackWork, subject};
+use crate::decide::plan::{Changes, Lifetime, Sequence};
+use crate::docker::engine::{Container, EngineError, Outgoing, State};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::observe::outgoing::is_outgoing;
+use crate::reconcile::preflight::quorum_gate::OwnUrl;
+use crate::reconcile::report::{Order, STEP_LOG};
+use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, look_again};
+use crate::reconcile::wait::{Halt, Resumable};
+
+/// The old and the new containers of one compose service, side by side.
+pub(super) struct Overlap {
+    name: String,
+    old: Vec<Container>,
+    new: Vec<Container>,
+    /// The watch of the new containers, from the soak to the end of the drain.
+    watch: Option<Watch>,
+    phase: Phase,
+}
+
+enum Phase {
+    Soak,
+    /// Asks `health.local_url`, since this monotonic time.
+    Url(Duration),
+    Drain(Draining),
+    /// A thread for each container, since a stop lasts as long as its program likes.
+    Remove(Vec<JoinHandle<Result<(), EngineError>>>),
+}
+
+impl Overlap {
+    /// Finds the overlap of a compose service among `all` containers of its project.
+    pub fn find(work: &StackWork<'_>, name: &str, all: &[Container]) -> Option<Overlap> {
+        let own = all.iter().filter(|container| container.compose_service == name);
+        let (old, new): (Vec<_>, Vec<_>) = own.cloned().partition(|it| is_outgoing(it, all));
+        let may_act = work.services.get(name)?.policy.changes != Changes::Observed;
+        let overlap = Overlap { name: name.to_owned(), old, new, watch: None, phase: Phase::Soak };
+        (may_act && !overlap.old.is_empty()).then_some(overlap)
+    }
+
+    /// Takes the steps for as long as the new containers stay good. `verified` is their verdict so far.
+    ///
+    /// # Errors
+    /// When the engine refuses or does not answer, or renew is asked to stop.
+    pub fn advance(&mut self, work: &StackWork<'_>, verified: Verdict) -> Resumable<Verdict> {
+        if verified != Verdict::Good {
+            return Ok(left_open(verified));
+        }
+        let (apply, clients) = (work.apply, work.apply.clients);
+        let drain = &apply.service.for_compose_service(&self.name).drain;
+        let watch = self.watch.get_or_insert_with(|| {
+            let action = work.acting.get(self.name.as_str()).copied();
+            let subject = subject(work, &self.name, action, &containers_of(&self.new, &self.name));
+            Watch::new(clients, subject.into_iter().collect())
+        });
+        let is_begun = self.old.iter().all(|old| Outgoing::of(old) == Some(Outgoing::Draining));
+        loop {
+            self.phase = match &mut self.phase {
+                Phase::Soak if is_begun => begin_drain(work, &self.name, &self.old)?,
+                Phase::Soak => {
+                    watching(clients, watch, |it| it.soak(clients, apply.service.verify.soak))?;
+                    match verdict_of(watch) {
+                        Verdict::Good => Phase::Url(clients.clock.monotonic()),
+                        other => return Ok(left_open(other)),
+                    }
+                }
+                Phase::Url(since) => match ask_url(work, *since)? {
+                    Some(problem) => return Ok(Verdict::Bad(problem)),
+                    None => begin_drain(work, &self.name, &self.old)?,
+                },
+                Phase::Drain(draining) => {
+                    let is_over = draining.is_over(apply, drain);
+                    match watching(clients, watch, |it| it.soak(clients, Duration::ZERO)) {
+                        Ok(()) if verdict_of(watch) != Verdict::Good => {
+                            return Ok(left_open(verdict_of(watch)));
+                        }
+                        Ok(()) if is_over => begin_removal(work, &self.old)?,
+                        Ok(()) => return Err(look_again(clients, POLL_INTERVAL)),
+                        Err(halt) => return Err(halt),
+                    }
+                }
+                Phase::Remove(threads) if threads.iter().all(JoinHandle::is_finished) => {
+                    let error = threads.drain(..).find_map(|thread| thread.join().ok()?.err());
+                    let why = error.map(|error| format!("its old container is not gone: {error}"));
+                    return Ok(why.map_or(Verdict::Good, Verdict::Undecided));
+                }
+                Phase::Remove(_) => return Err(look_again(clients, POLL_INTERVAL)),
+            };
+        }
+    }
+}
+
+fn verdict_of(watch: &Watch) -> Verdict {
+    watch.verdicts().next().map_or(Verdict::Good, |(_, verdict)| verdict)
+}
+
+/// The run would record a change that is still starting as carried out.
+fn left_open(verdict: Verdict) -> Verdict {
+    match verdict {
+        Verdict::Starting => {
+            Verdict::Undecided("it is not ready yet, and the old container runs on".to_owned())
+        }
+        Verdict::Good | Verdict::Undecided(_) | Verdict::Bad(_) => verdict,
+    }
+}
+
+/// Waits for `health.local_url`, unless another part of the change could explain its silence.
+fn ask_url(work: &StackWork<'_>, since: Duration) -> Result<Option<Problem>, Halt> {
+    let apply = work.apply;
+    let is_alone = work.actions.iter().map(|action| action.key()).all(|key| {
+        apply.orders.get(&key) == Some(&Order::StartFirst)
+            || apply.desired.service(&key).is_some_and(|it| it.lifetime == Lifetime::OneShot)
+    });
+    if !is_alone || apply.sequence == Sequence::Backward {
+        return Ok(None);
+    }
+    Ok(match apply.gate.own_url(since, apply.service.verify.timeout)? {
+        OwnUrl::Answers | OwnUrl::Unknown => None,
+        OwnUrl::Silent(message) => {
+            Some(Problem::engine(Cause::LocalUrl, message, "look at the logs of the service"))
+        }
+    })
+}
+
+fn begin_drain(work: &StackWork<'_>, name: &str, old: &[Container]) -> Result<Phase, Problem> {
+    let apply = work.apply;
+    log::info!(target: STEP_LOG, "{}: drain the replaced {name} (its successor is good)", apply.service.name);
+    let (engine, mut running) = (apply.clients.engine()?, Vec::new());
+    for container in old {
+        let Some(now) = engine.inspect(&container.id)? else { continue };
+        let draining = Outgoing::Draining.name(container);
+        if now.name != draining {
+            engine.rename(&container.id, &draining)?;
+        }
+        running.extend((now.state == State::Running).then_some(container));
+    }
+    let drain = &apply.service.for_compose_service(name).drain;
+    Ok(Phase::Drain(Draining::begin(apply, drain, &running)))
+}
+
+fn begin_removal(work: &StackWork<'_>, old: &[Container]) -> Result<Phase, Problem> {
+    let (engine, mut threads) = (work.apply.clients.engine()?, Vec::new());
+    for container in old {
+        let (own, id) = (engine.clone(), container.id.clone());
+        let grace = work.apply.stop_grace(&container.key());
+        match thread::Builder::new().spawn(move || stop_and_remove(&own, &id, grace)) {
+            Ok(thread) => threads.push(thread),
+            Err(_) => stop_and_remove(engine, &container.id, grace)?,
+        }
+    }
+    Ok(Phase::Remove(threads))
+}

@@ -1,0 +1,114 @@
+//! Sets old containers aside for `update_order: "start_first"`, and puts them back. Under its other
+//! name such a container keeps running, and compose does not get to see it.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use super::remove;
+use super::work::{Apply, StackWork};
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::docker::engine::{Container, ContainerId, Outgoing, State, usual_name};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::report::{Order, STEP_LOG};
+
+/// Prepares for the new containers of an action: sets the old ones aside, unless others serve
+/// already. If the action stops first, removes those of an earlier overlap instead.
+///
+/// # Errors
+/// When the engine refuses or does not answer.
+pub(super) fn make_way(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> {
+    let (key, observation) = (action.key(), apply.observation);
+    if apply.orders.get(&key) != Some(&Order::StartFirst) {
+        return discard(apply, action, observation.outgoing_of(&key));
+    }
+    if action.step == Step::Recreate && !observation.is_still_served(&key) {
+        let mut old: Vec<&Container> = observation.containers_of(&key).collect();
+        old.sort_by_key(|container| Reverse(container.created));
+        for container in old {
+            apply.clients.engine()?.rename(&container.id, &Outgoing::Serving.name(container))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns true if the containers that were set aside are the very ones that a rollback would create.
+pub(super) fn can_put_back(work: &StackWork<'_>, key: &ServiceKey) -> bool {
+    let observation = work.apply.observation;
+    let Some(past) = observation.record.service(key) else { return false };
+    let is_recorded = |old: &Container| {
+        past.containers.contains(&old.id.0)
+            || past.image_id == old.image_id.0
+                && old.config_hash.as_ref().is_some_and(|hash| past.labels.contains(hash))
+    };
+    observation.is_still_served(key)
+        && work.stack.recorded.contains(&key.service)
+        && serving(observation.outgoing_of(key)).into_iter().all(is_recorded)
+}
+
+/// Carries out a rollback with the containers that were set aside. A new one that is healthy may be
+/// taking requests, so it is left to be drained.
+///
+/// # Errors
+/// When the engine refuses or does not answer.
+pub(super) fn put_back(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> {
+    let (key, engine) = (action.key(), apply.clients.engine()?);
+    let (working, failed): (Vec<&Container>, Vec<&Container>) =
+        apply.observation.containers_of(&key).partition(|new| new.is_working());
+    discard(apply, action, failed)?;
+    for new in working {
+        engine.rename(&new.id, &Outgoing::Draining.name(new))?;
+    }
+    for old in serving(apply.observation.outgoing_of(&key)) {
+        let name = usual_name(old);
+        log::info!(target: STEP_LOG, "{}: keep the old {name} (it never stopped)", apply.service.name);
+        engine.rename(&old.id, name)?;
+        if old.state != State::Running {
+            engine.start(&old.id)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns their names to the containers that were set aside for successors which never came. The
+/// next run repeats what fails.
+pub fn restore_names(clients: &Clients<'_>, observation: &Observation) {
+    for old in serving(observation.containers.iter()) {
+        let name = usual_name(old);
+        match clients.engine().and_then(|engine| Ok(engine.rename(&old.id, name)?)) {
+            Ok(()) => log::info!("{} is called {name} again", old.name),
+            Err(problem) => log::warn!("cannot call {} {name} again: {problem}", old.name),
+        }
+    }
+}
+
+/// Lists the containers of the stack's project that compose must not see.
+///
+/// # Errors
+/// When the engine does not answer.
+pub(super) fn hidden(work: &StackWork<'_>) -> Result<BTreeSet<ContainerId>, Problem> {
+    let Apply { clients, orders, observation, .. } = work.apply;
+    if orders.is_empty() && observation.outgoing.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let all = clients.engine()?.containers_with_outgoing(work.stack.project())?.into_iter();
+    Ok(all.filter(|it| Outgoing::of(it).is_some()).map(|it| it.id).collect())
+}
+
+/// Selects the containers that may get their names back, oldest first.
+fn serving<'c>(containers: impl Iterator<Item = &'c Container>) -> Vec<&'c Container> {
+    let mut old: Vec<_> =
+        containers.filter(|it| Outgoing::of(it) == Some(Outgoing::Serving)).collect();
+    old.sort_by_key(|container| container.created);
+    old
+}
+
+fn discard<'c>(
+    apply: &Apply<'_>,
+    action: &Action,
+    containers: impl IntoIterator<Item = &'c Container>,
+) -> Result<(), Problem> {
+    let containers = containers.into_iter().map(|container| container.id.0.clone()).collect();
+    remove::remove(apply, &Action { containers, ..action.clone() })
+}

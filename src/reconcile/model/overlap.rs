@@ -1,0 +1,250 @@
+//! Finds what keeps two versions of a compose service from running side by side. Reads no disk.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::mounts::clean;
+use super::variables::plain;
+use super::{Model, addresses, sharing};
+use crate::config::DataSharing;
+use crate::decide::plan::{Parent, Shared};
+use crate::docker::engine::Image;
+
+/// The keys that can give a container a namespace of the host.
+const NAMESPACES: [&str; 5] = ["network_mode", "pid", "ipc", "uts", "cgroup"];
+
+/// The reason why the old containers of a change stop before the new ones start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum StopsFirst {
+    Port(String),
+    Address(String),
+    HostNamespace(&'static str),
+    SharedNamespace,
+    Device,
+    NoHealthCheck,
+    AnonymousVolume(String),
+    WritableMount(String),
+    TraefikLabel(String),
+    MountedFile(String),
+    Handover,
+    NothingServes,
+    SilentUrl,
+}
+
+impl fmt::Display for StopsFirst {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            StopsFirst::Port(port) => write!(f, "it publishes the fixed port {port}"),
+            StopsFirst::Address(address) => write!(f, "it has the fixed address {address}"),
+            StopsFirst::HostNamespace(key) => write!(f, "it uses a namespace of the host ({key})"),
+            StopsFirst::SharedNamespace => {
+                f.write_str("it shares a namespace or its volumes with another container")
+            }
+            StopsFirst::Device => f.write_str("it has a device of the host"),
+            StopsFirst::NoHealthCheck => f.write_str("it has no health check"),
+            StopsFirst::AnonymousVolume(path) => write!(f, "it has an anonymous volume at {path}"),
+            StopsFirst::WritableMount(path) => {
+                write!(f, "it has a writable mount at {path}, and share_data is not set")
+            }
+            StopsFirst::TraefikLabel(label) => write!(f, "its Traefik label {label} changes"),
+            StopsFirst::MountedFile(path) => write!(f, "its mounted file {path} changes"),
+            StopsFirst::Handover => f.write_str("a port, a name, data or a network is handed over"),
+            StopsFirst::NothingServes => f.write_str("its container is not healthy"),
+            StopsFirst::SilentUrl => f.write_str("local_url was silent after its change"),
+        }
+    }
+}
+
+/// Finds the first obstacle in the definition of a compose service and in its `image`. Without an
+/// image, only the compose file can show a health check.
+pub(crate) fn obstacle(
+    model: Model<'_>,
+    name: &str,
+    image: Option<&Image>,
+    sharing: DataSharing,
+) -> Option<StopsFirst> {
+    let declared = model.service(name)?;
+    let address = addresses::fixed(model, declared).pop();
+    fixed_port(declared)
+        .or(address.map(|(.., address)| StopsFirst::Address(address.to_string())))
+        .or_else(|| namespace(model, name, declared))
+        .or_else(|| has_device(declared).then_some(StopsFirst::Device))
+        .or_else(|| anonymous_volume(model, declared, image))
+        .or_else(|| writable_mount(declared).filter(|_| sharing == DataSharing::Exclusive))
+        .or_else(|| (!has_health_check(declared, image)).then_some(StopsFirst::NoHealthCheck))
+}
+
+/// Finds a label of Traefik that the new containers will not have as the `old` ones do.
+pub(crate) fn changed_route(
+    declared: &Value,
+    image: Option<&Image>,
+    old: &BTreeMap<String, String>,
+) -> Option<StopsFirst> {
+    let mut new = image.map(|image| image.labels.clone()).unwrap_or_default();
+    for (label, value) in declared["labels"].as_object().into_iter().flatten() {
+        new.insert(plain(label), plain(value.as_str().unwrap_or_default()));
+    }
+    let mut changed = new.keys().chain(old.keys()).filter(|it| new.get(*it) != old.get(*it));
+    let label = changed.find(|label| label.to_ascii_lowercase().starts_with("traefik."))?;
+    Some(StopsFirst::TraefikLabel(label.clone()))
+}
+
+fn entries(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn fixed_port(declared: &Value) -> Option<StopsFirst> {
+    let mut published = entries(&declared["ports"]).filter_map(|port| port["published"].as_str());
+    published.find(|port| !["", "0"].contains(port)).map(|port| StopsFirst::Port(port.to_owned()))
+}
+
+fn namespace(model: Model<'_>, name: &str, declared: &Value) -> Option<StopsFirst> {
+    if let Some(key) = NAMESPACES.into_iter().find(|key| declared[key] == "host") {
+        return Some(StopsFirst::HostNamespace(key));
+    }
+    let is_shared = model.services().any(|(other, service)| {
+        let mut joins =
+            sharing::ties(service).into_iter().filter(|it| it.shared != Shared::Restarts);
+        joins.any(|tie| match &tie.parent {
+            _ if other == name => true,
+            Parent::Service(parent) => parent == name,
+            Parent::Container(parent) => model.container_owner(parent).is_some_and(|it| it == name),
+        })
+    });
+    is_shared.then_some(StopsFirst::SharedNamespace)
+}
+
+fn has_device(declared: &Value) -> bool {
+    let reserved = &declared["deploy"]["resources"]["reservations"]["devices"];
+    let lists =
+        [&declared["devices"], &declared["gpus"], &declared["device_cgroup_rules"], reserved];
+    // `/dev/null` is the usual way to blank a file of the image.
+    let is_device = |path: &str| Path::new(path).starts_with("/dev") && path != "/dev/null";
+    declared["privileged"] == true
+        || lists.iter().any(|list| entries(list).next().is_some())
+        || entries(&declared["volumes"]).any(|it| it["source"].as_str().is_some_and(is_device))
+}
+
+fn anonymous_volume(
+    model: Model<'_>,
+    declared: &Value,
+    image: Option<&Image>,
+) -> Option<StopsFirst> {
+    let mounts = model.mounts(declared).declared;
+    let is_anonymous =
+        |it: &&Value| it["type"] == "volume" && it["source"].as_str().is_none_or(str::is_empty);
+    let own = entries(&declared["volumes"]).filter(is_anonymous).map(target);
+    let of_image = image.into_iter().flat_map(|image| &image.volumes).map(|path| clean(path));
+    let path = own.chain(of_image.filter(|path| !mounts.contains_key(path))).next()?;
+    Some(StopsFirst::AnonymousVolume(path))
+}
+
+fn writable_mount(declared: &Value) -> Option<StopsFirst> {
+    let is_private = |mount: &Value| mount["type"] == "tmpfs" || mount["type"] == "image";
+    let writable =
+        entries(&declared["volumes"]).find(|it| it["read_only"] != true && !is_private(it));
+    writable.map(|mount| StopsFirst::WritableMount(target(mount)))
+}
+
+fn target(mount: &Value) -> String {
+    clean(&plain(mount["target"].as_str().unwrap_or_default()))
+}
+
+fn has_health_check(declared: &Value, image: Option<&Image>) -> bool {
+    let check = &declared["healthcheck"];
+    match check["test"][0].as_str() {
+        _ if check["disable"] == true => false,
+        Some(kind) => kind != "NONE",
+        None => image.is_some_and(|image| image.healthcheck.is_some()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use serde_json::{Value, json};
+
+    use super::{DataSharing, Model, changed_route, obstacle};
+
+    fn found(mut web: Value, other: &Value, sharing: DataSharing) -> String {
+        if web.get("healthcheck").is_none() {
+            web["healthcheck"] = json!({ "test": ["CMD", "true"] });
+        }
+        let model = json!({ "name": "p", "services": { "web": web, "other": other } });
+        let found = obstacle(Model::new(&model), "web", None, sharing);
+        found.map(|why| why.to_string()).unwrap_or_default()
+    }
+
+    #[test]
+    fn each_obstacle_is_named() {
+        let mount = |kind, source| json!({ "volumes": [{ "type": kind, "source": source, "target": "/d/" }] });
+        for (web, word) in [
+            (json!({ "ports": [{ "target": 80, "published": "8080" }] }), "port 8080"),
+            (json!({ "ports": [{ "published": "90-99", "protocol": "sctp" }] }), "port 90-99"),
+            (json!({ "networks": { "default": { "ipv4_address": "10.0.0.2" } } }), "10.0.0.2"),
+            (json!({ "network_mode": "host" }), "(network_mode)"),
+            (json!({ "pid": "host" }), "(pid)"),
+            (json!({ "ipc": "container:x" }), "shares"),
+            (json!({ "volumes_from": ["other:ro"] }), "shares"),
+            (json!({ "devices": [{ "source": "/dev/ttyUSB0" }] }), "device"),
+            (
+                json!({ "deploy": { "resources": { "reservations": { "devices": [{}] } } } }),
+                "device",
+            ),
+            (json!({ "privileged": true }), "device"),
+            (mount("bind", "/dev/dri"), "device"),
+            (mount("volume", ""), "anonymous volume at /d"),
+            (json!({ "healthcheck": { "test": ["NONE"] } }), "health"),
+            (json!({ "healthcheck": { "test": ["CMD", "true"], "disable": true } }), "health"),
+            (json!({ "healthcheck": { "interval": "1s" } }), "health"),
+        ] {
+            let why = found(web.clone(), &json!({}), DataSharing::Shared);
+            assert!(why.contains(word), "{web}: {why}");
+        }
+        for web in [mount("volume", "data"), mount("bind", "/srv/data")] {
+            assert!(
+                found(web.clone(), &json!({}), DataSharing::Exclusive).contains("mount at /d,")
+            );
+            assert_eq!(found(web, &json!({}), DataSharing::Shared), "");
+        }
+        for mode in ["service:web", "container:p-web-1"] {
+            let why = found(json!({}), &json!({ "network_mode": mode }), DataSharing::Shared);
+            assert!(why.contains("shares"), "{mode}");
+        }
+    }
+
+    #[test]
+    fn what_each_container_has_for_itself_is_no_obstacle() {
+        let web = json!({
+            "container_name": "web",
+            "ports": [{ "target": 80 }, { "target": 81, "published": "0" }],
+            "depends_on": { "other": { "restart": true } },
+            "volumes": [
+                { "type": "tmpfs", "target": "/tmp" },
+                { "type": "volume", "source": "data", "target": "/a", "read_only": true },
+                { "type": "bind", "source": "/dev/null", "target": "/b", "read_only": true },
+            ],
+        });
+        let other = json!({ "depends_on": { "web": { "restart": true } }, "pid": "host" });
+        assert_eq!(found(web, &other, DataSharing::Exclusive), "");
+    }
+
+    #[test]
+    fn only_the_labels_of_traefik_count() {
+        let old = [("traefik.a", "$1"), ("version", "1")];
+        let old: BTreeMap<String, String> = old.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
+        for (labels, is_changed) in [
+            (json!({ "traefik.a": "$$1", "version": "2" }), false),
+            (json!({ "traefik.a": "2" }), true),
+            (json!({ "traefik.a": "$$1", "Traefik.b": "" }), true),
+            (json!({}), true),
+        ] {
+            let changed = changed_route(&json!({ "labels": labels }), None, &old);
+            assert_eq!(changed.is_some(), is_changed, "{labels}");
+        }
+    }
+}

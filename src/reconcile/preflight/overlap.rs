@@ -1,0 +1,134 @@
+//! Decides for each change under `update_order: "start_first"` if the old containers can serve beside
+//! the new ones. Changes nothing.
+
+use std::collections::BTreeMap;
+
+use super::handover_order::Turn;
+use crate::config::Service;
+use crate::config::value::choice::UpdateOrder;
+use crate::decide::plan::{
+    Action, Desired, DesiredService, Lifetime, ServiceKey, Shared, Step, changed_topology, ties,
+};
+use crate::docker::engine::{Container, Image, State};
+use crate::docker::reference::Reference;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::overlap::{StopsFirst, changed_route, obstacle};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::report::Order;
+use crate::reconcile::stack::{Stack, Stacks, declared};
+
+/// The order of each change that is meant to start first, and has a running container to replace.
+pub type Orders = BTreeMap<ServiceKey, Order>;
+
+/// The facts that decide the orders. The fields are those of an apply.
+pub struct OverlapCheck<'a> {
+    pub clients: &'a Clients<'a>,
+    pub service: &'a Service,
+    pub stacks: &'a Stacks,
+    pub desired: &'a Desired,
+    pub observation: &'a Observation,
+    pub turns: &'a [Turn],
+}
+
+impl OverlapCheck<'_> {
+    /// Decides the orders of `actions`.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn orders(&self, actions: &[Action]) -> Result<Orders, Problem> {
+        let mut orders = Orders::new();
+        for action in actions.iter().filter(|action| action.makes()) {
+            let key = action.key();
+            if self.service.for_compose_service(&key.service).update_order
+                != UpdateOrder::StartFirst
+            {
+                continue;
+            }
+            let replaced =
+                self.observation.containers_of(&key).filter(|_| action.step == Step::Recreate);
+            let old = replaced.chain(self.observation.outgoing_of(&key));
+            let old: Vec<&Container> = old.filter(|it| it.state == State::Running).collect();
+            let wanted = self.desired.service(&key).filter(|it| it.lifetime == Lifetime::Lasting);
+            if let Some(wanted) = wanted.filter(|_| !old.is_empty()) {
+                let order = self.obstacle(&key, wanted, &old)?.map(|why| why.to_string());
+                orders.insert(key.clone(), order.map_or(Order::StartFirst, Order::StopFirst));
+            }
+        }
+        Ok(orders)
+    }
+
+    fn obstacle(
+        &self,
+        key: &ServiceKey,
+        wanted: &DesiredService,
+        old: &[&Container],
+    ) -> Result<Option<StopsFirst>, Problem> {
+        let Some((stack, definition)) = declared(&self.stacks.list, key) else { return Ok(None) };
+        let image = self.image(key, wanted, old)?;
+        let sharing = self.service.for_compose_service(&key.service).data;
+        let serves =
+            old.iter().any(|it| it.is_working()) || self.observation.outgoing_of(key).count() > 0;
+        Ok(obstacle(stack.model(), &key.service, image.as_ref(), sharing)
+            .or_else(|| self.is_joined(key).then_some(StopsFirst::SharedNamespace))
+            .or_else(|| {
+                old.iter().find_map(|it| changed_route(definition, image.as_ref(), &it.labels))
+            })
+            .or_else(|| self.changed_file(key, stack, wanted, old))
+            .or_else(|| self.hands_over(key).then_some(StopsFirst::Handover))
+            .or_else(|| (!serves).then_some(StopsFirst::NothingServes))
+            .or_else(|| self.undoes_silence(key, stack).then_some(StopsFirst::SilentUrl)))
+    }
+
+    /// The new image. In a preview it may not be here yet, and the old one stands in for it.
+    fn image(
+        &self,
+        key: &ServiceKey,
+        wanted: &DesiredService,
+        old: &[&Container],
+    ) -> Result<Option<Image>, Problem> {
+        let new = self.observation.observed.image_of(key, &wanted.image);
+        let id =
+            new.and_then(|it| it.local_id.clone()).or(old.first().map(|it| it.image_id.0.clone()));
+        let Some(Ok(reference)) = id.as_deref().map(Reference::parse) else { return Ok(None) };
+        Ok(self.clients.engine()?.image(&reference)?)
+    }
+
+    /// Returns true if a compose service of any stack joins its containers.
+    fn is_joined(&self, key: &ServiceKey) -> bool {
+        let mut all = ties(self.desired).into_values().flatten();
+        all.any(|(shared, parent)| shared != Shared::Restarts && parent == *key)
+    }
+
+    /// Finds a mounted file that changes under the old containers. Those that a rollback replaces
+    /// have no record, so any of their files may.
+    fn changed_file(
+        &self,
+        key: &ServiceKey,
+        stack: &Stack,
+        wanted: &DesiredService,
+        old: &[&Container],
+    ) -> Option<StopsFirst> {
+        let past = self.observation.record.service(key)?;
+        let is_unknown = stack.recorded.contains(&key.service)
+            && old.iter().any(|container| !past.containers.contains(&container.id.0));
+        let mut files = past.files.iter();
+        let (path, _) =
+            files.find(|(path, oid)| is_unknown || wanted.files.get(*path) != Some(oid))?;
+        Some(StopsFirst::MountedFile(path.clone()))
+    }
+
+    fn hands_over(&self, key: &ServiceKey) -> bool {
+        let memory = self.observation.record.memory();
+        let mut stacks = self.desired.stacks.iter().filter(|stack| stack.project == key.project);
+        self.turns.iter().any(|turn| turn.giver == *key || turn.taker == *key)
+            || stacks.any(|stack| !changed_topology(stack, &memory).is_empty())
+    }
+
+    /// A proxy that has kept the old address may find the container again if that stops first.
+    fn undoes_silence(&self, key: &ServiceKey, stack: &Stack) -> bool {
+        let failed = self.observation.record.last_quarantine(key);
+        stack.recorded.contains(&key.service)
+            && failed.is_some_and(|entry| Cause::from_key(&entry.reason) == Cause::LocalUrl)
+    }
+}
