@@ -100,6 +100,14 @@ mod secrets {
     pub mod redaction;
     pub mod sealed;
 }
+mod start_first {
+    pub mod behind_nginx;
+    pub mod main_cases;
+    #[allow(dead_code, reason = "as above")]
+    pub mod traffic;
+    #[allow(dead_code, reason = "as above")]
+    pub mod web;
+}
 mod takeover {
     pub mod first_run;
     pub mod old_tool;

@@ -167,6 +167,14 @@ mod secrets {
     pub mod unset_variables;
 }
 mod self_update;
+mod start_first {
+    pub mod behind_proxies;
+    pub mod failures;
+    pub mod obstacles;
+    #[allow(dead_code, reason = "as above")]
+    pub mod traffic;
+    pub mod web;
+}
 mod takeover {
     pub mod existing_stacks;
     pub mod init;

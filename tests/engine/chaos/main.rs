@@ -48,14 +48,14 @@ struct Tally {
 fn a_run_killed_at_any_effect_recovers_within_two_runs() {
     let wanted = std::env::var("POINT").unwrap_or_default();
     if let Ok(point) = wanted.parse::<Point>() {
-        let Some(mut world) = World::begin(point.victim) else { return };
+        let Some(mut world) = World::begin(point.route, point.victim) else { return };
         let ended = world.run(point).unwrap_or_else(|why| panic!("POINT={point}\n{why}"));
         eprintln!("{point}: {ended:?}");
         return;
     }
     if wanted == "count" {
-        let Some(mut world) = World::begin(Victim::All) else { return };
         for route in Route::ALL.iter().filter(|route| **route != Route::Push) {
+            let Some(mut world) = World::begin(*route, Victim::All) else { return };
             for (source, count) in world.count(*route) {
                 eprintln!("{}:{source}: {count}", route.word());
             }
@@ -145,9 +145,9 @@ fn run_row(row: Row, world: &mut Option<World>, failures: &Mutex<Vec<String>>) -
     let mut tally = Tally::default();
     for nth in source.effects() {
         let point = Point { route, source, nth, moment, victim };
-        if world.as_ref().is_none_or(|world| !world.is_for(victim)) {
+        if world.as_ref().is_none_or(|world| !world.is_for(route, victim)) {
             *world = None;
-            *world = World::begin(victim);
+            *world = World::begin(route, victim);
         }
         let host = world.as_mut().expect("an engine");
         // A panic in the harness fails only this point, so the results of the others survive.

@@ -36,6 +36,10 @@ named! {
         Heal = "heal",
         /// The commit of `Change`, sent to the daemon by `renew push`.
         Push = "push",
+        /// A commit whose container starts before the old one is drained.
+        Overlap = "overlap",
+        /// Such a commit that fails, so that the old container stays.
+        Retreat = "retreat",
     }
 }
 
@@ -141,9 +145,21 @@ pub struct Point {
     pub victim: Victim,
 }
 
+impl Route {
+    /// Whether `web` has the order `start_first` on this route.
+    pub fn starts_first(self) -> bool {
+        matches!(self, Route::Overlap | Route::Retreat)
+    }
+
+    /// Whether the commit of this route fails.
+    pub fn fails(self) -> bool {
+        matches!(self, Route::Rollback | Route::Retreat)
+    }
+}
+
 impl Victim {
     /// The routes on which the engine is stopped or killed.
-    pub const ENDS_ON: [Route; 2] = [Route::Change, Route::Rollback];
+    pub const ENDS_ON: [Route; 3] = [Route::Change, Route::Rollback, Route::Overlap];
 
     /// Whether the engine is stopped or killed, which needs a private engine in the sandbox.
     pub fn is_engine(self) -> bool {
@@ -164,9 +180,12 @@ impl Source {
     }
 
     /// Returns true if faults are injected at its effects on this route. Without a commit git changes
-    /// nothing, and from the first container on `renew push` does the same as the route `change`.
+    /// nothing, and from the first container on `renew push` does the same as the route `change`. An overlap
+    /// differs from that only in its containers, and in the moments at which the record is stored.
     pub fn is_on(self, route: Route) -> bool {
         match (self, route) {
+            (Source::Compose | Source::Engine | Source::Watch, _) if route.starts_first() => true,
+            _ if route.starts_first() => self == Source::Call(Call::Rename),
             (Source::Inside(Verb::IndexPack, _), _) => route == Route::Push,
             (Source::Inside(verb, _), Route::Push) => verb == Verb::UpdateRef,
             (Source::Inside(..), _) => matches!(route, Route::Change | Route::Rollback),

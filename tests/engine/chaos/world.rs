@@ -7,7 +7,7 @@ mod rest;
 use std::collections::BTreeMap;
 use std::fs;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::point::{Point, Route, Source, Victim};
 use super::traps::Traps;
@@ -39,6 +39,9 @@ enum Push {
 const OTHERS: &str = "network_mode: none\n    restart: unless-stopped";
 const GOOD_WEB: &str =
     "network_mode: none\n    command: [\"sleep\", \"100000\"]\n    stop_grace_period: 1s";
+/// Lets `web` start first.
+const CHECKED: &str =
+    "\n    healthcheck: {test: '[ ! -e /draining ]', interval: 500ms, retries: 3, timeout: 30s}";
 const BAD_WEB: &str = "network_mode: none\n    command: [\"false\"]";
 
 /// The tag of `web` for a commit. The commits alternate between two.
@@ -52,6 +55,8 @@ pub struct World {
     traps: Traps,
     /// Whether it has a private engine, which may be stopped or killed.
     own_engine: bool,
+    /// Whether `web` starts first. Its mounted files then stay those of the first commit.
+    starts_first: bool,
     /// The numbers of commits and of versions of the env file so far.
     pushes: usize,
     tokens: usize,
@@ -73,8 +78,8 @@ pub enum Ended {
 }
 
 impl World {
-    /// Creates a settled host for points with this victim. Returns `None` without an engine.
-    pub fn begin(victim: Victim) -> Option<World> {
+    /// Creates a settled host for points of this route and victim. Returns `None` without an engine.
+    pub fn begin(route: Route, victim: Victim) -> Option<World> {
         let mut sandbox = Sandbox::open()?;
         let own_engine = victim.is_engine();
         if own_engine {
@@ -86,6 +91,7 @@ impl World {
         }
         let script = format!("#!/bin/sh\nexec '{}'\n", traps.script().display());
         sandbox.commit(&[("script", &script)], "A script");
+        let order = if route.starts_first() { "start_first" } else { "together" };
         let config = json!({
             "repo": { "dir": "SANDBOX" },
             "state_dir": "state",
@@ -95,7 +101,9 @@ impl World {
             "defaults": { "verify": { "timeout": "20s", "soak": "1300ms" } },
             "services": [
                 { "name": "app", "compose_files": ["compose.yaml"], "env_file": "secret.env",
-                  "pre_script": "script", "clean_script": "script" },
+                  "pre_script": "script", "clean_script": "script",
+                  "per_service": { "web": { "update_order": order, "drain": "200ms",
+                                            "drain_command": ["sh", "-c", ": >/draining"] } } },
                 { "name": "side", "compose_files": ["side/compose.yaml"],
                   "compose_project_name": "SANDBOX-side" },
             ],
@@ -105,6 +113,7 @@ impl World {
             sandbox,
             traps,
             own_engine,
+            starts_first: route.starts_first(),
             pushes: 0,
             tokens: 0,
             current: 0,
@@ -118,9 +127,9 @@ impl World {
         Some(world)
     }
 
-    /// Whether points with this victim can run here.
-    pub fn is_for(&self, victim: Victim) -> bool {
-        self.own_engine == victim.is_engine()
+    /// Whether points of this route and victim can run here.
+    pub fn is_for(&self, route: Route, victim: Victim) -> bool {
+        self.own_engine == victim.is_engine() && self.starts_first == route.starts_first()
     }
 
     /// Causes the drift of the point's route, injects its fault into the next run, and checks the recovery.
@@ -128,7 +137,7 @@ impl World {
     /// # Errors
     /// What is wrong with the host after two more runs.
     pub fn run(&mut self, point: Point) -> Result<Ended, String> {
-        if self.current != self.pushes && point.route != Route::Rollback {
+        if self.current != self.pushes && !point.route.fails() {
             self.push(Push::Good);
             let output = self.sync();
             self.check_invariants()
@@ -142,6 +151,7 @@ impl World {
         };
         let mut transcript = format!("the run with the fault:\n{}", faulted.output);
         for runs in 1..=2 {
+            self.is_served().map_err(|why| format!("{why}\n{transcript}"))?;
             let output = self.sync();
             transcript = format!("{transcript}\nrun {runs} after it:\n{output}");
             match self.check_invariants().and_then(|()| self.untouched(point.route)) {
@@ -172,14 +182,14 @@ impl World {
 
     fn cause_drift(&mut self, route: Route) {
         match route {
-            Route::Change => self.push(Push::Good),
+            Route::Change | Route::Overlap => self.push(Push::Good),
             Route::Push => {
                 // The remote must not have the commit.
                 let before = self.sandbox.author("rev-parse origin/main");
                 self.push(Push::Good);
                 self.sandbox.author(&format!("push --force origin {before}:main"));
             }
-            Route::Rollback => self.push(Push::Bad),
+            Route::Rollback | Route::Retreat => self.push(Push::Bad),
             Route::Rotation => self.write_token(),
             Route::Heal => {
                 let [db, web] = ["db", "web"].map(|name| format!("{}-{name}-1", self.sandbox.id));
@@ -205,20 +215,38 @@ impl World {
         let turn = self.pushes.to_string();
         let image = format!("web:{}", image(self.pushes));
         let app = APP.replace("web:IMAGE", &image).replace("TURN", &turn);
-        let app = app.replace("WEB_KEYS", web_keys).replace("OTHER_KEYS", how);
+        let web_keys = format!("{web_keys}{}", if self.starts_first { CHECKED } else { "" });
+        let app = app.replace("WEB_KEYS", &web_keys).replace("OTHER_KEYS", how);
+        let mounted = self.mounted(self.pushes);
         // Remove the files of the previous commit, or each commit would have more effects than the last.
         for folder in ["notes", "conf.d"] {
             let _ = fs::remove_dir_all(self.sandbox.root().join("author").join(folder));
         }
         let files = [
             ("compose.yaml", app.as_str()),
-            ("web.conf", &format!("release {turn}\n")),
+            ("web.conf", &format!("release {mounted}\n")),
             ("side/compose.yaml", &SIDE.replace("OTHER_KEYS", how)),
             // Each commit adds new files.
             (&format!("notes/{turn}"), "Nobody uses it.\n"),
-            (&format!("conf.d/{turn}"), "Everybody of app does.\n"),
+            (&format!("conf.d/{mounted}"), "Everybody of app does.\n"),
         ];
         self.sandbox.commit(&files, &format!("Release {turn}"));
+    }
+
+    /// The number in the mounted files of a commit.
+    fn mounted(&self, push: usize) -> usize {
+        if self.starts_first { 1 } else { push }
+    }
+
+    /// Checks that a `web` which starts first has a healthy container, unless its engine has ended.
+    fn is_served(&self) -> Result<(), String> {
+        let states = || self.sandbox.inspect("web").into_iter().map(|one| one["State"].clone());
+        let serves =
+            |state: Value| state["Running"] == true && state["Health"]["Status"] == "healthy";
+        match !self.starts_first || self.own_engine || states().any(serves) {
+            true => Ok(()),
+            false => Err(format!("no container of web serves: {:?}", states().collect::<Vec<_>>())),
+        }
     }
 
     /// The exit code of a run that has nothing to do: 2 while the target is quarantined.
@@ -266,8 +294,11 @@ impl World {
         let after = self.containers()?;
         let id = &self.sandbox.id;
         let mut names = vec![format!("{id}-side-cache-1")];
-        if matches!(route, Route::Change | Route::Rollback | Route::Push) {
+        if !matches!(route, Route::Rotation | Route::Heal) {
             names.push(format!("{id}-db-1"));
+        }
+        if route == Route::Retreat {
+            names.push(format!("{id}-web-1"));
         }
         for name in names {
             // A container stops with its engine. It may be restarted then, but not replaced.

@@ -117,18 +117,19 @@ fn pick<T: Copy>(seed: &mut u64, from: &[T]) -> T {
 fn a_few_points_of_the_kill_matrix() {
     let mut seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number in SEED"));
     for (like, count) in SAMPLES {
-        let Some(world) = World::begin(like) else { return };
+        let Some(world) = World::begin(Route::Change, like) else { return };
         run_sample(world, count, &mut seed);
     }
 }
 
 fn run_sample(mut world: World, count: usize, seed: &mut u64) {
     let mut killed = 0;
+    let routes: Vec<Route> = Route::ALL.iter().copied().filter(|it| !it.starts_first()).collect();
     while killed < count {
-        let (route, source) = (pick(seed, Route::ALL), pick(seed, COMMON));
+        let (route, source) = (pick(seed, &routes), pick(seed, COMMON));
         let (moment, victim) = pick(seed, source.faults());
         if !source.is_on(route)
-            || !world.is_for(victim)
+            || !world.is_for(route, victim)
             || victim.is_engine() && !Victim::ENDS_ON.contains(&route)
         {
             continue;
@@ -152,7 +153,7 @@ fn run_sample(mut world: World, count: usize, seed: &mut u64) {
 
 #[test]
 fn a_bad_change_is_rolled_back_even_if_its_run_was_killed() {
-    let Some(mut world) = World::begin(Victim::Renew) else { return };
+    let Some(mut world) = World::begin(Route::Change, Victim::Renew) else { return };
     // Which of these compose calls creates the containers depends on compose. The new container exits at
     // once, so the next run finds it merely stopped.
     for nth in 2..=4 {
@@ -165,7 +166,7 @@ fn a_bad_change_is_rolled_back_even_if_its_run_was_killed() {
 
 #[test]
 fn a_kill_during_verification_leaves_the_verdict_to_the_next_run() {
-    let Some(mut world) = World::begin(Victim::Renew) else { return };
+    let Some(mut world) = World::begin(Route::Change, Victim::Renew) else { return };
     let point: Point = "change:watch:2:before:renew".parse().expect("a point");
     let ended = world.run(point).unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}"));
     assert_eq!(ended, Ended::Recovered(1));

@@ -44,7 +44,7 @@ impl World {
                 }
                 let see = "cat /web.conf; echo /conf.d/*";
                 let seen = self.sandbox.docker(["exec", &name[1..], "sh", "-c", see]);
-                let release = self.current;
+                let release = self.mounted(self.current);
                 if seen != format!("release {release}\n/conf.d/{release}") {
                     return Err(format!("{name} has {seen} mounted, not release {release}"));
                 }
