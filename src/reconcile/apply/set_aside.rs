@@ -23,7 +23,8 @@ pub(super) fn make_way(apply: &Apply<'_>, action: &Action) -> Result<(), Problem
     if apply.orders.get(&key) != Some(&Order::StartFirst) {
         return discard(apply, action, observation.outgoing_of(&key));
     }
-    if action.step == Step::Recreate && !observation.is_still_served(&key) {
+    let is_worth_keeping = observation.containers_of(&key).any(Container::is_working);
+    if action.step == Step::Recreate && is_worth_keeping && !observation.is_still_served(&key) {
         let mut old: Vec<&Container> = observation.containers_of(&key).collect();
         old.sort_by_key(|container| Reverse(container.created));
         for container in old {

@@ -12,7 +12,7 @@ fn assert_stops_first(sandbox: &Sandbox, why: &str) {
     assert!(plan.contains(&format!("web stops first: {why}")), "{plan}");
     assert_eq!(order_of_sync(sandbox, 0), "die start");
     let history = sandbox.renew(["history", "app", "--json"]).expect(0).stdout;
-    assert!(history.contains(&format!("\"stopped_first\":\"{why}")), "{history}");
+    assert!(history.contains(&format!("\"stopped_first\": \"{why}")), "{history}");
     sandbox.renew(["why", "app"]).shows(&["stopped first:"]);
 }
 
