@@ -9,6 +9,7 @@ mod command;
 mod completions;
 mod compose;
 mod diagnostics;
+mod discard;
 mod doctor;
 mod fleet;
 mod follow;
@@ -78,6 +79,7 @@ const COMMANDS: &[Command] = &[
     follow::COMMAND,
     retry::COMMAND,
     accept::COMMAND,
+    discard::COMMAND,
     unlock::COMMAND,
     validate::COMMAND,
     reload::COMMAND,

@@ -1,19 +1,23 @@
 //! `renew rollback`: puts a hold on an earlier release, then syncs the service to that release.
 
 use super::audit;
+use super::clients::clients;
 use super::command::{Args, Command, Flag, JSON, Operands, Usage};
 use super::untrusted_text::one_line;
 use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
 use crate::reconcile::{self, short};
+use crate::state::DataCopy;
+use crate::status::time::{ago, minute};
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::stop::Stop;
 
 /// The `rollback` command.
 pub(super) const COMMAND: Command = Command {
     name: "rollback",
     summary: "go back to an earlier release, and stay there",
     help: HELP,
-    options: &[TO, JSON],
+    options: &[TO, WITH_DATA, JSON],
     operands: Operands::Service,
     run,
 };
@@ -25,18 +29,23 @@ const TO: Flag = Flag::with_value(
     "this release, as `renew history` lists it; by default the one before the running version",
 );
 
-const HELP: &str = "Usage: renew [--config PATH] rollback NAME [--to ID] [--json]
+const WITH_DATA: Flag = Flag::switch(
+    "--with-data",
+    "also restore that release's snapshot; the data that it replaces is set aside",
+);
+
+const HELP: &str = "Usage: renew [--config PATH] rollback NAME [--to ID] [--with-data] [--json]
 
 Rolls service NAME back to an earlier good release: same images, environment,
 mounts and mounted files. renew keeps that release running, whatever is pushed,
-until `renew follow NAME`. Data in volumes is not touched. A service that has
-gone back already needs `--to`.
+until `renew follow NAME`. Data is not touched without `--with-data`. A service
+that has gone back already needs one of the two options.
 
 {options}
 
 `keep_releases` in renew.json sets how many releases are kept.
 
-Exit codes: as `renew sync`; 1 if no such release is kept.
+Exit codes: as `renew sync`; 1 if no such release or snapshot is kept.
 
 Example:
   renew rollback shop
@@ -44,12 +53,23 @@ Example:
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let to = args.value(TO).as_deref().map(release_number).transpose()?;
-    let now = SystemClock::default().now();
+    let clock = SystemClock::default();
+    let now = clock.now();
     record_and_sync(file, args, Direction::Back, |config, name| {
-        let release = reconcile::rollback(config, name, to, now)?;
+        let (release, copies) = if args.has(WITH_DATA) {
+            let clients = clients(&clock, config, Stop::default());
+            reconcile::rollback_with_data(&clients, config, name, to, now)?
+        } else {
+            (reconcile::rollback(config, name, to, now)?, Vec::new())
+        };
         let (id, commit) = (release.id, short(&release.commit));
-        audit::record(config, "rollback", name, &format!("to release {id} ({commit})"));
-        Ok(format!("back to release {id} ({commit}), and held there until `renew follow {name}`"))
+        let data = copies.first().map_or_else(String::new, |DataCopy { taken, .. }| {
+            format!(" with the data of {}, taken {}", minute(*taken), ago(*taken, now))
+        });
+        audit::record(config, "rollback", name, &format!("to release {id} ({commit}){data}"));
+        Ok(format!(
+            "back to release {id} ({commit}){data}, and held there until `renew follow {name}`"
+        ))
     })
 }
 

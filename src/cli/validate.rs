@@ -3,6 +3,7 @@
 
 mod overlaps;
 mod privileges;
+mod snapshots;
 
 use std::io;
 use std::path::Path;
@@ -168,6 +169,9 @@ where
     let asked = privileges::check(&loaded, path);
     warnings.extend(asked.warnings);
     warnings.extend(overlaps::check(&loaded, path));
+    let (mut errors, with_peers) = snapshots::check(&loaded, path);
+    warnings.extend(with_peers);
+    errors.extend(checked.errors);
     warnings.retain(|Diagnostic { service, reason, .. }| {
         !reason.as_ref().is_some_and(|key| loaded.config.acknowledges_key(service.as_deref(), key))
     });
@@ -189,7 +193,7 @@ where
             here: service.runs_on(hostnames),
         });
     }
-    ValidationReport { services, warnings, errors: checked.errors }
+    ValidationReport { services, warnings, errors }
 }
 
 fn next_ticks(service: &Service, now: DateTime<Utc>, zone: &impl TimeZone) -> Vec<String> {

@@ -43,4 +43,6 @@ pub enum PlaceKind {
     Allowed(Ask),
     /// The `update_order` of a service if that starts first, else its `per_service`.
     UpdateOrder,
+    /// The `snapshot` of a service.
+    Snapshot,
 }

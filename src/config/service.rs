@@ -12,6 +12,7 @@ use super::value::choice::Mode;
 use super::value::privilege::Ask;
 use crate::config::policy::{self, EffectivePolicy};
 use crate::config::read::{Found, Reader};
+use crate::config::snapshot::{self, Snapshot};
 use crate::config::stack::{self, Mark};
 use crate::config::value::choice::{UpdateOrder, Whole};
 use crate::config::value::glob::HostGlob;
@@ -75,6 +76,8 @@ pub struct Service {
     pub lease: Option<Lease>,
     /// Time limits for verifying a change.
     pub verify: Verify,
+    /// The data that goes back with a rollback.
+    pub snapshot: Snapshot,
     /// Run before anything stops; relative to `repo.dir`.
     pub pre_script: Option<PathBuf>,
     /// Run after a change; relative to `repo.dir`.
@@ -133,6 +136,12 @@ pub struct Timeouts {
 }
 
 impl Service {
+    /// Returns true if any of its compose services is meant to start first.
+    pub(crate) fn starts_first(&self) -> bool {
+        let mut policies = self.per_service.values().chain([&self.policy]);
+        policies.any(|policy| policy.update_order == UpdateOrder::StartFirst)
+    }
+
     /// Gives it a name, which is also the default of its lease group.
     pub(super) fn named(mut self, name: ServiceName) -> Service {
         if let Some(lease) = self.lease.as_mut().filter(|lease| lease.group.is_empty()) {
@@ -226,6 +235,7 @@ pub(super) fn read_settings(
     };
     for (key, subject) in [
         (order, PlaceKind::UpdateOrder),
+        ("snapshot", PlaceKind::Snapshot),
         ("health", PlaceKind::Health),
         ("windows", PlaceKind::Windows),
         ("contained", PlaceKind::Contained),
@@ -279,6 +289,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
             soak: reader.duration("verify.soak"),
             probation: reader.duration("verify.probation"),
         },
+        snapshot: snapshot::read(reader),
         pre_script: None,
         clean_script: None,
         contained: read_contained(reader),

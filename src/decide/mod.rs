@@ -14,6 +14,7 @@ pub mod repeat;
 pub(crate) mod rollback;
 pub mod schedule;
 pub mod scheduler;
+pub(crate) mod served;
 pub mod supervisor;
 pub(crate) mod verdict;
 pub mod waves;

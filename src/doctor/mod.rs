@@ -1,6 +1,7 @@
 //! The checks of `renew doctor`. Each has a time limit, and none leaves a change behind.
 
 mod clock;
+mod data;
 mod external;
 mod files;
 mod finding;
@@ -40,6 +41,7 @@ const TOOLS: &[fn(&Clients<'_>) -> Vec<Finding>] = &[tools::git, tools::engine, 
 const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
     files::state,
     files::disks,
+    data::check,
     files::env_files,
     notices::check,
     peers::check,

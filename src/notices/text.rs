@@ -44,6 +44,7 @@ pub(super) fn body(line: &EventLine, markup: Markup) -> String {
 }
 
 fn describe_change(change: &HistoryEntry, markup: Markup, lines: &mut Vec<String>) {
+    lines.extend(change.set_aside.iter().map(|line| format!("Data: {line}")));
     if !change.beside_git {
         let about = change.author.as_ref().zip(change.subject.as_ref());
         let about = about.map(|(author, subject)| {

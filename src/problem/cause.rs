@@ -146,7 +146,7 @@ causes! {
         WindowMissed = "window_missed", QuorumUnreachable = "quorum_unreachable",
         SharedProject = "shared_project", UnusedPrivilege = "unused_privilege",
         PrivilegesUnknown = "privileges_unknown", ConfigInRepository = "config_in_repository",
-        StopsFirst = "stops_first",
+        StopsFirst = "stops_first", SnapshotWithPeers = "snapshot_with_peers",
     }
     // Self-update.
     (Owner::Renew, Blame::None, Retry::Later) {
@@ -173,6 +173,12 @@ causes! {
     }
     (Owner::Host, Blame::None, Retry::NextRun) {
         DiskLow = "disk_low",
+    }
+    // Snapshots of data.
+    (Owner::Host, Blame::None, Retry::Later) {
+        SnapshotImpossible = "snapshot_impossible", SnapshotTooLarge = "snapshot_too_large",
+        SnapshotFailed = "snapshot_failed", RestoreFailed = "restore_failed",
+        NoSnapshot = "no_snapshot",
     }
     (Owner::Host, Blame::None, Retry::NextStart) {
         PortTaken = "port_taken", AddressTaken = "address_taken",

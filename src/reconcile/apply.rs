@@ -16,6 +16,7 @@ pub mod restart;
 pub mod set_aside;
 mod signal;
 mod stack_waves;
+pub mod vacate;
 mod wave;
 mod work;
 

@@ -8,6 +8,7 @@
 //! - `pass`: fetches once, then gives each service a run.
 //! - `run`: one run of one service, step by step.
 //! - `handover`, `takeover`: ports and names that change service; containers that others created.
+//! - `data`: snapshots of users' data, and their restore.
 //! - `apply`: carries out a plan; the only module that changes containers.
 //! - `preflight`: the checks before anything stops.
 //! - `images`, `record`: pulling, keeping and pruning images; the record and history of a run.
@@ -25,6 +26,7 @@
 mod apply;
 mod clients;
 mod context;
+mod data;
 mod engine_events;
 #[cfg(test)]
 pub(crate) mod fuzz;
@@ -54,6 +56,7 @@ pub(crate) use model::overlap::StopsFirst;
 pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub use operator::accept::{Accepted, accept};
 pub use operator::by_hand::ByHand;
+pub(crate) use operator::data::{discard, rollback_with_data};
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
 pub use operator::leave::{Handback, leave};
 pub use operator::push::PushIntake;

@@ -221,6 +221,7 @@ fn begun_changes(
             begun.remove(&fact.key());
         }
     }
+    begun.extend(record.data.stopped.union(&record.data.removed).cloned());
     begun
 }
 

@@ -3,6 +3,7 @@
 
 pub mod accept;
 pub mod by_hand;
+pub mod data;
 pub mod inspect;
 pub mod leave;
 pub mod push;
@@ -113,11 +114,27 @@ pub fn rollback(
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
     let (state, lock) = lock_service(config, service)?;
+    let (release, rolled_back) = roll_back_locked(config, (&state, &lock), to, now)?;
+    state.store(&lock, &rolled_back)?;
+    Ok(release)
+}
+
+/// Returns true if the service is on an earlier release already, by itself or by hand.
+fn has_gone_back(record: &Record) -> bool {
+    record.went_back && !has_unreleased_attempt(record) || record.hold.is_some()
+}
+
+/// Returns the release to go back to, and the record that is held on it. Archives the current one.
+fn roll_back_locked(
+    config: &Config,
+    (state, lock): (&StateDir, &ServiceLock),
+    to: Option<u64>,
+    now: DateTime<Utc>,
+) -> Result<(Release, Record), Problem> {
+    let service = lock.service();
     let mut record = state.record(service)?;
-    let releases = releases::load(&state, service);
-    if to.is_none()
-        && (record.went_back && !has_unreleased_attempt(&record) || record.hold.is_some())
-    {
+    let releases = releases::load(state, service);
+    if to.is_none() && has_gone_back(&record) {
         return Err(back_already(service, &record, &releases));
     }
     // If the last change failed and was left running, the release to return to is the current one.
@@ -126,8 +143,8 @@ pub fn rollback(
     let to = to.or_else(|| (is_kept && has_unreleased_attempt(&record)).then_some(record.release));
     let current = match to == Some(record.release) && !record.projects.is_empty() {
         true => {
-            releases::add(&state, &lock, &record, releases.len() + 1)?;
-            releases::load(&state, service).into_iter().find(|release| release.id == record.release)
+            releases::add(state, lock, &record, releases.len() + 1)?;
+            releases::load(state, service).into_iter().find(|release| release.id == record.release)
         }
         false => None,
     };
@@ -135,14 +152,14 @@ pub fn rollback(
         return Err(no_release(service, to, &releases));
     };
     if !is_kept {
-        releases::add(&state, &lock, &record, releases.len().max(1) + 1)?;
+        releases::add(state, lock, &record, releases.len().max(1) + 1)?;
     }
     let signals = |name: &str| {
         let action =
             config.service(service).map(|known| known.for_compose_service(name).planner.files);
         matches!(action, Some(FilesAction::Signal(_)))
     };
-    quarantine_kept_failures(&mut record, &History::read(&state, service)?);
+    quarantine_kept_failures(&mut record, &History::read(state, service)?);
     let top = tree_top(&config.repo.dir);
     let rolled_back = Record {
         projects: restored_projects(&record.projects, &release.projects, &top, signals),
@@ -158,8 +175,7 @@ pub fn rollback(
         went_back: false,
         ..record
     };
-    state.store(&lock, &rolled_back)?;
-    Ok(release.clone())
+    Ok((release.clone(), rolled_back))
 }
 
 fn no_release(service: &str, to: Option<u64>, releases: &[Release]) -> Problem {

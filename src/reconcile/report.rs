@@ -72,6 +72,8 @@ pub struct ServiceReport {
     pub unbuilt: BTreeMap<ServiceKey, String>,
     /// The order of each change that was meant to start first.
     pub orders: BTreeMap<ServiceKey, Order>,
+    /// The data that a restore has set aside, in words.
+    pub set_aside: Vec<String>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
     /// Findings that need no action; `None` if the run ended before it observed.
@@ -233,6 +235,7 @@ impl ServiceReport {
             undecided: self.undecided.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
             unbuilt: self.unbuilt.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
             orders: self.orders.into_iter().map(|(key, it)| (key, it.without_secrets())).collect(),
+            set_aside: self.set_aside.iter().map(|line| hide(line)).collect(),
             evidence: self.evidence,
             remarks,
         }

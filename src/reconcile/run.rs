@@ -8,6 +8,8 @@ mod build;
 mod change;
 mod checks;
 mod comparison;
+mod data_back;
+mod data_record;
 mod denied;
 mod evidence;
 mod failure;
@@ -36,6 +38,8 @@ mod sealed_env;
 mod settled;
 mod shared_files;
 mod skipped_updates;
+mod snapshot;
+mod snapshot_need;
 mod soak;
 mod summary;
 pub mod target;
@@ -82,6 +86,7 @@ type State = Option<Progress>;
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
     let Some(Progress { stage, plan, checks, applied, report }) = run else {
         // 1. Review probation
+        data_record::resume(scope, record)?;
         let withheld = probation::review(scope, record)?;
         // 2. Resolve
         let mut target = Target::resolve(scope, record)?;
@@ -90,6 +95,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         let observation = settled::observe(scope, &mut target, record)?;
         // 4. Plan
         let plan = Plan::new(scope, target, observation, record)?;
+        data_record::review(scope, &plan, record)?;
         let building = Building::select(scope, &plan, record)?;
         *run = Some(Progress::new(plan, building, record, withheld, report));
         return Ok(());
@@ -116,34 +122,42 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             *checks = Checks::new(scope, plan, record, &applied.tried, impossible, report);
             // 8. Ask pre_script
             todo::ask_pre_script(scope, plan, checks, applied)?;
-            // 9. Move the files
+            Stage::Snapshot(Box::default())
+        }
+        // 9. Take a snapshot
+        Stage::Snapshot(snapshotting) => {
+            snapshotting.advance(scope, plan, record, (checks, applied), report)?;
+            // 10. Move the files
             let moved = files::move_for(scope, &plan.target, record, checks, applied)?;
             let todo = Todo::select(plan, checks, &moved, applied, report);
             Stage::apply_or_give_up(scope, plan, record, todo, applied)?
         }
-        // 10. Apply
+        // 11. Apply
         Stage::Apply(applying) => {
             applying.advance(scope, plan, record, applied, report)?;
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
-        // 11. Verify
+        // 12. Verify
         Stage::Verify(verifying) => {
             verifying.advance(scope, plan, record, checks, applied)?;
             Stage::record_or_roll_back(scope, plan, record, checks, applied)?
         }
-        // 12. Roll back
+        // 13. Roll back
         Stage::RollBack(turn, inner) => {
             let restored = advance(scope.for_rollback(), record, inner)?;
             Stage::CleanUp(Ok(turn.conclude(restored, record, applied, report)))
         }
-        // 13. Record
+        // 14. Record
         Stage::Record => {
             outcome::find_error(scope, plan, record, checks, applied, report)?;
             release::store(scope, plan, record, applied, report);
             Stage::CleanUp(Ok(outcome::result(plan, record, checks, applied, report)))
         }
-        // 14. Clean up
-        Stage::CleanUp(end) => Stage::Done(summary::finish(scope, plan, applied, end, report)),
+        // 15. Clean up
+        Stage::CleanUp(end) => {
+            data_record::report(scope, record, end, report);
+            Stage::Done(summary::finish(scope, plan, applied, end, report))
+        }
         Stage::Done(_) => return Ok(()),
     };
     Ok(())

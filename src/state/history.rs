@@ -187,6 +187,9 @@ pub struct HistoryEntry {
     /// The last output of the containers that failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<ContainerEvidence>,
+    /// For each volume or folder that went back: the span of its writes that were set aside, and where.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub set_aside: Vec<String>,
 }
 
 /// A target that failed in a run.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::attempt::Attempt;
 use super::checksum;
+use super::data::DataRecord;
 use super::delays::Delays;
 use super::file::{self, FileFormat, is_zero};
 use super::images::Images;
@@ -89,6 +90,9 @@ pub struct Record {
     /// An operator's order to stay on this release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<Hold>,
+    /// Snapshots, and data that a restore has set aside.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub data: DataRecord,
     /// The values in this record that must not appear in output.
     #[serde(default, skip_serializing_if = "RecordSecrets::is_empty")]
     pub secrets: RecordSecrets,
@@ -217,6 +221,14 @@ mod tests {
         assert!(!record.is_release());
         let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();
         assert_eq!(json(&record.render()), json(golden.as_bytes()));
+    }
+
+    #[test]
+    fn copies_of_data_are_part_of_the_first_format() {
+        let golden = include_str!("../../tests/golden/service-record-v1-data.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        assert_eq!((record.data.copies.len(), record.data.snapshot_of(3).len()), (5, 1));
+        assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The status document that `renew status --json` prints and the control socket serves. It is built
 //! from stored state and the free space: no request, no lock, no write.
 
-pub mod leases;
+pub mod data;
+mod leases;
 mod left_down;
 mod live;
 pub mod metrics;
@@ -30,6 +31,7 @@ use crate::state::{SavedWorkEntry, StateDir, known_services, local_work, pass_pr
 use crate::sys::fs::is_full;
 use crate::sys::{marks, zone};
 
+pub(crate) use data::DataPart;
 pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, LiveWorkers};
 pub use needs_human::Attention;
 pub use pushed::PushStatus;

@@ -3,6 +3,7 @@
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
+use super::data::DataPart;
 use crate::config::Service;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
@@ -49,6 +50,7 @@ pub struct ServicePart<'s> {
     release: u64,
     commit: Option<&'s str>,
     images: Vec<ImagePart<'s>>,
+    data: Vec<DataPart>,
     last_run: Option<LastRun>,
     last_change: Option<ChangePart<'s>>,
     last_failure: Option<FailurePart<'s>>,
@@ -240,6 +242,7 @@ impl ServiceStatus {
             release: self.record.release,
             commit: Some(self.record.commit.as_str()).filter(|commit| !commit.is_empty()),
             images: self.images(),
+            data: self.record.data.listed().map(DataPart::from).collect(),
             last_run: self.last_run,
             last_change: self.last_change().map(|entry| ChangePart {
                 id: entry.id,

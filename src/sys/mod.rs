@@ -11,6 +11,7 @@ pub mod doorbell;
 pub mod env;
 pub mod exec;
 pub mod files;
+pub(crate) mod folders;
 pub mod fs;
 pub mod http;
 pub mod identity;

@@ -2,6 +2,7 @@
 
 pub(crate) mod normalize;
 pub(crate) mod sanitize;
+pub(crate) mod size;
 pub(crate) mod suggest;
 pub(crate) mod url;
 pub(crate) mod yaml;

@@ -64,6 +64,7 @@ impl<'a> Origin<'a> {
         let named = words.iter().skip(2).find(|word| !word.starts_with('-')).copied().or(service);
         Some(match (&words[..], named) {
             (["renew", "push" | "fleet", ..], _) => return None,
+            (["renew", .., "--with-data"], _) => self.by_ssh(command),
             (["renew", "retry", "--self"], _) => format!("renew push retry {host} {SELF_LEASE}"),
             (["renew", verb, first, ..], _)
                 if SERVICE_VERBS.contains(verb) && !first.starts_with('-') =>
@@ -106,6 +107,7 @@ mod tests {
             ("renew history shop", "renew push releases web1"),
             ("renew validate", "ssh 10.0.0.1 'renew validate'"),
             ("docker logs a; ls", "ssh 10.0.0.1 'docker logs a; ls'"),
+            ("renew rollback shop --with-data", "ssh 10.0.0.1 'renew rollback shop --with-data'"),
             ("git revert", "git revert"),
             ("renew fleet check", "renew fleet check"),
             (".env", ".env"),

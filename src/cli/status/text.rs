@@ -59,6 +59,7 @@ fn page(
         screen.say(&pending(status)),
         screen.say(&suspended(status)),
         screen.say(&inactive(status)),
+        screen.say(&copies(status)),
         screen.say(&put_aside(&status.put_aside)),
         list("Warnings:\n", Tone::Waiting, &Vec::from_iter(&status.warnings), screen),
         list("Can wait:\n", Tone::Waiting, &later, screen),
@@ -238,6 +239,15 @@ fn inactive(status: &HostStatus) -> Vec<String> {
                 "{name}: {member} runs and is not active: none of its profiles is on"
             ));
         }
+    }
+    lines
+}
+
+/// Lists the snapshots, and the data that was set aside.
+fn copies(status: &HostStatus) -> Vec<String> {
+    let mut lines = Vec::new();
+    for ServiceStatus { name, record, .. } in &status.services {
+        lines.extend(record.data.listed().map(|copy| format!("{name}: {}", copy.describe(name))));
     }
     lines
 }

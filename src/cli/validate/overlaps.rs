@@ -5,7 +5,6 @@ use std::path::Path;
 
 use crate::cli::clients::clients;
 use crate::config::value::ValueError;
-use crate::config::value::choice::UpdateOrder;
 use crate::config::{Diagnostic, Loaded, PlaceKind};
 use crate::problem::Cause;
 use crate::reconcile::{StopsFirst, obstacles_to_overlap};
@@ -15,11 +14,7 @@ use crate::sys::stop::Stop;
 /// Checks all services. A stack that does not resolve here is passed over, since `renew plan` tells.
 pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {
     let (config, clock, mut warnings) = (&loaded.config, SystemClock::default(), Vec::new());
-    for (index, service) in config.services.iter().enumerate() {
-        let mut policies = service.per_service.values().chain([&service.policy]);
-        if !policies.any(|policy| policy.update_order == UpdateOrder::StartFirst) {
-            continue;
-        }
+    for (index, service) in config.services.iter().enumerate().filter(|(_, it)| it.starts_first()) {
         let clients = clients(&clock, config, Stop::default());
         for (name, why) in obstacles_to_overlap(&clients, config, service).unwrap_or_default() {
             let mut places = loaded.places.iter().filter(|place| place.service == index);

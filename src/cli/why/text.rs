@@ -42,6 +42,9 @@ pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>) -> Vec<Passage
     for (name, how) in service.record.unlike() {
         lines.push(format!("  {name} was made {how}: not as git declares"));
     }
+    lines.extend(
+        service.record.data.listed().map(|copy| format!("  {}", copy.describe(&service.name))),
+    );
     lines.extend(explanation.incidents.iter().map(|found| incident(found, now)));
     if let Some(problem) = &explanation.incidents_unknown {
         lines.push(format!("What happened since is not known: {}", problem.message));

@@ -29,7 +29,7 @@ pub use action::{Action, ImagePair, Reason, Step};
 pub(crate) use build::mark_unbuilt;
 pub use dependents::{settle, together};
 pub use detail::{BACK, DetailKind, changed_keys_in};
-pub(crate) use detail::{BASE_IMAGE, awaits_start};
+pub(crate) use detail::{BASE_IMAGE, FOR_SNAPSHOT, awaits_start};
 pub use draft::wanted;
 pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,

@@ -109,6 +109,7 @@ impl From<Inspected> for types::Inspected {
         let probes = raw.state.health.iter().flat_map(|health| &health.log);
         types::Inspected {
             failed_probes: raw.state.health.as_ref().map_or(0, |health| health.failing_streak),
+            has_passed_probe: probes.clone().any(|probe| probe.exit_code == 0),
             probes: probes.filter_map(|one| Some(time(&one.start)?..time(&one.end)?)).collect(),
             id: ContainerId(raw.id),
             name: raw.name.trim_start_matches('/').to_owned(),

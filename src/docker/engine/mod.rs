@@ -10,6 +10,7 @@ mod events;
 mod exec;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod idle;
 mod image_folder;
 mod logs;
 mod outgoing;

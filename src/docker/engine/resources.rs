@@ -19,13 +19,19 @@ use crate::docker::reference::{Named, Reference};
 use crate::sys::http::{Method, escape, escape_path};
 
 /// Set on a container that only keeps its image from being pruned.
-const HOLDER: &str = "renew.holder";
+pub(super) const HOLDER: &str = "renew.holder";
 
 /// The way by which an image came to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ImageOrigin {
     Pulled,
     Built,
+}
+
+/// A named volume.
+pub(crate) struct Volume {
+    /// Its folder on the engine's host; `None` if it has another driver than the local one, or options.
+    pub folder: Option<PathBuf>,
 }
 
 impl Engine {
@@ -172,31 +178,6 @@ impl Engine {
         Ok(listed.into_iter().map(Image::from).collect())
     }
 
-    /// Protects an image from pruning by creating a container of it that is never started. The
-    /// container has no volumes, no network and no compose project.
-    ///
-    /// # Errors
-    /// See [`EngineError`]; a name in use is a conflict.
-    pub fn retain_image(&self, image: &Image, name: &str) -> Result<(), EngineError> {
-        let path = format!("/containers/create?name={}", escape(name));
-        // An image built by compose has project labels, which its containers would inherit.
-        let foreign = image.labels.keys().filter(|label| label.starts_with("com.docker.compose."));
-        let mut labels: BTreeMap<&str, &str> = foreign.map(|label| (label.as_str(), "")).collect();
-        labels.insert(HOLDER, "true");
-        let mounts: Vec<Value> = image
-            .volumes
-            .iter()
-            .map(|path: &String| serde_json::json!({ "Type": "tmpfs", "Target": path }))
-            .collect();
-        let body = serde_json::json!({
-            "Image": image.id.as_str(),
-            "Entrypoint": ["kept-for-an-undo-by-renew"],
-            "Labels": labels,
-            "HostConfig": { "NetworkMode": "none", "Mounts": mounts },
-        });
-        self.post_json(&path, &body).map(drop)
-    }
-
     /// Gives an image a name, which another image loses.
     ///
     /// # Errors
@@ -280,6 +261,15 @@ impl Engine {
     ) -> Result<Option<BTreeMap<String, String>>, EngineError> {
         let found = self.read_optional::<wire::Volume>(&format!("/volumes/{}", escape(name)))?;
         Ok(found.map(|volume| volume.labels))
+    }
+
+    /// Finds a volume.
+    pub(crate) fn volume(&self, name: &str) -> Result<Option<Volume>, EngineError> {
+        let found = self.read_optional::<wire::Volume>(&format!("/volumes/{}", escape(name)))?;
+        Ok(found.map(|volume| {
+            let is_plain = volume.driver == "local" && volume.options.is_empty();
+            Volume { folder: is_plain.then(|| volume.mountpoint.into()) }
+        }))
     }
 
     /// The path of the host that a volume binds; `None` for any other volume, and a missing one.

@@ -284,6 +284,8 @@ pub struct Inspected {
     pub probes: Vec<Range<DateTime<Utc>>>,
     /// The number of its last health checks that failed in a row.
     pub failed_probes: u32,
+    /// True if one of its last health checks has passed.
+    pub has_passed_probe: bool,
     /// The restart policy.
     pub restart_policy: RestartPolicy,
     /// Its environment.

@@ -158,7 +158,7 @@ wire!(State {
 });
 
 wire!(Health { status: String, failing_streak: u32, log: Vec<Probe> });
-wire!(Probe { start: String, end: String });
+wire!(Probe { start: String, end: String, exit_code: i64 });
 
 wire!(Config {
     image: String,
@@ -252,7 +252,13 @@ wire!(Pool {
 
 wire!(Attached { name: String });
 
-wire!(Volume { name: String, labels: BTreeMap<String, String>, options: BTreeMap<String, String> });
+wire!(Volume {
+    name: String,
+    driver: String,
+    mountpoint: String,
+    labels: BTreeMap<String, String>,
+    options: BTreeMap<String, String>,
+});
 wire!(Volumes { volumes: Vec<Volume> });
 
 /// One line of a pull's stream.

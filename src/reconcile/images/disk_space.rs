@@ -8,6 +8,7 @@ use super::sizes::Sizes;
 use crate::docker::engine::Info;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
+pub use crate::text::size::bytes;
 
 /// An upper bound for the size of an image. With this much to spare the registry is not asked for
 /// the size, because docker.io counts every such request as a pull.
@@ -172,24 +173,6 @@ fn refused_size(
     }
     whole().filter(|size| *size > spare)?;
     missing().filter(|size| *size > spare)
-}
-
-/// A number of bytes as people read it: decimal units, as docker prints them.
-pub fn bytes(count: u64) -> String {
-    let units = ["B", "kB", "MB", "GB", "TB"];
-    let mut whole = count;
-    let mut tenth = 0;
-    let mut unit = 0;
-    while whole >= 1000 && unit + 1 < units.len() {
-        tenth = whole % 1000 / 100;
-        whole /= 1000;
-        unit += 1;
-    }
-    if unit == 0 || whole >= 100 {
-        format!("{whole} {}", units[unit])
-    } else {
-        format!("{whole}.{tenth} {}", units[unit])
-    }
 }
 
 #[cfg(test)]

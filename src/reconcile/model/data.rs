@@ -16,7 +16,7 @@ use crate::sys::fs::real;
 const GENERAL_DEPTH: usize = 2;
 
 /// A place where data is kept.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Data {
     /// A volume, by the engine's name.
     Volume(String),

@@ -61,8 +61,10 @@ pub(super) fn state_of(
     }
     let (key, id, code) = (container.key(), &exited.id.0, exited.exit_code);
     let attempt = record.attempt(&key).filter(|attempt| attempt.before.contains(id));
-    if attempt.is_some_and(|attempt| !attempt.ended && !attempt.begun_now) {
-        // An interrupted run was about to replace it.
+    if attempt.is_some_and(|attempt| !attempt.ended && !attempt.begun_now)
+        || record.data.stopped.contains(&key)
+    {
+        // An interrupted run was about to replace it, or to start it after a snapshot.
         clients.own_stops.borrow_mut().insert(id.clone());
     }
     let stop = exited.finished_at.map(|at| (id.clone(), at));

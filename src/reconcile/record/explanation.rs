@@ -1,7 +1,7 @@
 //! Explains a change as caused by a commit or by an event outside git. Does no I/O.
 //! A commit is not the cause merely because it is the newest.
 
-use crate::decide::plan::{Action, DetailKind, Reason, changed_keys_in};
+use crate::decide::plan::{Action, DetailKind, FOR_SNAPSHOT, Reason, changed_keys_in};
 use crate::reconcile::report::Baseline;
 
 /// The most files that an explanation lists as candidates.
@@ -11,7 +11,7 @@ const FILES_MAX: usize = 3;
 /// files that the service uses changed since the previous release.
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
-    for action in tried {
+    for action in tried.iter().filter(|action| action.detail != FOR_SNAPSHOT) {
         let mut found = Vec::from_iter(beside_git(action, baseline));
         let is_unexplained = found.is_empty();
         // An action has one reason, but a moved tag may arrive together with a new definition.

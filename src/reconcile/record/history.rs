@@ -227,6 +227,7 @@ fn entry(
         causes: causes.iter().map(|cause| hide(cause)).collect(),
         beside_git: !by_commit,
         evidence: report.evidence.clone(),
+        set_aside: report.set_aside.clone(),
     }
 }
 

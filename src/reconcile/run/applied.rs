@@ -31,6 +31,10 @@ pub(super) struct Applied {
     pub objection: Option<Problem>,
     /// True if `pre_script` ran and did not object. Then `clean_script` runs in any case.
     pub script_agreed: bool,
+    /// The containers that were stopped for the snapshot, in that order.
+    pub stopped: Vec<Container>,
+    /// The reason why the snapshot was begun and not taken.
+    pub failed_snapshot: Option<Problem>,
     /// Files that are not as the target has them after the move.
     pub unmoved: Unmoved,
     /// Notices an outage of the engine between the apply and its verdicts.

@@ -58,9 +58,9 @@ impl WorkCheck {
             let goes_along = failure.is_some_and(|failure| failure.companions.contains(key))
                 && applied.verified.contains(key)
                 && !demands_rollback(scope, key);
-            let Some(attempt) = record.attempt(key).filter(|_| is_late || goes_along) else {
-                continue;
-            };
+            // Work that is cut off does no harm to data that goes back.
+            let is_at_risk = (is_late || goes_along) && !failure.is_some_and(|it| it.restores(key));
+            let Some(attempt) = record.attempt(key).filter(|_| is_at_risk) else { continue };
             for container in plan.observation.containers_of(key).filter(|_| !attempt.ended) {
                 let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
                 if !seen.has_process() || seen.is_healthy() && applied.verified.contains(key) {

@@ -133,6 +133,13 @@ pub(super) fn after_run(
         let key = action.key();
         let before = record.delays.find(DelayKey::Service(&key));
         let hash = target_hash(plan, &key);
+        // Each try of a snapshot stops containers.
+        if let Some(problem) =
+            applied.failed_snapshot.as_ref().filter(|_| applied.blocked.contains_key(&key))
+        {
+            delays.push(Delay::after(before, DelayKey::Service(&key), &hash, problem, now));
+            continue;
+        }
         match applied.verdicts.get(&key) {
             Some(Verdict::Good | Verdict::Starting | Verdict::Undecided(_)) => {}
             // The engine refuses such a start at once, so trying again costs nothing.

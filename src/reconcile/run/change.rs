@@ -30,10 +30,14 @@ pub(super) fn prepare(
     scope: RunScope<'_>,
     plan: &Plan,
     todo: &Todo,
+    applied: &Applied,
 ) -> Result<Option<OutageWatch>, Problem> {
-    if todo.actions.iter().any(|action| plan.undoes(action)) {
+    let has_restored = !plan.observation.record.data.removed.is_empty();
+    if has_restored || todo.actions.iter().any(|action| plan.undoes(action)) {
         plan.gate(scope).expect_answer();
-    } else if todo.actions.iter().any(|action| action.step != Step::Start || action.makes()) {
+    } else if applied.stopped.is_empty()
+        && todo.actions.iter().any(|action| action.step != Step::Start || action.makes())
+    {
         plan.gate(scope).listen_before()?;
     }
     if todo.actions.is_empty() && plan.observation.unproven.is_empty() {
@@ -75,7 +79,10 @@ impl Applying {
             let Todo { actions, turns, .. } = &self.todo;
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
-            if !actions.is_empty() || !observation.unproven.is_empty() {
+            // A snapshot has taken the outset before it stopped anything.
+            if applied.stopped.is_empty()
+                && (!actions.is_empty() || !observation.unproven.is_empty())
+            {
                 let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
                 applied.outset =
                     Outset::observe(scope.cx.clients, observation, actions, dependencies)?;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::target::Target;
-use super::{backoff, denied, orders};
+use super::{backoff, denied, orders, snapshot_need};
 use crate::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
@@ -150,6 +150,9 @@ pub(super) fn impossible(
     }
     impossible.extend(orders::without_helpers(scope, plan, actions));
     impossible.extend(bad_values(scope, plan, actions)?);
+    for (key, problem) in snapshot_need::blocked(scope, plan, actions) {
+        impossible.entry(key).or_insert(problem);
+    }
     Ok(impossible)
 }
 

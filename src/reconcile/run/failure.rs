@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::applied::Applied;
 use super::comparison::Comparison;
+use super::data_back::{self, DataBack};
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::ties::{self, Versions};
@@ -26,6 +27,15 @@ pub(super) struct Failure {
     pub culprits: BTreeMap<ServiceKey, Problem>,
     /// The compose services that go back with them.
     pub companions: BTreeSet<ServiceKey>,
+    /// The data that goes back too.
+    pub data: DataBack,
+}
+
+impl Failure {
+    /// Returns true if a compose service goes back with its data.
+    pub fn restores(&self, key: &ServiceKey) -> bool {
+        self.data.with.contains(key)
+    }
 }
 
 /// The consequences of the verdicts of a run.
@@ -40,26 +50,42 @@ pub(super) struct Consequences {
 }
 
 /// Finds the changes of this run that have to be rolled back. Healing is never rolled back.
+///
+/// # Errors
+/// Fails if the engine does not answer.
 pub(super) fn find(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
     applied: &Applied,
     turns: &[Turn],
-) -> Consequences {
+) -> Result<Consequences, Problem> {
     let mut withheld: Withheld =
         applied.undecided().map(|(key, why)| (key.clone(), why.clone())).collect();
     let undecided: BTreeSet<ServiceKey> = withheld.keys().cloned().collect();
     let mut failed = against_change(plan, record, applied);
     if undecided.is_empty() && (failed.is_empty() || scope.is_rollback) {
-        return Consequences::default();
+        return Ok(Consequences::default());
     }
     let changed = Comparison::new(plan, record).changed(applied);
-    let all = describe(scope, plan, record, applied, &changed, &failed.keys().cloned().collect());
+    let keys: BTreeSet<ServiceKey> = changed.keys().cloned().collect();
+    let faulty = keys.iter().filter(|key| failed.contains_key(key)).cloned().collect();
+    let all_failed = failed.keys().cloned().collect();
+    let with = |others: &BTreeSet<ServiceKey>| {
+        describe(scope, plan, record, applied, (&keys, others), &all_failed)
+    };
+    let all = with(&BTreeSet::new());
     // A failure may be owed to a migration that is still under way.
     let unready = tied_to(&(&undecided - &applied.verified), &all);
     let waiting = with_bound(&unready | &undecided, &all);
-    let one_shot = completed_one_shot(plan, &changed);
+    let data = data_back::find(scope, plan, record, (&keys, &faulty), with)?.filter(|data| {
+        let one_shot = completed_one_shot(plan, &changed, data);
+        data.with
+            .iter()
+            .all(|key| hindrance(scope, record, key, one_shot).is_none() && !waiting.contains(key))
+    });
+    let data = data.unwrap_or_default();
+    let one_shot = completed_one_shot(plan, &changed, &data);
     // An old container that has served through a migration suits its result.
     let hindrance_of = |key: &ServiceKey| {
         hindrance(scope, record, key, one_shot.filter(|_| !plan.observation.is_still_served(key)))
@@ -74,7 +100,7 @@ pub(super) fn find(
         withheld.extend(why.clone().map(|why| (key.clone(), why)));
         why.is_none()
     });
-    let mut reversible: BTreeSet<ServiceKey> = changed.keys().cloned().collect();
+    let mut reversible = keys.clone();
     reversible.retain(|key| hindrance_of(key).is_none() && !waiting.contains(key));
     // The parts of a change are judged together, but a later change is not held up.
     let is_fresh = undecided.iter().any(|key| applied.action(key).is_some());
@@ -84,8 +110,8 @@ pub(super) fn find(
         open.extend(parts.filter(|key| is_fresh || applied.action(key).is_none()));
     }
     let failure = (!failed.is_empty())
-        .then(|| extent(plan, &failed, &reversible, &all, turns, &mut withheld));
-    Consequences { failure, withheld, open }
+        .then(|| extent(plan, (&failed, data), &reversible, &all, turns, &mut withheld));
+    Ok(Consequences { failure, withheld, open })
 }
 
 /// The failures that speak against a target, or leave a compose service down.
@@ -105,22 +131,27 @@ fn against_change(
     failed
 }
 
-/// Describes the `changed` compose services and their ties.
+/// Describes the `changed` compose services and some `others`, with their ties.
 fn describe(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
     applied: &Applied,
-    changed: &BTreeMap<ServiceKey, bool>,
+    (changed, others): (&BTreeSet<ServiceKey>, &BTreeSet<ServiceKey>),
     failed: &BTreeSet<ServiceKey>,
 ) -> ChangedServices {
     let comparison = Comparison::new(plan, record);
     let mut versions = Vec::new();
-    for key in changed.keys() {
+    for key in changed.union(others) {
+        let old = record.service(key).cloned().unwrap_or_default();
+        let new = match changed.contains(key) {
+            true => comparison.goal(key, applied.action(key)).unwrap_or_default(),
+            false => old.clone(),
+        };
         versions.push(Versions {
             key: key.clone(),
-            old: record.service(key).cloned().unwrap_or_default(),
-            new: comparison.goal(key, applied.action(key)).unwrap_or_default(),
+            old,
+            new,
             containers: plan.observation.containers.iter().filter(|c| c.belongs_to(key)).collect(),
             is_good: applied.verified.contains(key) && !failed.contains(key),
         });
@@ -131,7 +162,7 @@ fn describe(
 /// Selects the `reversible` compose services that go back with the `failed` ones.
 fn extent(
     plan: &Plan,
-    failed: &BTreeMap<ServiceKey, Problem>,
+    (failed, data): (&BTreeMap<ServiceKey, Problem>, DataBack),
     reversible: &BTreeSet<ServiceKey>,
     all: &ChangedServices,
     turns: &[Turn],
@@ -148,9 +179,12 @@ fn extent(
     let bound = bound_to(&culprits.keys().cloned().collect(), &target.stacks.depends_on(), turns);
     let mut kept = kept(&failed.keys().cloned().collect(), all);
     kept.retain(|key| {
-        !is_renamed && !bound.contains(key) && !target.stacks.had_another_name(&key.project)
+        !is_renamed
+            && !bound.contains(key)
+            && !data.with.contains(key)
+            && !target.stacks.had_another_name(&key.project)
     });
-    let mut companions: BTreeSet<ServiceKey> = failed.keys().cloned().collect();
+    let mut companions: BTreeSet<ServiceKey> = failed.keys().chain(&data.with).cloned().collect();
     for key in reversible.iter().filter(|key| !observation.is_completed(key)) {
         if is_renamed || bound.contains(key) || has_run && !kept.contains(key) {
             companions.insert(key.clone());
@@ -159,7 +193,7 @@ fn extent(
     companions.retain(|key| !culprits.contains_key(key));
     kept.retain(|key| has_run && reversible.contains(key));
     withheld.extend(kept.into_iter().map(|key| (key, KEPT.to_owned())));
-    Failure { culprits, companions }
+    Failure { culprits, companions, data }
 }
 
 /// Finds the changes among `actions` that were cut off too often to be tried again.
@@ -187,18 +221,26 @@ pub(super) fn cut_off_too_often(
             culprits.insert(action.key(), problem);
         }
     }
-    (!culprits.is_empty()).then(|| Failure { culprits, companions: BTreeSet::new() })
+    (!culprits.is_empty()).then(|| Failure {
+        culprits,
+        companions: BTreeSet::new(),
+        data: DataBack::default(),
+    })
 }
 
-/// A one-shot among the `changed` compose services that was created and has completed.
+/// A one-shot among the `changed` compose services that was created and has completed, unless its
+/// `data` goes back.
 fn completed_one_shot<'c>(
     plan: &Plan,
     changed: &'c BTreeMap<ServiceKey, bool>,
+    data: &DataBack,
 ) -> Option<&'c ServiceKey> {
     let mut created = changed.iter().filter(|(_, created)| **created).map(|(key, _)| key);
     created.find(|key| {
         let lifetime = plan.target.desired.service(key).map(|service| service.lifetime);
-        lifetime == Some(Lifetime::OneShot) && plan.observation.is_completed(key)
+        lifetime == Some(Lifetime::OneShot)
+            && plan.observation.is_completed(key)
+            && !data.with.contains(key)
     })
 }
 

@@ -1,6 +1,7 @@
 //! The plan of a run: the planner's actions for a target and an observation, as far as the quorum
 //! gate allows them. Changes nothing.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use super::scope::RunScope;
@@ -8,6 +9,8 @@ use super::target::Target;
 use crate::decide::plan::{Action, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one};
 use crate::docker::engine::State;
 use crate::problem::Problem;
+use crate::reconcile::data::survey::Survey;
+use crate::reconcile::data::unattended::new_containers;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
@@ -27,6 +30,16 @@ pub(super) struct Plan {
     pub unavailable: UnavailableImages,
     /// The unavailable images that were not requested, because they are in back-off.
     pub not_requested: UnavailableImages,
+    /// The prospect of a snapshot.
+    pub snapshot: SnapshotProspect,
+}
+
+/// The facts about a snapshot that a run finds once.
+pub(super) struct SnapshotProspect {
+    /// True if a change of an image needs one. A change that has begun keeps the one that it has.
+    pub is_wanted: bool,
+    /// Its extent, or its obstacle.
+    pub survey: OnceCell<Result<Survey, Problem>>,
 }
 
 impl Plan {
@@ -38,7 +51,13 @@ impl Plan {
         record: &Record,
     ) -> Result<Self, Problem> {
         let answered = record.local_url_answered.clone();
+        let is_wanted = !scope.service.snapshot.data.is_empty()
+            && !scope.is_inner()
+            && record.is_release()
+            && (record.data.snapshot_of(record.release).is_empty()
+                || new_containers(record, &observation).next().is_none());
         let mut plan = Plan {
+            snapshot: SnapshotProspect { is_wanted, survey: OnceCell::new() },
             target,
             observation,
             actions: Vec::new(),

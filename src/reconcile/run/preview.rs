@@ -8,7 +8,10 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{backoff, handover, orders, overlap, pause, probation, skipped_updates, summary, todo};
+use super::{
+    backoff, handover, orders, overlap, pause, probation, skipped_updates, snapshot_need, summary,
+    todo,
+};
 use crate::config::Service;
 use crate::config::risks::MOUNT_LESS;
 use crate::decide::plan::{ServiceKey, Step};
@@ -130,6 +133,7 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks, report: &mut Ser
             "{name} runs and is not active: none of its profiles is on; it is left alone"
         ));
     }
+    notes.extend(snapshot_need::notes(scope, plan));
     notes.extend(overlap::ignored_orders(plan));
     notes.extend(left_out_of_builds(scope, plan));
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));

@@ -11,6 +11,7 @@ use super::plan::Plan;
 use super::pull::Pulling;
 use super::rollback::{self, Reversal};
 use super::scope::{LockedRecord, RunScope};
+use super::snapshot::Snapshotting;
 use super::todo::Todo;
 use super::verifying::Verifying;
 use super::withheld::Withheld;
@@ -43,6 +44,8 @@ pub(super) enum Stage {
     Pull(Box<Pulling>),
     /// Waits for the locks that the change needs.
     Check(Locks),
+    /// Waits for the copy of the data.
+    Snapshot(Box<Snapshotting>),
     /// Waits for the containers of a wave.
     Apply(Applying),
     /// Waits for the end of the soak.
@@ -111,7 +114,9 @@ impl Progress {
                 self.report.error = failed.err();
                 Stage::CleanUp(Ok(Outcome::Failed))
             }
-            Stage::Check(_) | Stage::RollBack(..) | Stage::Record => Stage::CleanUp(Err(problem)),
+            Stage::Check(_) | Stage::Snapshot(_) | Stage::RollBack(..) | Stage::Record => {
+                Stage::CleanUp(Err(problem))
+            }
         };
     }
 }
@@ -131,7 +136,7 @@ impl Stage {
         if let Some(failure) = failure::cut_off_too_often(scope, record, &todo.actions) {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
         }
-        applied.outage_watch = change::prepare(scope, plan, &todo)?;
+        applied.outage_watch = change::prepare(scope, plan, &todo, applied)?;
         Ok(Stage::Apply(Applying::new(todo)))
     }
 
@@ -149,7 +154,7 @@ impl Stage {
         soak::rule_out_outage(scope, record, applied, Ok(()))?;
         evidence::collect_from_failed(scope, &plan.observation, applied);
         let Consequences { failure, withheld, open } =
-            failure::find(scope, plan, record, applied, &checks.turns);
+            failure::find(scope, plan, record, applied, &checks.turns)?;
         applied.withheld.extend(withheld);
         applied.open = open;
         if let Some(failure) = failure {

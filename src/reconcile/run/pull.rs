@@ -5,7 +5,7 @@ use super::change::Applying;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{backoff, checks, lease, orders, skipped_updates};
+use super::{backoff, checks, lease, orders, skipped_updates, snapshot_need};
 use crate::decide::plan::{Action, Fetch};
 use crate::docker::engine::Image;
 use crate::docker::reference::Reference;
@@ -156,6 +156,8 @@ fn early_starts(
     let depends_on = plan.target.stacks.depends_on();
     let mut early = before_pull(&plan.actions, &depends_on, unmoved, plan.target.effective());
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
+    let after_snapshot = snapshot_need::due(plan, &early);
+    early.retain(|action| !after_snapshot.contains(&action.key()));
     if scope.service.lease.is_some() {
         early.retain(|action| !lease::concerns_fleet(plan, record, action));
     }

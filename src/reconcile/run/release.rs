@@ -8,7 +8,7 @@ use super::applied::Applied;
 use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use super::{backoff, shared_files};
+use super::{backoff, data_record, shared_files};
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::images::prune::supersede;
@@ -60,6 +60,7 @@ pub(super) fn store(
     let n_kept = n_archived(scope) + usize::from(active_probation(scope, old).is_some());
     supersede(scope.cx, scope.service, (old, n_kept), &mut new, observation);
     if !scope.is_beside_build {
+        data_record::settle(plan, applied, &mut new);
         tags::tidy(scope.cx, &Sources::of(&target.stacks, scope.service), &mut new, observation);
     }
 
@@ -67,6 +68,7 @@ pub(super) fn store(
     if stored.is_ok() && new.release != old.release {
         stored = releases::trim(&scope.cx.state, old.lock, n_kept);
     }
+    let stored = stored.and_then(|()| data_record::expire(scope, old, &new));
     shared_files::tell_others(scope, &new);
     report.add_error(stored.err());
 }

@@ -4,6 +4,7 @@
 use super::applied::Applied;
 use super::checks;
 use super::comparison::Comparison;
+use super::data_back::DataBack;
 use super::failure::Failure;
 use super::forward::{self, Returning};
 use super::plan::Plan;
@@ -31,13 +32,15 @@ pub(super) fn quarantine(
     applied: &Applied,
     failure: &Failure,
 ) -> Record {
-    let Failure { culprits, companions } = failure;
+    let Failure { culprits, companions, data } = failure;
     let (mut record, now) = (Record::clone(current), scope.now());
     for key in culprits.keys().chain(companions) {
         let Some((culprit, problem)) = culprit_for(&plan.target, failure, key) else { continue };
         let tried = applied.action(key);
         let target = Comparison::new(plan, current).goal(key, tried).unwrap_or_default();
         let may_work = match applied.verdicts.get(key) {
+            // It would migrate the restored data once more, and without a snapshot.
+            _ if failure.restores(key) => false,
             // It may have migrated its data, and come up after a few more restarts.
             Some(Verdict::Bad(own)) if own.cause == Cause::Restarting => {
                 plan.observation.facts_of(key).any(|fact| !fact.mounts.is_empty())
@@ -75,6 +78,8 @@ pub(super) fn quarantine(
     }
     record.attempts.retain(|_, services| !services.is_empty());
     record.went_back = true;
+    let DataBack { copies, removed, .. } = data;
+    record.data.restore(copies, removed);
 
     let name = scope.name();
     let mut summary = format!("{} failed", names(culprits.keys()));
@@ -152,7 +157,9 @@ fn conclude(
         failure.culprits.keys().chain(&failure.companions).filter(is_back).collect();
     restored
         .retain(|key| rollback.tried.iter().any(|action| action.compose_service == key.service));
-    report.notes.push(format!("went back: {}", names(restored.into_iter())));
+    if !restored.is_empty() {
+        report.notes.push(format!("went back: {}", names(restored.into_iter())));
+    }
     if let Some(error) = report.error.as_mut().filter(|error| error.cause != Cause::MountMissing) {
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;

@@ -9,6 +9,7 @@ use super::files::Moved;
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
+use super::snapshot_need;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
@@ -49,7 +50,8 @@ impl Todo {
             agreed && (moved.problem.is_none() || action.step == Step::Start)
         };
         let observed = &plan.observation.observed;
-        let actions = possible(&plan.actions, &obstacles, &applied.tried, observed, is_allowed);
+        let mut actions = possible(&plan.actions, &obstacles, &applied.tried, observed, is_allowed);
+        snapshot_need::restarts(&mut actions, &applied.stopped);
         // Otherwise the error of the run explains them all.
         if moved.problem.is_none() && applied.objection.is_none() {
             applied.blocked = find_blocked(plan, &obstacles, &applied.tried);
@@ -68,6 +70,21 @@ impl Todo {
     }
 }
 
+/// Predicts the actions that are possible once the files have moved.
+///
+/// # Errors
+/// Fails if git cannot compare the files.
+pub(super) fn expected(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    checks: &Checks,
+    applied: &Applied,
+) -> Result<Vec<Action>, Problem> {
+    let unmoved = checks.expected_unmoved(scope, &plan.target)?;
+    let obstacles = checks.obstacles(plan, &unmoved);
+    Ok(possible(&plan.actions, &obstacles, &applied.tried, &plan.observation.observed, |_| true))
+}
+
 /// Runs `pre_script` if a running container would stop in order to follow git. Enters its
 /// answer into `applied`.
 ///
@@ -80,11 +97,9 @@ pub(super) fn ask_pre_script(
     applied: &mut Applied,
 ) -> Result<(), Problem> {
     let Plan { target, observation, .. } = plan;
-    let unmoved = checks.expected_unmoved(scope, target)?;
-    let obstacles = checks.obstacles(plan, &unmoved);
-    let actions =
-        possible(&plan.actions, &obstacles, &applied.tried, &observation.observed, |_| true);
-    let stops_any = actions.iter().any(|a| !target.restores(&a.key()) && stops(a, observation));
+    let actions = expected(scope, plan, checks, applied)?;
+    let stops_any = actions.iter().any(|a| !target.restores(&a.key()) && stops(a, observation))
+        || !snapshot_need::due(plan, &actions).is_empty();
     if scope.is_rollback || !stops_any {
         return Ok(());
     }

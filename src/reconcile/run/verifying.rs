@@ -53,7 +53,7 @@ impl Verifying {
                     url.advance(scope, plan, applied)?;
                     leave_to_next_run(scope, plan, applied);
                     let failure =
-                        failure::find(scope, plan, record, applied, &checks.turns).failure;
+                        failure::find(scope, plan, record, applied, &checks.turns)?.failure;
                     Verifying::Work(WorkCheck::start(
                         scope,
                         plan,

@@ -46,6 +46,12 @@ pub(super) fn from_record(
         let failed = failed_targets(scope, record, stacks);
         waits = quarantine::waits(&failed, desired, images, scope.now());
     }
+    // They come back as they were, whatever drift their policy has let pass.
+    for key in record.data.removed.iter().filter(|key| record.service(key).is_some()) {
+        waits
+            .entry(key.clone())
+            .or_insert(Wait::Companion("waits until its data is back".to_owned()));
+    }
     for renamed in &stacks.renamed {
         if scope.is_rollback || record.accepted.contains(&renamed.fingerprint()) {
             continue;

@@ -52,6 +52,7 @@ fn entry(commit: &str, result: &str, minutes: i64) -> HistoryEntry {
         actions: vec![done],
         quarantined: Vec::new(),
         causes: Vec::new(),
+        set_aside: Vec::new(),
         beside_git: false,
         caused_by: None,
         evidence: Vec::new(),

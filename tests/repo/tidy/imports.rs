@@ -119,7 +119,7 @@ const RECONCILE_ROWS: &[&[&str]] = &[
     &["engine_events"],
     &["pass"],
     &["run"],
-    &["handover", "takeover"],
+    &["handover", "takeover", "data"],
     &["apply"],
     &["preflight"],
     &["images", "record"],

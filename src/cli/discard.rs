@@ -1,0 +1,67 @@
+//! `renew discard`: deletes the data that a restore has set aside. Touches no container.
+
+use serde::Serialize;
+
+use super::command::{Args, Command, JSON, Operands, Usage};
+use super::load::UsableConfig;
+use super::pause::change_pauses;
+use super::{audit, verb};
+use crate::config::ConfigFile;
+use crate::problem::Problem;
+use crate::reconcile::{self, bytes};
+use crate::status::DataPart;
+
+/// The `discard` command.
+pub(super) const COMMAND: Command = Command {
+    name: "discard",
+    summary: "delete the data that a rollback has set aside",
+    help: HELP,
+    options: &[JSON],
+    operands: Operands::Service,
+    run,
+};
+
+const HELP: &str = "Usage: renew [--config PATH] discard NAME [--json]
+
+When data goes back to its snapshot, the data that it replaces is set aside, with
+all that was written since. This deletes all such data of service NAME, for good.
+`renew status` lists it. The data in use and the snapshots stay.
+
+{options}
+
+Exit codes: 0, also if there was nothing; 1 if it cannot be deleted.
+
+Example:
+  renew discard shop
+";
+
+#[derive(Serialize)]
+struct Discarded {
+    name: String,
+    deleted: Vec<DataPart>,
+}
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let name = args.service()?;
+    let discarded = change_pauses(file, |usable| Ok(vec![discard(usable, name)?]));
+    Ok(verb::answer(args, discarded, |all| all.iter().flat_map(describe).collect()))
+}
+
+fn discard(usable: &UsableConfig, name: &str) -> Result<Discarded, Problem> {
+    usable.config.service_here(name)?;
+    let deleted = reconcile::discard(&usable.config, name)?;
+    for copy in &deleted {
+        audit::record(&usable.config, "discard", name, &copy.path.display().to_string());
+    }
+    Ok(Discarded { name: name.to_owned(), deleted: deleted.iter().map(DataPart::from).collect() })
+}
+
+fn describe(Discarded { name, deleted }: &Discarded) -> Vec<String> {
+    if deleted.is_empty() {
+        return vec![format!("{name}: no data is set aside")];
+    }
+    deleted
+        .iter()
+        .map(|it| format!("{name}: deleted {} ({})", it.path.display(), bytes(it.bytes)))
+        .collect()
+}

@@ -1,0 +1,29 @@
+//! The data of a service that is copied before an image changes.
+
+use crate::config::read::Reader;
+use crate::config::value::{ValueError, plain};
+
+/// `snapshot` and its limit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    /// The keys of volumes and the sources of folders, as they were written.
+    pub data: Vec<String>,
+    /// The most that is copied without reflinks.
+    pub max_bytes: u64,
+}
+
+pub(super) fn read(reader: &mut Reader) -> Snapshot {
+    let data = reader.set("snapshot", parse_entry).unwrap_or_default();
+    Snapshot { data, max_bytes: reader.size("snapshot_max_bytes") }
+}
+
+fn parse_entry(text: &str) -> Result<String, ValueError> {
+    match plain(text.trim())? {
+        "" => Err("is empty".into()),
+        entry if entry.contains(":/") && !entry.contains("${") => Err(ValueError::new(
+            "has the target of a mount",
+            "name only the volume or folder before the colon",
+        )),
+        entry => Ok(entry.to_owned()),
+    }
+}

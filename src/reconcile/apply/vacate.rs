@@ -1,0 +1,65 @@
+//! Takes containers off their data: stops them for a snapshot, and removes them for a restore.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::remove::stop_and_remove;
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, Engine};
+use crate::docker::temporary_name::{real_name, temporary_name};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::data::is_anonymous;
+use crate::reconcile::model::{STOP_GRACE, stop_grace};
+use crate::state::Record;
+
+/// Stops containers in their order.
+///
+/// # Errors
+/// When the engine refuses or does not answer.
+pub fn stop(
+    clients: &Clients<'_>,
+    record: &Record,
+    containers: &[Container],
+) -> Result<(), Problem> {
+    for container in containers {
+        clients.own_stops.borrow_mut().insert(container.id.0.clone());
+        clients.engine()?.stop(&container.id, grace(record, &container.key()))?;
+    }
+    Ok(())
+}
+
+/// Removes the containers that the restore of a record names, the newest first. One with anonymous
+/// volumes leaves a stand-in, from which compose takes them over.
+///
+/// # Errors
+/// When the engine refuses or does not answer.
+pub fn remove(clients: &Clients<'_>, record: &Record) -> Result<(), Problem> {
+    let engine = clients.engine()?;
+    let mut all = engine.all_compose_containers()?;
+    all.retain(|container| record.data.removed.contains(&container.key()));
+    all.sort_by_key(|container| container.created);
+    let (stand_ins, others): (Vec<_>, Vec<_>) = all.iter().partition(|it| Engine::is_stand_in(it));
+    let mut replicas: BTreeSet<_> = stand_ins.iter().map(|it| (it.key(), it.number)).collect();
+    for container in others.into_iter().rev() {
+        let key = container.key();
+        let anonymous: Vec<_> =
+            container.mounts.iter().filter(|it| is_anonymous(&it.name)).collect();
+        let returns = record.service(&key).is_some_and(|past| !past.completed);
+        if returns && !anonymous.is_empty() && replicas.insert((key.clone(), container.number)) {
+            engine.create_stand_in(container, &stand_in_name(container), &anonymous)?;
+        }
+        stop_and_remove(engine, &container.id, grace(record, &key))?;
+    }
+    Ok(())
+}
+
+/// The name of a half-made replacement, which the next `up` takes for the container itself.
+fn stand_in_name(container: &Container) -> String {
+    let name = real_name(&container.name).unwrap_or(&container.name).to_owned();
+    temporary_name(&Container { name, ..container.clone() })
+}
+
+fn grace(record: &Record, key: &ServiceKey) -> Duration {
+    record.service(key).map_or(STOP_GRACE, |past| stop_grace(&past.definition["service"]))
+}

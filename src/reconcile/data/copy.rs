@@ -1,0 +1,148 @@
+//! Copies data whose writers have stopped. A child process does the work, so the run holds no worker.
+
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use super::survey::Part;
+use super::users::Users;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::wait::{Halt, Resumable, WaitReason};
+use crate::state::{CopyStage, DataCopy};
+use crate::sys::exec::Job;
+use crate::sys::exec::background::Background;
+use crate::sys::folders;
+
+/// The folder beside the data that holds its copies.
+const HOLDER: &str = ".renew-data";
+
+/// The time limit of a copy grows with its size, for a disk as slow as a memory card.
+const DEADLINE_MIN: Duration = Duration::from_secs(600);
+const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
+
+/// The entry of a copy that is yet to be made.
+pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
+    let name = part.place.file_name().unwrap_or_default().to_string_lossy();
+    let name = format!("{name:.60}.{}", now.format("%Y%m%dT%H%M%S%.3fZ"));
+    DataCopy {
+        of: part.of.clone(),
+        place: part.place.clone(),
+        path: part.place.with_file_name(HOLDER).join(name),
+        inode: None,
+        bytes: part.bytes,
+        release,
+        taken: now,
+        stage: CopyStage::Unused,
+    }
+}
+
+/// The copies of one snapshot, while they are made.
+pub struct Copying {
+    copies: Vec<DataCopy>,
+    jobs: VecDeque<Job>,
+    child: Option<Background>,
+    /// The monotonic time at which the writers had stopped.
+    began: Option<Duration>,
+}
+
+impl Copying {
+    /// Makes the empty folders of `copies`. Each child will be noted in the file `running`.
+    ///
+    /// # Errors
+    /// Fails if a folder cannot be made, or could not be exchanged with the data.
+    pub fn prepare(copies: Vec<DataCopy>, running: &Path) -> Result<Copying, Problem> {
+        let (mut fills, mut syncs) = (Vec::new(), Vec::new());
+        for copy in &copies {
+            folders::make_place_for(&copy.path)
+                .map_err(|cause| failed(format!("{}: {cause}", copy.of)))?;
+            let deadline = DEADLINE_MIN + Duration::from_secs(copy.bytes / BYTES_PER_SECOND_MIN);
+            let [fill, sync] = folders::copy_jobs(&copy.place, &copy.path, deadline);
+            fills.push(fill);
+            syncs.push(sync);
+        }
+        let jobs = fills
+            .into_iter()
+            .chain(syncs)
+            .map(|job| Job { record: Some(running.to_path_buf()), ..job });
+        Ok(Copying { copies, jobs: jobs.collect(), child: None, began: None })
+    }
+
+    /// Runs the copies to their end. All writers must have been down `since` that time.
+    /// Returns the inode of each complete copy, by its path.
+    ///
+    /// # Errors
+    /// Fails if a copy does, if a writer has run meanwhile, or if renew has to stop at once.
+    pub fn advance(
+        &mut self,
+        clients: &Clients<'_>,
+        since: DateTime<Utc>,
+    ) -> Resumable<Vec<(PathBuf, u64)>> {
+        if self.began.is_none() {
+            // A container may have put a link on the way before it stopped.
+            self.inodes()?;
+        }
+        let began = *self.began.get_or_insert(clients.clock.monotonic());
+        loop {
+            if let Some(child) = &self.child {
+                let done = match child.poll() {
+                    None if clients.cancel.is_set() => return Err(Problem::interrupted().into()),
+                    None => {
+                        return Err(Halt::keep_waiting(clients.clock, began, WaitReason::Watch));
+                    }
+                    Some(done) => done.map_err(failed)?,
+                };
+                if !done.ok() {
+                    let complaint = done.complaint();
+                    return Err(
+                        failed(complaint.lines().next().unwrap_or("the copy was cut off")).into()
+                    );
+                }
+            }
+            let Some(job) = self.jobs.pop_front() else { break };
+            self.child = Some(Background::start(job).map_err(failed)?);
+        }
+        self.check_undisturbed(clients, since)?;
+        Ok(self.inodes()?)
+    }
+
+    fn inodes(&self) -> Result<Vec<(PathBuf, u64)>, Problem> {
+        let of = |copy: &DataCopy| {
+            let inode = folders::inode(&copy.place).and(folders::inode(&copy.path));
+            Ok((
+                copy.path.clone(),
+                inode.ok_or_else(|| failed(format!("{} was moved meanwhile", copy.of)))?,
+            ))
+        };
+        self.copies.iter().map(of).collect()
+    }
+
+    /// Fails if a container that can write the data runs, or one of compose has run `since`.
+    fn check_undisturbed(
+        &self,
+        clients: &Clients<'_>,
+        since: DateTime<Utc>,
+    ) -> Result<(), Problem> {
+        let engine = clients.engine()?;
+        let places: Vec<&Path> = self.copies.iter().map(|copy| copy.place.as_path()).collect();
+        let Users { own, foreign_writer } = Users::of(engine, &places, |_| true)?;
+        let disturbed =
+            |name: &str| Err(failed(format!("the container {name} was started during the copy")));
+        for container in &own {
+            if Users::writes(engine, container, &places)?
+                && let Some(seen) = engine.inspect(&container.id)?
+                && (seen.has_process() || seen.started_at > Some(since))
+            {
+                return disturbed(&container.name);
+            }
+        }
+        foreign_writer.map_or(Ok(()), |other| disturbed(&other.name))
+    }
+}
+
+fn failed(why: impl std::fmt::Display) -> Problem {
+    let resolution = "remove that cause, which may be a full disk or a cp that is not of coreutils; a later run tries again";
+    Problem::engine(Cause::SnapshotFailed, format!("the snapshot failed: {why}"), resolution)
+}

@@ -1,0 +1,99 @@
+//! Judges what a change has done while no run watched it. Changes nothing.
+
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use crate::decide::plan::Lifetime;
+use crate::decide::served::{Checks, Life};
+use crate::decide::waves::Condition;
+use crate::docker::engine::{Container, Inspected, State};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::stack::{Stacks, declared};
+use crate::state::Record;
+
+/// The longest span of writes that a restore sets aside by itself after a kill.
+const UNATTENDED_MAX: TimeDelta = TimeDelta::minutes(15);
+
+/// The number of health checks that the engine remembers (moby `maxLogEntries`).
+const PROBES_KEPT: usize = 5;
+/// The time that the engine takes to run a health check, beyond that of the check itself.
+const PROBE_OVERHEAD: Duration = Duration::from_millis(300);
+
+/// The containers of a version that is not the release, which have run and so may have changed data.
+pub fn new_containers<'o>(
+    record: &'o Record,
+    observation: &'o Observation,
+) -> impl Iterator<Item = &'o Container> {
+    observation.containers.iter().filter(|container| {
+        let key = container.key();
+        record.attempt(&key).is_some_and(|attempt| {
+            let is_release = record.service(&key).is_some_and(|past| {
+                past.image_id == container.image_id.0
+                    && past.definition_sha256 == attempt.goal.definition_sha256
+            });
+            container.state != State::Created
+                && !attempt.before.contains(&container.id.0)
+                && !is_release
+        })
+    })
+}
+
+/// Returns true if people may have written to the new version, or to anything since long.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn has_served(
+    clients: &Clients<'_>,
+    stacks: &Stacks,
+    (record, observation): (&Record, &Observation),
+    taken: DateTime<Utc>,
+) -> Result<bool, Problem> {
+    let now = clients.clock.now();
+    for container in new_containers(record, observation) {
+        if !is_one_shot(stacks, container)
+            && let Some(seen) = clients.engine()?.inspect(&container.id)?
+            && life(&seen, now).is_some_and(|life| life.may_have_served())
+        {
+            return Ok(true);
+        }
+    }
+    let is_recent = (taken..taken + UNATTENDED_MAX).contains(&now);
+    Ok(!is_recent && observation.containers.iter().any(Container::is_working))
+}
+
+/// One that runs counts only if others wait for it: a server may lack every sign of being one.
+fn is_one_shot(stacks: &Stacks, container: &Container) -> bool {
+    let Some((stack, definition)) = declared(&stacks.list, &container.key()) else { return false };
+    let (model, name) = (stack.model(), &container.compose_service);
+    model.depends_on().values().any(|on| on.get(name) == Some(&Condition::Completed))
+        || container.state == State::Exited && model.lifetime(name, definition) == Lifetime::OneShot
+}
+
+fn life(seen: &Inspected, now: DateTime<Utc>) -> Option<Life> {
+    let started = seen.started_at?;
+    let ended = seen.finished_at.filter(|_| !seen.has_process()).unwrap_or(now);
+    let [before, last_run] =
+        [started - seen.created?, ended - started].map(|it| it.to_std().unwrap_or_default());
+    Some(Life { before, last_run, restarts: seen.restart_count, checks: checks(seen, last_run) })
+}
+
+fn checks(seen: &Inspected, last_run: Duration) -> Checks {
+    let Some(check) = &seen.healthcheck else { return Checks::Unknown };
+    let longest =
+        seen.probes.iter().filter_map(|probe| (probe.end - probe.start).to_std().ok()).max();
+    let once = check.interval + longest.unwrap_or_default() + PROBE_OVERHEAD;
+    let failing = check.start_period + once.saturating_mul(seen.failed_probes.saturating_add(1));
+    if seen.has_passed_probe {
+        Checks::Passed
+    } else if seen.probes.len() < PROBES_KEPT {
+        Checks::AlwaysFailed
+    } else if seen.failed_probes == 0 || (check.start_period..=failing).contains(&last_run) {
+        // In the start period failures count only after a pass.
+        Checks::FailedSinceStart
+    } else {
+        Checks::Unknown
+    }
+}

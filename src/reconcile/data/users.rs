@@ -1,0 +1,82 @@
+//! Finds the containers that mount some data. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, ContainerMount, Engine};
+use crate::problem::Problem;
+use crate::sys::fs::real;
+
+/// The containers that mount some data.
+pub struct Users {
+    /// Those of the service, running or not.
+    pub own: Vec<Container>,
+    /// Another one that runs and can write it.
+    pub foreign_writer: Option<Container>,
+}
+
+impl Users {
+    /// Finds the users of `places`. A container of `compose run` is never the service's own.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn of(
+        engine: &Engine,
+        places: &[&Path],
+        is_own: impl Fn(&ServiceKey) -> bool,
+    ) -> Result<Users, Problem> {
+        let mut users = Users { own: Vec::new(), foreign_writer: None };
+        for container in engine.all_compose_containers()?.into_iter().filter(|it| is_own(&it.key()))
+        {
+            if !reaching(engine, &container, places)?.is_empty() {
+                users.own.push(container);
+            }
+        }
+        for container in engine.running_containers()? {
+            if users.own.iter().all(|own| own.id != container.id)
+                && Users::writes(engine, &container, places)?
+            {
+                users.foreign_writer = Some(container);
+                break;
+            }
+        }
+        Ok(users)
+    }
+
+    /// Returns true if a container can write in one of `places`.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn writes(
+        engine: &Engine,
+        container: &Container,
+        places: &[&Path],
+    ) -> Result<bool, Problem> {
+        Ok(reaching(engine, container, places)?.iter().any(|mount| mount.writable))
+    }
+
+    /// The compose services of the own containers.
+    pub fn keys(&self) -> BTreeSet<ServiceKey> {
+        self.own.iter().map(Container::key).collect()
+    }
+}
+
+/// Selects the mounts of the data or of a part of it, and the writable ones of a folder above it.
+/// One that only reads such a folder sees an exchange, and disturbs no copy.
+fn reaching<'c>(
+    engine: &Engine,
+    container: &'c Container,
+    places: &[&Path],
+) -> Result<Vec<&'c ContainerMount>, Problem> {
+    let mut found = Vec::new();
+    for mount in container.mounts.iter().filter(|mount| Path::new(&mount.source).is_absolute()) {
+        let bound = if mount.name.is_empty() { None } else { engine.bound_path(&mount.name)? };
+        let source = real(bound.as_deref().unwrap_or(Path::new(&mount.source)));
+        let reaches = |place: &&Path| {
+            source.starts_with(place) || mount.writable && place.starts_with(&source)
+        };
+        found.extend(places.iter().any(reaches).then_some(mount));
+    }
+    Ok(found)
+}

@@ -1,0 +1,174 @@
+//! Measures, copies and exchanges whole folders. Nothing here follows a link below a folder.
+
+#![expect(clippy::disallowed_methods, reason = "works on folders that belong to containers")]
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::fs::{CWD, Mode, OFlags, RenameFlags, ioctl_ficlone, open, renameat_with};
+use rustix::process::{getegid, geteuid};
+
+use super::env;
+use super::exec::Job;
+use super::files::Files;
+
+/// The unit of `st_blocks`.
+const BLOCK_BYTES: u64 = 512;
+
+/// The space that the files of a folder take: without holes, and each hard link once.
+///
+/// # Errors
+/// Fails if a part cannot be read, or has an owner that this user could not give to a copy.
+pub(crate) fn size(folder: &Path) -> io::Result<u64> {
+    let (mut bytes, mut linked, mut open) = (0, BTreeSet::new(), vec![folder.to_path_buf()]);
+    let own = Some((geteuid().as_raw(), getegid().as_raw())).filter(|_| !geteuid().is_root());
+    while let Some(path) = open.pop() {
+        // The writers still run, so files come and go.
+        let Some(meta) = if_there(path.symlink_metadata())? else { continue };
+        if own.is_some_and(|own| own != (meta.uid(), meta.gid())) {
+            let why = format!("{} belongs to another user", path.display());
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
+        }
+        if meta.is_dir() {
+            for entry in if_there(fs::read_dir(&path))?.into_iter().flatten() {
+                open.extend(if_there(entry)?.map(|entry| entry.path()));
+            }
+        } else if meta.nlink() > 1 && !linked.insert(meta.ino()) {
+            continue;
+        }
+        bytes += meta.blocks() * BLOCK_BYTES;
+    }
+    Ok(bytes)
+}
+
+fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// The inode of a folder; `None` for anything else, and for one that is reached through a link.
+pub(crate) fn inode(folder: &Path) -> Option<u64> {
+    let meta = folder.symlink_metadata().ok().filter(fs::Metadata::is_dir)?;
+    (super::fs::real(folder) == folder).then(|| meta.ino())
+}
+
+/// Finds a mount point or a subvolume at a folder, or a mount point below it.
+pub(crate) fn mount_point_in(folder: &Path) -> Option<PathBuf> {
+    let device = |path: &Path| path.metadata().map(|meta| meta.dev()).ok();
+    if folder.parent().is_none_or(|parent| device(parent) != device(folder)) {
+        return Some(folder.to_path_buf());
+    }
+    let mounts = fs::read("/proc/self/mountinfo").unwrap_or_default();
+    let mounts = String::from_utf8_lossy(&mounts);
+    // The fifth field of proc_pid_mountinfo(5), in which a blank is written in octal.
+    let places = mounts.lines().filter_map(|line| line.split(' ').nth(4));
+    places.map(|place| PathBuf::from(place.replace("\\040", " "))).find(|it| it.starts_with(folder))
+}
+
+/// Returns true if files in a folder can share their blocks. Asks with files that have no name.
+///
+/// # Errors
+/// Fails if the folder cannot be written.
+pub(crate) fn has_reflinks(folder: &Path) -> io::Result<bool> {
+    let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
+    let unnamed = || open(folder, flags, Mode::RUSR | Mode::WUSR);
+    match unnamed().and_then(|from| Ok((from, unnamed()?))) {
+        Ok((from, to)) => Ok(ioctl_ficlone(to, from).is_ok()),
+        Err(rustix::io::Errno::OPNOTSUPP) => Ok(false),
+        Err(cause) => Err(cause.into()),
+    }
+}
+
+/// Makes the empty folder `copy` and the one that holds it, which git ignores. Fails on a file system
+/// that could not exchange it later.
+pub(crate) fn make_place_for(copy: &Path) -> io::Result<()> {
+    let holder = copy.parent().unwrap_or(copy);
+    Files::OWN.create_dirs(holder)?;
+    if inode(holder).is_none() || holder.metadata()?.uid() != env::effective_uid() {
+        return Err(io::Error::other(format!("{} is not a folder of renew's", holder.display())));
+    }
+    Files::OWN.write(&holder.join(".gitignore"), b"*\n")?;
+    fs::create_dir(copy)?;
+    Files::OWN.set_mode(copy, 0o700)?;
+    let trial = ["one", "other"].map(|name| copy.join(name));
+    trial.iter().try_for_each(fs::create_dir)?;
+    exchange(&trial[0], &trial[1]).map_err(|cause| {
+        io::Error::other(format!("its file system cannot exchange two folders: {cause}"))
+    })?;
+    trial.iter().try_for_each(fs::remove_dir)
+}
+
+/// The jobs that fill the empty folder `copy`, and then write it to the disk.
+pub(crate) fn copy_jobs(folder: &Path, copy: &Path, deadline: Duration) -> [Job; 2] {
+    let job =
+        |program| Job::new(program, deadline).env("PATH", env::search_path()).env("LC_ALL", "C");
+    // With `--archive` alone, a lost attribute would be no error.
+    let options =
+        ["--archive", "--preserve=xattr", "--reflink=auto", "--no-target-directory", "--"];
+    [job("cp").args(options).args([folder, copy]), job("sync").arg("--file-system").arg(copy)]
+}
+
+/// Gives each of two folders the place of the other, in one step.
+pub(crate) fn exchange(one: &Path, other: &Path) -> io::Result<()> {
+    Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
+}
+
+/// Removes a copy if it is there, and the folder that holds it if that has no other.
+pub(crate) fn remove_copy(copy: &Path) -> io::Result<()> {
+    let holder = copy.parent().unwrap_or(copy);
+    if inode(holder).is_none() {
+        return Ok(());
+    }
+    if_there(Files::OWN.remove_all(copy))?;
+    let ignore = holder.join(".gitignore");
+    if Files::OWN.list(holder)?.iter().all(|entry| *entry == ignore) {
+        if_there(Files::OWN.remove(&ignore))?;
+        Files::OWN.remove_dir(holder)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use super::{inode, make_place_for, mount_point_in, remove_copy, size};
+
+    #[test]
+    fn holes_links_and_what_they_lead_to_take_no_space() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("data");
+        fs::create_dir(&data).unwrap();
+        for file in [data.join("file"), dir.path().join("outside")] {
+            fs::write(file, vec![1; 1 << 20]).unwrap();
+        }
+        fs::hard_link(data.join("file"), data.join("twin")).unwrap();
+        symlink(dir.path(), data.join("link")).unwrap();
+        fs::File::create(data.join("hole")).unwrap().set_len(1 << 30).unwrap();
+        assert_eq!(size(&data).unwrap() >> 20, 1);
+        assert_eq!((mount_point_in(&data), inode(&data.join("link/data"))), (None, None));
+        assert!(mount_point_in("/proc".as_ref()).is_some());
+    }
+
+    #[test]
+    fn a_link_in_place_of_the_holder_is_neither_filled_nor_emptied() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().canonicalize().unwrap();
+        fs::create_dir_all(root.join("victim/old")).unwrap();
+        symlink(root.join("victim"), root.join("holder")).unwrap();
+        assert!(make_place_for(&root.join("holder/new")).is_err());
+        remove_copy(&root.join("holder/old")).unwrap();
+        assert_eq!(fs::read_dir(root.join("victim")).unwrap().count(), 1);
+
+        make_place_for(&root.join("own/copy")).unwrap();
+        remove_copy(&root.join("own/copy")).unwrap();
+        assert!(!root.join("own").exists());
+    }
+}
