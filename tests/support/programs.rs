@@ -1,5 +1,5 @@
-//! Layers with this machine's PostgreSQL, nginx and sqlite3, and with the scripts of `tests/programs`.
-//! Each holds only the files that its programs load.
+//! Layers with this machine's PostgreSQL, proxies and sqlite3, and with the scripts of
+//! `tests/programs`. Each holds only the files that its programs load.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use super::image::{Blob, Tar};
 use super::run;
 
 /// The commands of busybox that the scripts use, beside those of every image.
-const APPLETS: &str = "chown cp date dd gzip httpd id ln mkdir mv rm sed seq su wc wget";
+const APPLETS: &str = "chown cp date dd gzip httpd id ln mkdir mv rm sed seq su touch wc wget";
 const NOTES: &str = include_str!("../programs/notes.sh");
 
 /// What an image has beside busybox.
@@ -18,8 +18,16 @@ const NOTES: &str = include_str!("../programs/notes.sh");
 pub enum Program {
     /// `/bin/database`, which starts PostgreSQL, and `psql`.
     Postgres,
-    /// `/bin/nginx`.
+    /// `/bin/nginx`, which by default reads `/etc/nginx/conf.d`.
     Nginx,
+    /// `/bin/caddy`.
+    Caddy,
+    /// `/bin/haproxy`.
+    Haproxy,
+    /// `/bin/traefik`.
+    Traefik,
+    /// `/bin/web`.
+    Web,
     /// `/bin/notes` and `psql`.
     NotesOnPostgres,
     /// `/bin/notes` and `sqlite3`.
@@ -35,7 +43,19 @@ impl Program {
         files.text("/etc/group", "root:x:0:\npostgres:x:70:\n");
         match self {
             Program::Postgres => files.postgres(),
-            Program::Nginx => files.command(Path::new("/usr/sbin/nginx")),
+            Program::Nginx => files.nginx(),
+            Program::Caddy => files.command(Path::new("/usr/bin/caddy")),
+            Program::Haproxy => files.command(Path::new("/usr/sbin/haproxy")),
+            Program::Traefik => {
+                // Its builds need the loader or nothing, and ldd fails on those that need nothing.
+                files.libraries(Path::new("/bin/sh"));
+                let traefik = fs::read(installed_traefik().expect("Traefik")).expect("its bytes");
+                files.put(Path::new("/bin/traefik"), Entry::File(traefik));
+            }
+            Program::Web => {
+                files.nginx();
+                files.text("/bin/web", include_str!("../programs/web.sh"));
+            }
             Program::NotesOnPostgres => {
                 files.command(&postgres_home().join("bin/psql"));
                 files.text("/bin/notes", NOTES);
@@ -48,6 +68,16 @@ impl Program {
         }
         files.layer()
     }
+
+    /// Whether this machine has Traefik, which Debian does not package.
+    pub fn has_traefik() -> bool {
+        installed_traefik().is_some()
+    }
+}
+
+fn installed_traefik() -> Option<PathBuf> {
+    let path = std::env::var_os("PATH")?;
+    std::env::split_paths(&path).map(|folder| folder.join("traefik")).find(|file| file.is_file())
 }
 
 /// The folder of the newest PostgreSQL server of this machine.
@@ -93,14 +123,27 @@ impl Files {
     /// Takes a program with its libraries, and links it into `/bin`.
     fn command(&mut self, path: &Path) {
         self.copy(path);
+        self.libraries(path);
+        let name = path.file_name().expect("a name");
+        self.put(&Path::new("/bin").join(name), Entry::Link(path.to_owned()));
+    }
+
+    /// Takes the loader and the libraries of a program.
+    fn libraries(&mut self, path: &Path) {
         let mut ldd = Command::new("ldd");
         ldd.arg(path);
         let listed = run(ldd).expect(0).stdout;
         for library in listed.split_whitespace().filter(|word| word.starts_with('/')) {
             self.copy(Path::new(library));
         }
-        let name = path.file_name().expect("a name");
-        self.put(&Path::new("/bin").join(name), Entry::Link(path.to_owned()));
+    }
+
+    fn nginx(&mut self) {
+        self.command(Path::new("/usr/sbin/nginx"));
+        self.text("/etc/nginx/nginx.conf", include_str!("../programs/nginx.conf"));
+        for folder in ["/etc/nginx/conf.d", "/tmp"] {
+            self.put(Path::new(folder), Entry::Folder);
+        }
     }
 
     fn postgres(&mut self) {
