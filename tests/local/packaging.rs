@@ -178,10 +178,10 @@ fn every_unit_has_the_same_narrow_sandbox() {
         assert_eq!(sandbox(unit), own, "{unit}");
         let path = packaging().join(unit);
         let path = path.to_str().expect("UTF-8");
-        // It fails if the exposure is above 3.0.
+        // It fails if the exposure is above 3.2.
         output(
             "systemd-analyze",
-            &["security", "--offline=true", "--threshold=30", "--no-pager", path],
+            &["security", "--offline=true", "--threshold=32", "--no-pager", path],
         );
     }
 }

@@ -1,9 +1,9 @@
 //! The unmodified packaged unit under a real systemd. A whole change works under its hardening, from a fetch
-//! over ssh as the owner of the tree to `clean_script`.
+//! over ssh as the owner of the tree to `clean_script`, and so do a snapshot and its restore.
 
 use serde_json::json;
 
-use crate::support::{Machine, Sandbox, text, wait_for};
+use crate::support::{Machine, Sandbox, needs, text, wait_for};
 
 const STACK: &str = "\
 name: SANDBOX
@@ -56,14 +56,14 @@ systemctl daemon-reload
 "#;
 
 /// A machine on which renew is installed and configured, but not started.
-fn installed(sandbox: &Sandbox) -> Machine {
+fn installed(sandbox: &Sandbox, snapshot: &[&str]) -> Machine {
     let config = json!({
         "repo": { "dir": "/srv/stacks" }, "state_dir": "/var/lib/renew", "disk_floor": "0",
         "run_on_start": true,
-        "defaults": { "verify": { "soak": "0s" } },
+        "defaults": { "verify": { "soak": if snapshot.is_empty() { "0s" } else { "3s" } } },
         "services": [{
             "name": "app", "compose_files": ["compose.yaml"], "schedule": "@every 2s",
-            "pre_script": "script.sh", "clean_script": "script.sh",
+            "pre_script": "script.sh", "clean_script": "script.sh", "snapshot": snapshot,
         }],
     });
     let machine = sandbox.boot(&config.to_string(), NOT_YET);
@@ -96,7 +96,7 @@ fn a_whole_change_works_under_the_hardening_of_the_packaged_unit() {
     sandbox.publish("web:2");
     let files = [("compose.yaml", STACK), ("script.sh", SCRIPT), ("site/page", "one")];
     let first = sandbox.commit(&files, "A site");
-    let machine = installed(&sandbox);
+    let machine = installed(&sandbox, &[]);
 
     // `systemctl start` returns once the daemon has reported that it is ready.
     machine.call(&["systemctl", "start", "renew"]).expect(0);
@@ -125,5 +125,89 @@ fn a_whole_change_works_under_the_hardening_of_the_packaged_unit() {
     for (place, owner) in [("/srv/stacks", "renew-owner"), ("/var/lib/renew", "root")] {
         let others = machine.call(&["find", place, "!", "-user", owner]).expect(0);
         assert_eq!(others.stdout, "", "all of {place} belongs to {owner}");
+    }
+}
+
+const WITH_DATA: &str = "\
+name: SANDBOX
+services:
+  web:
+    image: IMAGES/web:1
+    network_mode: none
+    volumes: ['./site:/site:ro', 'vol:/vol', './data:/data']
+volumes: {vol: {}}
+";
+const MIGRATES_AND_FAILS: &str = "web:2\n    command: [sh, -c, 'echo new >/vol/shared/rows; echo new >/data/shared/rows; exit 1']";
+
+/// Moves the engine's data to its usual place, because the unit cannot see the sandbox.
+const USUAL_DATA_ROOT: &str = "
+systemctl stop docker
+mkdir -p /var/lib/docker
+mount --bind ENGINE/data /var/lib/docker
+sed -i 's|--data-root [^ ]*|--data-root /var/lib/docker|' /etc/systemd/system/docker.service
+systemctl daemon-reload
+systemctl start docker
+umount /run/docker.sock
+mount --bind ENGINE/docker.sock /run/docker.sock
+";
+
+const PLACES: &str = "/var/lib/docker/volumes/SANDBOX_vol/_data /srv/stacks/data";
+
+/// Writes what a copy can keep only with the powers of root.
+const FILL: &str = "for place in PLACES; do
+    cd $place
+    mkdir shared
+    echo old | tee shared/rows setuid capable
+    mkfifo pipe
+    chown -R 70:71 .
+    chmod 2770 . shared
+    chmod 4750 setuid
+    setcap cap_net_raw=p capable
+done";
+const DESCRIBE: &str = "for place in PLACES; do
+    cd $place
+    find . -printf '%p %y %m %U:%G %T@\\n' | sort
+    getcap capable
+    cat shared/rows
+done";
+
+#[test]
+fn data_goes_back_faithfully_under_the_hardening_of_the_packaged_unit() {
+    let Some(mut sandbox) = Sandbox::open() else { return };
+    if !needs::programs(&["setcap", "getcap"]) {
+        return;
+    }
+    sandbox.on_a_small_engine(64);
+    sandbox.kill_engine();
+    sandbox.publish("web:1");
+    sandbox.publish("web:2");
+    let files = [("compose.yaml", WITH_DATA), ("script.sh", SCRIPT), ("site/page", "one")];
+    let first = sandbox.commit(&files, "A site with data");
+    let machine = installed(&sandbox, &["vol", "./data"]);
+    let engine = sandbox.root().join("engine").display().to_string();
+    machine.script(&USUAL_DATA_ROOT.replace("ENGINE", &engine));
+    machine.script("systemctl start renew");
+    assert_eq!(machine.renew("DropInPaths"), "");
+    ran(&machine, &first);
+    let in_places = |script: &str| machine.script(&sandbox.fill(&script.replace("PLACES", PLACES)));
+    in_places(FILL);
+    let before = in_places(DESCRIBE);
+    assert!(before.contains("./shared d 2770 70:71") && before.contains("cap_net_raw"), "{before}");
+
+    let failing = WITH_DATA.replace("web:1", MIGRATES_AND_FAILS);
+    sandbox.commit(&[("compose.yaml", &failing)], "A migration that fails");
+    let set_aside = wait_for("the failed data to be set aside", 120, || {
+        std::thread::sleep(std::time::Duration::from_millis(250));
+        let status = ["renew", "--config", "/etc/renew/renew.json", "status", "--json"];
+        let status = machine.call(&status).json();
+        let mut kept = status["services"][0]["data"].as_array()?.clone();
+        kept.retain(|one| one["kind"] == "set_aside");
+        (kept.len() == 2).then_some(kept)
+    });
+    machine.script("systemctl stop renew");
+    sandbox.comes_up_as("web", "web:1");
+    assert_eq!(in_places(DESCRIBE), before);
+    for one in &set_aside {
+        assert_eq!(machine.script(&format!("cat '{}/shared/rows'", text(one, "/path"))), "new");
     }
 }
