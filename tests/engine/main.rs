@@ -36,6 +36,9 @@ mod daemon {
     pub mod control_socket;
     pub mod webhook;
 }
+mod data {
+    pub mod databases;
+}
 mod data_guards {
     pub mod moved_volume;
 }
