@@ -93,7 +93,7 @@ fn a_rollback_by_hand_takes_the_data_only_on_request_and_snapshots_go_with_their
     assert_eq!(copies_on_disk(&sandbox), 2);
     sandbox.renew(["rollback", "app"]).expect(0);
     assert_runs_on(&sandbox, "2", "1 2 3 a b");
-    sandbox.renew(["rollback", "app", "--with-data"]).expect(0).shows(&["old"]);
+    sandbox.renew(["rollback", "app", "--with-data"]).expect(0).shows(&["ago"]);
     assert_runs_on(&sandbox, "2", "1 2 a");
 
     sandbox.renew(["follow", "app"]).expect(0);
