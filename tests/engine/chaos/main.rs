@@ -65,12 +65,8 @@ fn a_run_killed_at_any_effect_recovers_within_two_runs() {
     let mut rows: Vec<Row> = Vec::new();
     for route in Route::ALL {
         for source in Source::all() {
-            if !source.is_on(*route) {
-                continue;
-            }
-            let faults = source.faults().iter();
-            let faults = faults.filter(|(_, v)| !v.is_engine() || Victim::ENDS_ON.contains(route));
-            rows.extend(faults.map(|(moment, victim)| (*route, source, *moment, *victim)));
+            let faults = source.faults_on(*route).into_iter();
+            rows.extend(faults.map(|(moment, victim)| (*route, source, moment, victim)));
         }
     }
     rows.retain(|row| wanted.split(',').any(|part| name(*row).contains(part)));
@@ -80,7 +76,9 @@ fn a_run_killed_at_any_effect_recovers_within_two_runs() {
     rows.retain(|row| !done.contains_key(&name(*row)));
     // The longest rows come first, so that the lanes finish at about the same time.
     rows.sort_by_key(|(route, source, ..)| {
-        (*route != Route::Rollback, !matches!(source, Source::Call(_)))
+        let is_long =
+            matches!(source, Source::Call(_)) || route.has_data() && *source == Source::Engine;
+        (*route != Route::Rollback, !is_long)
     });
     let begin = Instant::now();
     let (rows, tallies) = (Mutex::new(rows), Mutex::new(done));

@@ -40,6 +40,10 @@ named! {
         Overlap = "overlap",
         /// Such a commit that fails, so that the old container stays.
         Retreat = "retreat",
+        /// A commit with a new image, before which a volume and a folder are copied.
+        Snapshot = "snapshot",
+        /// Such a commit that writes to both and fails, so that both go back.
+        Restore = "restore",
     }
 }
 
@@ -49,6 +53,7 @@ named! {
     Call {
         Write = "write",
         Rename = "rename",
+        Exchange = "renameat2",
         Unlink = "unlink",
         UnlinkAt = "unlinkat",
         Mkdir = "mkdir",
@@ -92,6 +97,8 @@ pub enum Source {
     Compose,
     /// The scripts of the repository.
     Script,
+    /// The `cp` and `sync` processes of a snapshot.
+    Copy,
     /// What renew and compose ask the engine to change.
     Engine,
     /// The inspections of containers after the first start, mostly those of verification and soak.
@@ -151,14 +158,19 @@ impl Route {
         matches!(self, Route::Overlap | Route::Retreat)
     }
 
+    /// Whether `app` has data with a `snapshot` on this route.
+    pub fn has_data(self) -> bool {
+        matches!(self, Route::Snapshot | Route::Restore)
+    }
+
     /// Whether the commit of this route fails.
     pub fn fails(self) -> bool {
-        matches!(self, Route::Rollback | Route::Retreat)
+        matches!(self, Route::Rollback | Route::Retreat | Route::Restore)
     }
 }
 
 impl Victim {
-    /// The routes on which the engine is stopped or killed.
+    /// The routes on which the engine is stopped or killed in every way.
     pub const ENDS_ON: [Route; 3] = [Route::Change, Route::Rollback, Route::Overlap];
 
     /// Whether the engine is stopped or killed, which needs a private engine in the sandbox.
@@ -175,8 +187,13 @@ impl Source {
         let inside =
             Verb::ALL.iter().flat_map(|verb| in_git.map(|call| Source::Inside(*verb, call)));
         let calls = Call::ALL.iter().map(|call| Source::Call(*call));
-        let others = [Source::Git, Source::Compose, Source::Script, Source::Engine, Source::Watch];
-        others.into_iter().chain(inside).chain(calls).collect()
+        let programs = [Source::Git, Source::Compose, Source::Script, Source::Copy];
+        programs
+            .into_iter()
+            .chain([Source::Engine, Source::Watch])
+            .chain(inside)
+            .chain(calls)
+            .collect()
     }
 
     /// Returns true if faults are injected at its effects on this route. Without a commit git changes
@@ -184,6 +201,8 @@ impl Source {
     /// differs from that only in its containers, and in the moments at which the record is stored.
     pub fn is_on(self, route: Route) -> bool {
         match (self, route) {
+            _ if route.has_data() => !self.faults_with_data(route).is_empty(),
+            (Source::Copy | Source::Call(Call::Exchange), _) => false,
             (Source::Compose | Source::Engine | Source::Watch, _) if route.starts_first() => true,
             _ if route.starts_first() => self == Source::Call(Call::Rename),
             (Source::Inside(Verb::IndexPack, _), _) => route == Route::Push,
@@ -207,6 +226,7 @@ impl Source {
             Source::Inside(..) => "system calls of git",
             Source::Compose => "compose processes",
             Source::Script => "scripts",
+            Source::Copy => "cp and sync",
             Source::Engine => "requests to the engine",
             Source::Watch => "inspections in a watch",
             Source::Call(_) => "system calls of renew",
@@ -221,7 +241,7 @@ impl Source {
         match self {
             Source::Call(_) => &[(Before, Renew), (Before, Error)],
             Source::Inside(..) => &[(Before, All), (Before, Child)],
-            Source::Git | Source::Script => &[
+            Source::Git | Source::Script | Source::Copy => &[
                 (Before, Renew),
                 (Before, Child),
                 (Before, Sigterm),
@@ -257,6 +277,35 @@ impl Source {
         }
     }
 
+    /// The faults that are injected at each of its effects on this route.
+    pub fn faults_on(self, route: Route) -> Vec<(Moment, Victim)> {
+        if route.has_data() {
+            return self.faults_with_data(route).to_vec();
+        }
+        let applies = |(_, victim): &(Moment, Victim)| {
+            self.is_on(route) && (!victim.is_engine() || Victim::ENDS_ON.contains(&route))
+        };
+        self.faults().iter().copied().filter(applies).collect()
+    }
+
+    /// The routes with data add steps to `change` and `undo`, and have only the faults that tell those steps
+    /// apart. A kill before `fsync` or `mkdir` leaves what a kill at a neighbouring effect does.
+    fn faults_with_data(self, route: Route) -> &'static [(Moment, Victim)] {
+        use Moment::{After, Before};
+        use Victim::{All, Child, Error, Link, Reboot, Renew};
+        match (self, route) {
+            (Source::Copy | Source::Call(Call::Rename | Call::Exchange), Route::Restore) => {
+                self.faults()
+            }
+            (Source::Call(Call::Sync | Call::Mkdir), Route::Restore) => &[(Before, Error)],
+            (Source::Compose, Route::Restore) => &[(Before, Renew), (After, Child)],
+            (Source::Engine, Route::Restore) => &[(After, All), (Before, Link), (After, Reboot)],
+            (Source::Engine, _) => &[(After, All)],
+            (Source::Call(Call::Rename), _) => &[(Before, Renew)],
+            _ => &[],
+        }
+    }
+
     fn parse(word: &str) -> Option<Source> {
         Source::all().into_iter().find(|source| source.to_string() == word)
     }
@@ -269,6 +318,7 @@ impl fmt::Display for Source {
             Source::Inside(verb, call) => write!(out, "{}.{}", verb.word(), call.word()),
             Source::Compose => out.write_str("compose"),
             Source::Script => out.write_str("script"),
+            Source::Copy => out.write_str("copy"),
             Source::Engine => out.write_str("engine"),
             Source::Watch => out.write_str("watch"),
             Source::Call(call) => write!(out, "call.{}", call.word()),

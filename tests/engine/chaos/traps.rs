@@ -1,4 +1,4 @@
-//! Fault injection, without hooks in renew: wrappers for git, compose and the scripts, a proxy for the
+//! Fault injection, without hooks in renew: wrappers for git, compose, cp and the scripts, a proxy for the
 //! engine's socket, and strace for system calls. Each counts effects and injects a fault at one of them.
 
 use std::fs;
@@ -62,6 +62,8 @@ pub struct Traps {
     root: PathBuf,
     state: Arc<Mutex<ProxyState>>,
     front: Front,
+    /// If there are any, `fsync` and `mkdir` count only for these.
+    folders: Vec<String>,
 }
 
 /// The state that is shared with the proxy for the engine.
@@ -110,13 +112,26 @@ impl Traps {
     pub fn install(sandbox: &Sandbox, engine: Option<OwnEngine>) -> Traps {
         let root = sandbox.root().to_owned();
         let state = Arc::new(Mutex::new(ProxyState { engine, ..ProxyState::default() }));
-        let traps = Traps { front: front(sandbox, state.clone()), state, root };
+        let traps =
+            Traps { front: front(sandbox, state.clone()), state, root, folders: Vec::new() };
         let plugin = traps.root.join("docker/cli-plugins/docker-compose");
         let note = format!("echo \"$$ compose $*\" >>'{}/started.log'", traps.root.display());
         traps.write(&plugin, Source::Compose, sandbox.real_compose(), &note);
         traps.write(&traps.root.join("bin/git"), Source::Git, &on_path("git"), ":");
         traps.write(&traps.script(), Source::Script, &on_path("true"), ":");
         traps
+    }
+
+    /// Also wraps the programs that take a snapshot.
+    pub fn wrap_copies(&self) {
+        for name in ["cp", "sync"] {
+            self.write(&self.root.join("bin").join(name), Source::Copy, &on_path(name), ":");
+        }
+    }
+
+    /// Limits the faults in `fsync` and `mkdir` to these folders themselves.
+    pub fn limit_to(&mut self, folders: impl Iterator<Item = PathBuf>) {
+        self.folders = folders.map(|folder| folder.display().to_string()).collect();
     }
 
     /// The address of the proxy, for `docker.host`.
@@ -145,7 +160,7 @@ impl Traps {
         self.forget();
         let mut sync = sandbox.renew_command(&["sync"], &[]);
         match point.source {
-            Source::Git | Source::Inside(..) | Source::Compose | Source::Script => {
+            Source::Git | Source::Inside(..) | Source::Compose | Source::Script | Source::Copy => {
                 self.arm(point);
             }
             Source::Engine | Source::Watch => {
@@ -156,7 +171,11 @@ impl Traps {
                 let log = self.root.join("hits.call");
                 // Log output would count as `write` calls.
                 sync.env("RUST_LOG", "error");
-                sync = traced(&sync, &log, call.word(), &["-e", &inject]);
+                let mut options = vec!["-e", &inject];
+                if matches!(call, Call::Sync | Call::Mkdir) {
+                    options.extend(self.folders.iter().flat_map(|folder| ["-P", folder]));
+                }
+                sync = traced(&sync, &log, call.word(), &options);
             }
         }
         // The lock holds up the proxy until it has the process id of renew.
@@ -250,14 +269,16 @@ impl Traps {
                     .filter(|line| line.starts_with(&begin))
                     .count()
             }
-            Source::Git | Source::Compose | Source::Script => {
+            Source::Git | Source::Compose | Source::Script | Source::Copy => {
                 lines(format!("hits.{source}")).lines().count()
             }
         }
     }
 
     fn forget(&self) {
-        for name in ["hits.git", "hits.compose", "hits.script", "hits.call", "trap", "fired"] {
+        for name in
+            ["hits.git", "hits.compose", "hits.script", "hits.copy", "hits.call", "trap", "fired"]
+        {
             let _ = fs::remove_file(self.root.join(name));
         }
         let mut state = self.state.lock().expect("the state");

@@ -1,6 +1,7 @@
 //! The sandbox in which the matrix runs: its stacks, the change that starts each route, and the running of
 //! one point.
 
+mod data;
 mod pushed;
 mod rest;
 
@@ -9,6 +10,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use self::data::Data;
 use super::point::{Point, Route, Source, Victim};
 use super::traps::Traps;
 use crate::support::{Output, Sandbox, text};
@@ -49,6 +51,11 @@ fn image(push: usize) -> usize {
     push % 2 + 1
 }
 
+/// The routes with data stop and create the most containers, and would queue at a shared engine.
+fn needs_own_engine(route: Route, victim: Victim) -> bool {
+    victim.is_engine() || route.has_data()
+}
+
 /// A sandbox with running stacks and installed traps.
 pub struct World {
     sandbox: Sandbox,
@@ -57,6 +64,8 @@ pub struct World {
     own_engine: bool,
     /// Whether `web` starts first. Its mounted files then stay those of the first commit.
     starts_first: bool,
+    /// The data of `app`, if it has a `snapshot`.
+    data: Option<Data>,
     /// The numbers of commits and of versions of the env file so far.
     pushes: usize,
     tokens: usize,
@@ -81,7 +90,7 @@ impl World {
     /// Creates a settled host for points of this route and victim. Returns `None` without an engine.
     pub fn begin(route: Route, victim: Victim) -> Option<World> {
         let mut sandbox = Sandbox::open()?;
-        let own_engine = victim.is_engine();
+        let own_engine = needs_own_engine(route, victim);
         if own_engine {
             sandbox.on_a_small_engine(96);
         }
@@ -91,8 +100,11 @@ impl World {
         }
         let script = format!("#!/bin/sh\nexec '{}'\n", traps.script().display());
         sandbox.commit(&[("script", &script)], "A script");
+        if route.has_data() {
+            sandbox.commit(&[(".gitignore", "/data/\n")], "Data is not tracked");
+        }
         let order = if route.starts_first() { "start_first" } else { "together" };
-        let config = json!({
+        let mut config = json!({
             "repo": { "dir": "SANDBOX" },
             "state_dir": "state",
             "docker": { "host": traps.engine() },
@@ -108,12 +120,17 @@ impl World {
                   "compose_project_name": "SANDBOX-side" },
             ],
         });
+        if route.has_data() {
+            config["services"][0]["snapshot"] = json!(["vol", "./data"]);
+            traps.wrap_copies();
+        }
         sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
         let mut world = World {
             sandbox,
             traps,
             own_engine,
             starts_first: route.starts_first(),
+            data: route.has_data().then(Data::default),
             pushes: 0,
             tokens: 0,
             current: 0,
@@ -129,7 +146,9 @@ impl World {
 
     /// Whether points of this route and victim can run here.
     pub fn is_for(&self, route: Route, victim: Victim) -> bool {
-        self.own_engine == victim.is_engine() && self.starts_first == route.starts_first()
+        self.own_engine == needs_own_engine(route, victim)
+            && self.starts_first == route.starts_first()
+            && self.data.is_some() == route.has_data()
     }
 
     /// Causes the drift of the point's route, injects its fault into the next run, and checks the recovery.
@@ -151,12 +170,15 @@ impl World {
         };
         let mut transcript = format!("the run with the fault:\n{}", faulted.output);
         for runs in 1..=2 {
-            self.is_served().map_err(|why| format!("{why}\n{transcript}"))?;
+            let is_safe = self.is_served().and_then(|()| self.data_is_whole());
+            is_safe.map_err(|why| format!("{why}\n{transcript}"))?;
+            self.end_backoff_of_copy();
             let output = self.sync();
             transcript = format!("{transcript}\nrun {runs} after it:\n{output}");
-            match self.check_invariants().and_then(|()| self.untouched(point.route)) {
+            let checked = self.check_invariants().and_then(|()| self.untouched(point.route));
+            match checked.and_then(|()| self.data_is_of_the_release()) {
                 Ok(()) => {
-                    let settled = self.settled();
+                    let settled = self.settled().and_then(|()| self.discard());
                     settled.map_err(|why| format!("{why}\n{transcript}"))?;
                     return Ok(match (faulted.fired, faulted.reached) {
                         (true, _) => Ended::Recovered(runs),
@@ -181,15 +203,16 @@ impl World {
     }
 
     fn cause_drift(&mut self, route: Route) {
+        self.write_data();
         match route {
-            Route::Change | Route::Overlap => self.push(Push::Good),
+            Route::Change | Route::Overlap | Route::Snapshot => self.push(Push::Good),
             Route::Push => {
                 // The remote must not have the commit.
                 let before = self.sandbox.author("rev-parse origin/main");
                 self.push(Push::Good);
                 self.sandbox.author(&format!("push --force origin {before}:main"));
             }
-            Route::Rollback | Route::Retreat => self.push(Push::Bad),
+            Route::Rollback | Route::Retreat | Route::Restore => self.push(Push::Bad),
             Route::Rotation => self.write_token(),
             Route::Heal => {
                 let [db, web] = ["db", "web"].map(|name| format!("{}-{name}-1", self.sandbox.id));
@@ -217,6 +240,7 @@ impl World {
         let app = APP.replace("web:IMAGE", &image).replace("TURN", &turn);
         let web_keys = format!("{web_keys}{}", if self.starts_first { CHECKED } else { "" });
         let app = app.replace("WEB_KEYS", &web_keys).replace("OTHER_KEYS", how);
+        let app = if self.data.is_some() { self.stack_with_data(push) } else { app };
         let mounted = self.mounted(self.pushes);
         // Remove the files of the previous commit, or each commit would have more effects than the last.
         for folder in ["notes", "conf.d"] {
@@ -294,7 +318,7 @@ impl World {
         let after = self.containers()?;
         let id = &self.sandbox.id;
         let mut names = vec![format!("{id}-side-cache-1")];
-        if !matches!(route, Route::Rotation | Route::Heal) {
+        if !matches!(route, Route::Rotation | Route::Heal) && !route.has_data() {
             names.push(format!("{id}-db-1"));
         }
         if route == Route::Retreat {
@@ -316,7 +340,7 @@ impl World {
         let db = format!("{id}-db-1");
         let [was, is] = [self.before.get(&db), after.get(&db)]
             .map(|facts| facts.and_then(|facts| facts.split_once(' ')).map(|(id, _)| id));
-        if route == Route::Heal && was != is {
+        if matches!(route, Route::Heal | Route::Snapshot) && was != is {
             return Err(format!("{db} was replaced: {was:?} became {is:?}"));
         }
         Ok(())

@@ -124,7 +124,8 @@ fn a_few_points_of_the_kill_matrix() {
 
 fn run_sample(mut world: World, count: usize, seed: &mut u64) {
     let mut killed = 0;
-    let routes: Vec<Route> = Route::ALL.iter().copied().filter(|it| !it.starts_first()).collect();
+    let routes: Vec<Route> =
+        Route::ALL.iter().copied().filter(|it| !it.starts_first() && !it.has_data()).collect();
     while killed < count {
         let (route, source) = (pick(seed, &routes), pick(seed, COMMON));
         let (moment, victim) = pick(seed, source.faults());

@@ -163,7 +163,7 @@ fn state_is_intact(state: &Path) -> Result<(), String> {
     wrong.map_or(Ok(()), Err)
 }
 
-fn walk(dir: &Path, look: &mut dyn FnMut(&Path)) {
+pub(super) fn walk(dir: &Path, look: &mut dyn FnMut(&Path)) {
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = entry.path();
         look(&path);

@@ -1,0 +1,185 @@
+//! The routes with a `snapshot`: a volume and a folder, which `web` writes and `db` mounts too.
+//!
+//! Each release of `web` adds a file with its number to both places, and the test adds one before each point.
+//! So neither a restart of the old version nor an older snapshot can pass for a restore.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::thread::sleep;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::rest::walk;
+use super::{Push, World, image};
+use crate::support::text;
+
+const APP: &str = "\
+services:
+  db:
+    image: IMAGES/db:1
+    network_mode: none
+    restart: unless-stopped
+    environment: {TOKEN: \"${TOKEN}\"}
+    volumes: [\"vol:/vol\", \"./data:/data\"]
+  web:
+    image: IMAGES/web:TAG
+    network_mode: none
+    environment: {TOKEN: \"${TOKEN}\", RELEASE: \"TURN\"}
+    command: [sh, -c, \"trap 'exit 0' TERM; : >/vol/release-TURN; : >/data/release-TURN; THEN\"]
+    volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\", \"vol:/vol\", \"./data:/data\"]
+volumes: {vol: {}}
+";
+
+/// The files of a place, with their content.
+type Content = BTreeMap<PathBuf, String>;
+
+/// The data of `app`, as it was before the current point.
+#[derive(Default)]
+pub(super) struct Data {
+    /// The folder of the volume, and `./data`.
+    places: Vec<PathBuf>,
+    /// What each of them held.
+    old: Content,
+}
+
+impl World {
+    /// The compose file of the latest commit. A bad one never has the image of the current release.
+    pub(super) fn stack_with_data(&self, push: Push) -> String {
+        let (tag, then) = match push {
+            Push::Good => (image(self.pushes), "sleep 100000 & wait"),
+            Push::Bad => (image(self.current + 1), "exit 1"),
+        };
+        let app = APP.replace("TAG", &tag.to_string()).replace("THEN", then);
+        app.replace("TURN", &self.pushes.to_string())
+    }
+
+    /// Writes to both places as the current release would, and remembers what they hold.
+    pub(super) fn write_data(&mut self) {
+        let Some(data) = &mut self.data else { return };
+        if data.places.is_empty() {
+            let volume = format!("{}_vol", self.sandbox.id);
+            let volume =
+                self.sandbox.docker(["volume", "inspect", "-f", "{{.Mountpoint}}", &volume]);
+            data.places = vec![volume.into(), self.sandbox.host.join("data")];
+            let stores = data.places.iter().map(|place| place.with_file_name(".renew-data"));
+            let parents = data.places.iter().filter_map(|place| place.parent().map(Path::to_owned));
+            self.traps.limit_to(stores.chain(parents));
+        }
+        for place in &data.places {
+            fs::create_dir_all(place.join("table")).expect("a folder");
+            let rows = format!("written before commit {}\n", self.pushes + 1);
+            fs::write(place.join("table/rows"), rows).expect("a file");
+        }
+        data.old = content(&data.places[0]);
+    }
+
+    /// What a place holds once the latest commit has run on it.
+    fn migrated(&self, data: &Data) -> Content {
+        let mut new = data.old.clone();
+        new.insert(format!("release-{}", self.pushes).into(), String::new());
+        new
+    }
+
+    /// Checks what holds at any instant: each place has the old data or the new, and while the two
+    /// differ, no container mounts them.
+    pub(super) fn data_is_whole(&self) -> Result<(), String> {
+        let Some(data) = &self.data else { return Ok(()) };
+        let mut users = Vec::new();
+        // A `web` that has just started may be between its two writes.
+        for _ in 0..20 {
+            let found: Vec<Content> = data.places.iter().map(|place| content(place)).collect();
+            if let Some(torn) =
+                found.iter().find(|it| **it != data.old && **it != self.migrated(data))
+            {
+                return Err(format!("a place holds {torn:?}, and held {:?}", data.old));
+            }
+            users = ["db", "web"].iter().flat_map(|name| self.sandbox.inspect(name)).collect();
+            if found[0] == found[1] || users.is_empty() {
+                return Ok(());
+            }
+            sleep(Duration::from_millis(100));
+        }
+        let names: Vec<&str> = users.iter().map(|one| text(one, "/Name")).collect();
+        Err(format!("the volume and the folder differ in version, and {names:?} mount them"))
+    }
+
+    /// Lets the next run try again after a copy that failed.
+    pub(super) fn end_backoff_of_copy(&self) {
+        if self.data.is_some() && self.sandbox.record()["delays"].to_string().contains("snapshot") {
+            self.sandbox.expire_backoff();
+        }
+    }
+
+    /// Checks that the containers see the data of the current release, and that the other version is kept.
+    pub(super) fn data_is_of_the_release(&self) -> Result<(), String> {
+        let Some(data) = &self.data else { return Ok(()) };
+        let (live, kind, other) = match self.current == self.pushes {
+            true => (self.migrated(data), "snapshot", data.old.clone()),
+            false => (data.old.clone(), "set_aside", self.migrated(data)),
+        };
+        if let Some(place) = data.places.iter().find(|place| content(place) != live) {
+            return Err(format!("{place:?} holds {:?}, not {live:?}", content(place)));
+        }
+        // A container that outlived an exchange would still have the other folder.
+        let db = format!("{}-db-1", self.sandbox.id);
+        let seen = self.sandbox.docker(["exec", &db, "sh", "-c", "echo /vol/* /data/*"]);
+        let marks = seen.split(' ').filter(|it| it.ends_with(&format!("-{}", self.pushes)));
+        if marks.count() != if self.current == self.pushes { 2 } else { 0 } {
+            return Err(format!("db sees {seen}, not {live:?}"));
+        }
+        let listed = self.listed_copies();
+        for place in &data.places {
+            let store = place.with_file_name(".renew-data");
+            let keeps = |one: &Value| {
+                let path = Path::new(text(one, "/path"));
+                one["kind"] == kind && path.starts_with(&store) && content(path) == other
+            };
+            if !listed.iter().any(keeps) {
+                return Err(format!("no {kind} of {place:?} holds {other:?}: {listed:#?}"));
+            }
+            only_listed_copies_lie_in(&store, &listed)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the failed data, so that each point begins alike.
+    pub(super) fn discard(&self) -> Result<(), String> {
+        if self.data.is_none() || self.current == self.pushes {
+            return Ok(());
+        }
+        let output = self.sandbox.renew(["discard", "app"]);
+        (output.code == 0).then_some(()).ok_or_else(|| format!("discard failed:\n{output}"))
+    }
+
+    fn listed_copies(&self) -> Vec<Value> {
+        let status = self.sandbox.renew(["status", "--json"]).json();
+        status["services"][0]["data"].as_array().cloned().unwrap_or_default()
+    }
+}
+
+/// Checks that `status` accounts for everything in a `.renew-data`, and lists nothing that is gone.
+fn only_listed_copies_lie_in(store: &Path, listed: &[Value]) -> Result<(), String> {
+    let copies: Vec<&Path> = listed.iter().map(|one| Path::new(text(one, "/path"))).collect();
+    if let Some(gone) = copies.iter().find(|copy| !copy.is_dir()) {
+        return Err(format!("status lists {gone:?}, which is not there"));
+    }
+    let mut left = Vec::new();
+    walk(store, &mut |path| {
+        let is_known = copies.iter().any(|copy| path.starts_with(copy) || copy.starts_with(path));
+        if !is_known && path != store.join(".gitignore") {
+            left.push(path.to_owned());
+        }
+    });
+    left.is_empty().then_some(()).ok_or_else(|| format!("{left:?} was left"))
+}
+
+fn content(place: &Path) -> Content {
+    let mut files = Content::new();
+    walk(place, &mut |path| {
+        let name = path.strip_prefix(place).expect("a path below it").to_owned();
+        files.insert(name, fs::read_to_string(path).unwrap_or_default());
+    });
+    files
+}
