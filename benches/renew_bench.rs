@@ -37,6 +37,8 @@ mod schedules;
 mod server;
 #[path = "renew_bench/settled.rs"]
 mod settled;
+#[path = "renew_bench/snapshot.rs"]
+mod snapshot;
 #[path = "renew_bench/start.rs"]
 mod start;
 #[allow(dead_code, unused_imports, reason = "of the tests' sandbox a bench needs little")]
@@ -51,7 +53,7 @@ use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 13] = [
+const SECTIONS: [Section; 14] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("control", control::measure),
@@ -65,6 +67,7 @@ const SECTIONS: [Section; 13] = [
     ("heal", heal::measure),
     ("growth", round::growth),
     ("push", push::measure),
+    ("snapshot", snapshot::measure),
 ];
 
 /// All sections, or those named: `cargo bench -- settled round`.

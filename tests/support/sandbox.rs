@@ -30,8 +30,8 @@ id=$1 root=$2 label=$3
 trap '' TERM
 word=$(cat)
 [ "$word" != keep ] || exit 0
-# A test may have mounted a file system at the state directory or the tree.
-for dir in "$root/state" "$root/$id"; do
+# A test may have mounted a file system at the state directory, the tree or `disk`.
+for dir in "$root/state" "$root/$id" "$root/disk"; do
     ! mountpoint -q "$dir" || umount -l "$dir"
 done
 # A machine and an engine of the sandbox's own (machine.rs, small_engine.rs): with the process that
