@@ -23,7 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::Service;
 use crate::decide::plan::{
-    ContainerFact, ContainerState, Definition, Desired, Join, Mount, Observed, ServiceKey,
+    ContainerFact, ContainerState, Definition, Desired, ImageFact, Join, Mount, Observed,
+    ServiceKey,
 };
 use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
@@ -133,7 +134,8 @@ pub fn observe(
     };
     let (mut record, mut unproven) =
         interrupted::apply_attempts(record, &containers, &models, &files, is_foreign);
-    unproven.extend(outgoing.iter().map(Container::key));
+    unproven
+        .extend(outgoing.iter().filter(|it| !outgoing::returns(it, &record)).map(Container::key));
     topology::forget(clients, desired, &containers, &mut record)?;
     elsewhere::forget_vanished(&mut record);
     let mut notes = condition::Notes::default();
@@ -174,13 +176,14 @@ pub fn observe(
     images.extend(survey.facts(desired, &builds::bases(service, &sources), &record)?);
     images::find_lacking_platforms(clients, desired, &record, &mut images)?;
     origin::note(&mut record, &images);
+    mark_failed(&record, &mut images);
     aging.apply(clients, &facts, &mut record, &mut images)?;
     builds::compare(clients, &sources, &record, &mut images)?;
     builds::stage(&sources, desired, fallback.map(|(_, held)| held), &mut images);
     mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
-    let begun = begun_changes(&record, &facts, &unproven);
+    let begun = begun_changes(&record, &facts, &outgoing, &unproven);
     let observed = Observed { containers: facts, images, unhealthy, begun };
     Ok(Observation { observed, containers, outgoing, record, unproven })
 }
@@ -205,16 +208,26 @@ fn list(
     Ok((containers, old))
 }
 
+fn mark_failed(record: &Record, images: &mut BTreeMap<String, ImageFact>) {
+    for entry in record.quarantine.values().flat_map(BTreeMap::values).flatten() {
+        if let Some(image) = images.get_mut(&entry.target.image) {
+            image.has_failed |= image.local_id.as_ref() == Some(&entry.target.image_id);
+        }
+    }
+}
+
 /// The compose services with a change that renew began and has not verified.
 fn begun_changes(
     record: &Record,
     facts: &[ContainerFact],
+    outgoing: &[Container],
     unproven: &BTreeSet<ServiceKey>,
 ) -> BTreeSet<ServiceKey> {
     let begun = record.attempts.iter();
     let begun = begun
         .flat_map(|(project, services)| services.keys().map(|name| ServiceKey::new(project, name)));
-    let mut begun: BTreeSet<ServiceKey> = begun.collect();
+    let mut begun: BTreeSet<ServiceKey> =
+        begun.chain(outgoing.iter().map(Container::key)).collect();
     // Starting a new container that somebody has stopped since is no part of the change.
     for fact in facts.iter().filter(|fact| matches!(fact.state, ContainerState::Stopped(_))) {
         if unproven.contains(&fact.key()) {

@@ -118,7 +118,7 @@ pub struct Baseline {
     pub edited: Vec<String>,
     /// The image references that were declared before, by compose project and service.
     pub images: BTreeMap<ServiceKey, String>,
-    /// Compose services of which more containers are declared than before.
+    /// Compose services of which more containers are declared than before, or that a restore has undone.
     pub grown: BTreeSet<ServiceKey>,
 }
 

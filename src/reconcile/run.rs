@@ -149,6 +149,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 14. Record
         Stage::Record => {
+            snapshot::start_unreached(scope, plan, record, applied)?;
             outcome::find_error(scope, plan, record, checks, applied, report)?;
             release::store(scope, plan, record, applied, report);
             Stage::CleanUp(Ok(outcome::result(plan, record, checks, applied, report)))

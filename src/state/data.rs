@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use super::ServiceRecord;
 use crate::decide::plan::ServiceKey;
 use crate::sys::folders;
 use crate::text::size::bytes;
@@ -17,7 +18,8 @@ pub struct DataRecord {
     /// The copies, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<DataCopy>,
-    /// The compose services that were stopped for a snapshot, until they run again.
+    /// The compose services that were stopped for a snapshot, and the one-shots that a restore has
+    /// undone, until they run again.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub stopped: BTreeSet<ServiceKey>,
     /// The compose services whose containers are removed for a restore, until they run again.
@@ -40,6 +42,9 @@ pub struct DataCopy {
     pub bytes: u64,
     /// The release that ran until the snapshot.
     pub release: u64,
+    /// True if a failed change had been left in place by then, so that the release may refuse it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub after_failure: bool,
     /// The time of the snapshot.
     pub taken: DateTime<Utc>,
     /// Its purpose.
@@ -68,15 +73,20 @@ impl DataRecord {
         self.copies.iter().filter(move |copy| copy.stage == stage)
     }
 
+    /// Returns true for a one-shot whose container a restore has removed, and which has not run since.
+    pub(crate) fn is_undone(&self, key: &ServiceKey, past: &ServiceRecord) -> bool {
+        past.completed && self.stopped.contains(key)
+    }
+
     /// Moves all copies from one stage to another.
     pub(crate) fn advance(&mut self, from: CopyStage, to: CopyStage) {
         self.copies.iter_mut().filter(|copy| copy.stage == from).for_each(|copy| copy.stage = to);
     }
 
-    /// The parts of the newest snapshot of a release.
+    /// The parts of the newest snapshot of a release, if possible of data that it has run on.
     pub(crate) fn snapshot_of(&self, release: u64) -> Vec<&DataCopy> {
         let own = self.copies.iter().filter(|copy| copy.release == release && copy.is_snapshot());
-        let newest = own.clone().next_back().map(|copy| copy.taken);
+        let newest = own.clone().max_by_key(|copy| !copy.after_failure).map(|copy| copy.taken);
         own.filter(|copy| Some(copy.taken) == newest).collect()
     }
 
@@ -94,8 +104,8 @@ impl DataRecord {
     pub(crate) fn expire(&mut self, kept: impl Fn(u64) -> bool) {
         let all: Vec<DataCopy> = self.at(CopyStage::Kept).cloned().collect();
         for copy in self.copies.iter_mut().filter(|copy| copy.stage == CopyStage::Kept) {
-            let alike =
-                || all.iter().filter(|it| (it.release, &it.place) == (copy.release, &copy.place));
+            let kind = |it: &DataCopy| (it.release, it.place.clone(), it.after_failure);
+            let alike = || all.iter().filter(|it| kind(it) == kind(copy));
             if !kept(copy.release) || ![alike().next(), alike().next_back()].contains(&Some(copy)) {
                 copy.stage = CopyStage::Unused;
             }
@@ -177,6 +187,7 @@ mod tests {
             inode: Some(1),
             bytes: 0,
             release,
+            after_failure: false,
             taken: DateTime::from_timestamp(second, 0).unwrap(),
             stage,
         });
@@ -186,5 +197,7 @@ mod tests {
         assert_eq!(stages, table.map(|(.., after)| after));
         assert_eq!(data.snapshot_of(2), [&data.copies[6]]);
         assert!(data.snapshot_of(1).is_empty());
+        data.copies[6].after_failure = true;
+        assert_eq!(data.snapshot_of(2), [&data.copies[5]]);
     }
 }

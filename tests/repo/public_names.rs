@@ -99,6 +99,7 @@ fn the_reference_explains_every_json_key_of_the_other_commands() {
         "src/cli/why/explanation.rs",
         "src/status/releases.rs",
         "src/status/needs_human.rs",
+        "src/status/data.rs",
         "src/status/live.rs",
         "src/status/mod.rs",
         "src/status/service.rs",

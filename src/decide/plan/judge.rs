@@ -76,8 +76,11 @@ fn absent(service: &DesiredService, image: &ImageFact) -> Decision {
         return needs_build(service);
     }
     // A local image starts now. A newer one in the registry is the next run's drift, so that a slow
-    // pull never delays a service that is down.
-    Decision::new(Step::Start, Reason::Missing, "no container").pulling(image.local_id.is_none())
+    // pull never delays a service that is down. One that has failed would never get to that run.
+    let has_fix =
+        image.has_failed && image.registry == Registry::Newer && service.policy.fetch.follows();
+    Decision::new(Step::Start, Reason::Missing, "no container")
+        .pulling(image.local_id.is_none() || has_fix)
 }
 
 fn needs_build(service: &DesiredService) -> Decision {

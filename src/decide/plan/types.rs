@@ -375,6 +375,8 @@ pub struct ImageFact {
     pub is_untagged: bool,
     /// The values of [`Policy::platform`] that the local image is not made for.
     pub lacks: BTreeSet<Option<String>>,
+    /// True if the local image is that of a quarantined target.
+    pub has_failed: bool,
     /// The compose services that keep their present image although the tag has moved.
     pub kept: BTreeMap<ServiceKey, KeptImage>,
 }

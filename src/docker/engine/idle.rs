@@ -7,76 +7,69 @@ use serde_json::{Value, json};
 
 use super::client::Engine;
 use super::error::EngineError;
-use super::resources::HOLDER;
 use super::types::{Container, ContainerMount, Image};
 use crate::docker::reference::Reference;
 use crate::sys::http::escape;
 
+/// Set on a container that only keeps its image from being pruned.
+const HOLDER: &str = "renew.holder";
 /// The start of compose's own labels.
 const COMPOSE: &str = "com.docker.compose.";
 /// The label of compose's hash, and its value on a stand-in: no definition has that hash.
 const STAND_IN: (&str, &str) = ("com.docker.compose.config-hash", "stand-in");
 
-impl Engine {
-    /// Protects an image from pruning by creating a container of it that is never started. The
-    /// container has no volumes, no network and no compose project.
-    ///
-    /// # Errors
-    /// See [`EngineError`]; a name in use is a conflict.
-    pub fn retain_image(&self, image: &Image, name: &str) -> Result<(), EngineError> {
-        // An image built by compose has project labels, which its containers would inherit.
-        let foreign = image.labels.keys().filter(|label| label.starts_with(COMPOSE));
-        let labels = foreign.map(|label| (label.as_str(), "")).chain([(HOLDER, "true")]);
-        self.create_idle(image, name, &labels.collect(), &[])
-    }
+/// Creates a container that only keeps its image.
+pub(super) fn create_holder(engine: &Engine, image: &Image, name: &str) -> Result<(), EngineError> {
+    // An image built by compose has project labels, which its containers would inherit.
+    let foreign = image.labels.keys().filter(|label| label.starts_with(COMPOSE));
+    let labels = foreign.map(|label| (label.as_str(), "")).chain([(HOLDER, "true")]);
+    create_idle(engine, image, name, &labels.collect(), &[])
+}
 
-    /// Creates a container that compose takes for the replica `of`, and that has only these `volumes`.
-    pub(crate) fn create_stand_in(
-        &self,
-        of: &Container,
-        name: &str,
-        volumes: &[&ContainerMount],
-    ) -> Result<(), EngineError> {
-        let image = Reference::parse(of.image_id.as_str()).ok().map(|id| self.image(&id));
-        let image = image
-            .transpose()?
-            .flatten()
-            .ok_or_else(|| EngineError::unexpected(name, "no image"))?;
-        let own = of.labels.iter().filter(|(label, _)| label.starts_with(COMPOSE));
-        let labels = own.map(|(label, value)| (label.as_str(), value.as_str())).chain([STAND_IN]);
-        self.create_idle(&image, name, &labels.collect(), volumes)
-    }
+/// Creates a container that compose takes for the replica `of`, and that has only these `volumes`.
+pub(crate) fn create_stand_in(
+    engine: &Engine,
+    of: &Container,
+    name: &str,
+    volumes: &[&ContainerMount],
+) -> Result<(), EngineError> {
+    let image = Reference::parse(of.image_id.as_str()).ok().map(|id| engine.image(&id));
+    let image =
+        image.transpose()?.flatten().ok_or_else(|| EngineError::unexpected(name, "no image"))?;
+    let own = of.labels.iter().filter(|(label, _)| label.starts_with(COMPOSE));
+    let labels = own.map(|(label, value)| (label.as_str(), value.as_str())).chain([STAND_IN]);
+    create_idle(engine, &image, name, &labels.collect(), volumes)
+}
 
-    /// Returns true for a container of [`Engine::create_stand_in`].
-    pub(crate) fn is_stand_in(container: &Container) -> bool {
-        container.config_hash.as_deref() == Some(STAND_IN.1)
-    }
+/// Returns true for a container of [`create_stand_in`].
+pub(crate) fn is_stand_in(container: &Container) -> bool {
+    container.config_hash.as_deref() == Some(STAND_IN.1)
+}
 
-    fn create_idle(
-        &self,
-        image: &Image,
-        name: &str,
-        labels: &BTreeMap<&str, &str>,
-        volumes: &[&ContainerMount],
-    ) -> Result<(), EngineError> {
-        // The engine would make a volume for each other `VOLUME` of the image.
-        let others = image
-            .volumes
+fn create_idle(
+    engine: &Engine,
+    image: &Image,
+    name: &str,
+    labels: &BTreeMap<&str, &str>,
+    volumes: &[&ContainerMount],
+) -> Result<(), EngineError> {
+    // The engine would make a volume for each other `VOLUME` of the image.
+    let others = image
+        .volumes
+        .iter()
+        .filter(|path| volumes.iter().all(|it| Path::new(&it.destination) != Path::new(path)));
+    let mut mounts: Vec<Value> =
+        others.map(|path| json!({ "Type": "tmpfs", "Target": path })).collect();
+    mounts.extend(
+        volumes
             .iter()
-            .filter(|path| volumes.iter().all(|it| Path::new(&it.destination) != Path::new(path)));
-        let mut mounts: Vec<Value> =
-            others.map(|path| json!({ "Type": "tmpfs", "Target": path })).collect();
-        mounts.extend(
-            volumes
-                .iter()
-                .map(|it| json!({ "Type": "volume", "Source": it.name, "Target": it.destination })),
-        );
-        let body = json!({
-            "Image": image.id.as_str(),
-            "Entrypoint": ["kept-for-an-undo-by-renew"],
-            "Labels": labels,
-            "HostConfig": { "NetworkMode": "none", "Mounts": mounts },
-        });
-        self.post_json(&format!("/containers/create?name={}", escape(name)), &body).map(drop)
-    }
+            .map(|it| json!({ "Type": "volume", "Source": it.name, "Target": it.destination })),
+    );
+    let body = json!({
+        "Image": image.id.as_str(),
+        "Entrypoint": ["kept-for-an-undo-by-renew"],
+        "Labels": labels,
+        "HostConfig": { "NetworkMode": "none", "Mounts": mounts },
+    });
+    engine.post_json(&format!("/containers/create?name={}", escape(name)), &body).map(drop)
 }

@@ -18,9 +18,6 @@ use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
 use crate::sys::http::{Method, escape, escape_path};
 
-/// Set on a container that only keeps its image from being pruned.
-pub(super) const HOLDER: &str = "renew.holder";
-
 /// The way by which an image came to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ImageOrigin {
@@ -176,6 +173,15 @@ impl Engine {
         let path = format!("/images/json?filters={}", escape(&filters));
         let listed: Vec<wire::Image> = self.read(&path)?;
         Ok(listed.into_iter().map(Image::from).collect())
+    }
+
+    /// Protects an image from pruning by creating a container of it that is never started. The
+    /// container has no volumes, no network and no compose project.
+    ///
+    /// # Errors
+    /// See [`EngineError`]; a name in use is a conflict.
+    pub fn retain_image(&self, image: &Image, name: &str) -> Result<(), EngineError> {
+        super::idle::create_holder(self, image, name)
     }
 
     /// Gives an image a name, which another image loses.

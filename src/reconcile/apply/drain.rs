@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 use super::work::Apply;
 use crate::config::Drain;
 use crate::config::value::duration::show;
-use crate::docker::engine::{Container, ExecId, Inspected};
+use crate::docker::engine::{Container, ExecId, Inspected, exec_exit_code, start_exec};
 use crate::problem::Problem;
 
 /// The health checks that pass after `drain_command` before it counts as not meant to fail them.
@@ -36,7 +36,8 @@ impl Draining {
     pub fn begin(apply: &Apply<'_>, drain: &Drain, running: &[&Container]) -> Draining {
         let mut pending = Vec::new();
         for &old in running.iter().filter(|_| !drain.command.is_empty()) {
-            match apply.clients.engine().and_then(|it| Ok(it.exec(&old.id, &drain.command)?)) {
+            match apply.clients.engine().and_then(|it| Ok(start_exec(it, &old.id, &drain.command)?))
+            {
                 Ok(exec) => pending.push((old.clone(), Awaited::Exit(exec))),
                 Err(problem) => warn(apply, old, &format!("did not start: {}", problem.message)),
             }
@@ -73,7 +74,7 @@ impl Awaited {
     fn look(&mut self, apply: &Apply<'_>, old: &Container) -> Result<Look, Problem> {
         let engine = apply.clients.engine()?;
         match self {
-            Awaited::Exit(exec) => match engine.exit_code(exec)? {
+            Awaited::Exit(exec) => match exec_exit_code(engine, exec)? {
                 None => {}
                 Some(0) => *self = Awaited::Unhealthy(apply.clients.clock.now()),
                 Some(code) => return Ok(Look::Failed(code)),

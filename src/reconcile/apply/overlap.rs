@@ -42,7 +42,9 @@ impl Overlap {
     pub fn find(work: &StackWork<'_>, name: &str, all: &[Container]) -> Option<Overlap> {
         let own = all.iter().filter(|container| container.compose_service == name);
         let (old, new): (Vec<_>, Vec<_>) = own.cloned().partition(|it| is_outgoing(it, all));
-        let may_act = work.services.get(name)?.policy.changes != Changes::Observed;
+        let is_judged = work.acting.contains_key(name)
+            || work.apply.observation.unproven.contains(&old.first()?.key());
+        let may_act = is_judged && work.services.get(name)?.policy.changes != Changes::Observed;
         let overlap = Overlap { name: name.to_owned(), old, new, watch: None, phase: Phase::Soak };
         (may_act && !overlap.old.is_empty()).then_some(overlap)
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::remove::stop_and_remove;
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, Engine};
+use crate::docker::engine::{Container, create_stand_in, is_stand_in};
 use crate::docker::temporary_name::{real_name, temporary_name};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -39,7 +39,7 @@ pub fn remove(clients: &Clients<'_>, record: &Record) -> Result<(), Problem> {
     let mut all = engine.all_compose_containers()?;
     all.retain(|container| record.data.removed.contains(&container.key()));
     all.sort_by_key(|container| container.created);
-    let (stand_ins, others): (Vec<_>, Vec<_>) = all.iter().partition(|it| Engine::is_stand_in(it));
+    let (stand_ins, others): (Vec<_>, Vec<_>) = all.iter().partition(|it| is_stand_in(it));
     let mut replicas: BTreeSet<_> = stand_ins.iter().map(|it| (it.key(), it.number)).collect();
     for container in others.into_iter().rev() {
         let key = container.key();
@@ -47,7 +47,7 @@ pub fn remove(clients: &Clients<'_>, record: &Record) -> Result<(), Problem> {
             container.mounts.iter().filter(|it| is_anonymous(&it.name)).collect();
         let returns = record.service(&key).is_some_and(|past| !past.completed);
         if returns && !anonymous.is_empty() && replicas.insert((key.clone(), container.number)) {
-            engine.create_stand_in(container, &stand_in_name(container), &anonymous)?;
+            create_stand_in(engine, container, &stand_in_name(container), &anonymous)?;
         }
         stop_and_remove(engine, &container.id, grace(record, &key))?;
     }

@@ -34,6 +34,7 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
         inode: None,
         bytes: part.bytes,
         release,
+        after_failure: false,
         taken: now,
         stage: CopyStage::Unused,
     }

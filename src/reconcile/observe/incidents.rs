@@ -3,6 +3,7 @@
 use chrono::{DateTime, Utc};
 
 use super::condition::{left_down, suspended_by, was_stopped};
+use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, Inspected, RestartPolicy, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -80,7 +81,8 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
         for (name, known) in &past.services {
             let own: Vec<&Container> =
                 containers.iter().filter(|c| c.compose_service == *name).collect();
-            if own.is_empty() && known.replicas > 0 && !known.containers.is_empty() {
+            let is_undone = record.data.is_undone(&ServiceKey::new(project, name), known);
+            if own.is_empty() && known.replicas > 0 && !known.containers.is_empty() && !is_undone {
                 incidents.push(Incident {
                     compose_service: name.clone(),
                     what: IncidentKind::Gone,

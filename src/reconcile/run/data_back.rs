@@ -37,14 +37,19 @@ pub(super) fn find(
     describe: impl Fn(&BTreeSet<ServiceKey>) -> ChangedServices,
 ) -> Result<Option<DataBack>, Problem> {
     let (mut back, observation) = (DataBack::default(), &plan.observation);
+    let mut open = Vec::new();
     for copy in record.data.at(CopyStage::Fresh) {
         let is_own = |key: &ServiceKey| changed.contains(key) || record.service(key).is_some();
         let users = Users::of(scope.cx.clients.engine()?, &[&copy.place], is_own)?;
+        let tied = tied_to(&users.keys(), &describe(&users.keys()));
+        open.push((copy, users, tied));
+    }
+    // An old version must not return to one part of its data as a new one has left it.
+    while let Some(next) =
+        open.iter().position(|(.., tied)| !tied.is_disjoint(&(failed | &back.with)))
+    {
+        let (copy, users, tied) = open.remove(next);
         let keys = users.keys();
-        let tied = tied_to(&keys, &describe(&keys));
-        if tied.is_disjoint(failed) {
-            continue;
-        }
         let is_hindered = keys.iter().any(|key| hindrance(scope, record, key, None).is_some());
         if is_hindered || users.foreign_writer.is_some() || !copy.is_restorable() {
             return Ok(None);

@@ -9,7 +9,7 @@ use crate::problem::Problem;
 use crate::reconcile::data::unattended::{has_served, new_containers};
 use crate::reconcile::data::{delete_unused, restore};
 use crate::reconcile::report::{Outcome, STEP_LOG, ServiceReport};
-use crate::state::{CopyStage, DataCopy, Record, releases};
+use crate::state::{CopyStage, DataCopy, DataRecord, Record, releases};
 
 /// Deletes unused copies, and carries out a restore that the record orders.
 ///
@@ -69,7 +69,15 @@ pub(super) fn settle(plan: &Plan, applied: &Applied, new: &mut Record) {
             && !plan.is_running(key)
             && actions.any(|action| action.belongs_to(key) && action.step != Step::Nothing)
     };
+    let DataRecord { stopped, removed, .. } = &new.data;
+    // A migration that went back with the data has to run with the next change, whatever `heal` says.
+    let is_undone = |key: &&ServiceKey| {
+        new.service(key).is_some_and(|past| past.completed)
+            && plan.observation.containers_of(key).next().is_none()
+    };
+    let undone: Vec<ServiceKey> = stopped.union(removed).filter(is_undone).cloned().collect();
     new.data.stopped.retain(is_owed);
+    new.data.stopped.extend(undone);
     new.data.removed.retain(is_owed);
     new.data.advance(CopyStage::Fresh, CopyStage::Kept);
 }

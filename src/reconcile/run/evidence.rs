@@ -26,7 +26,11 @@ pub(super) fn collect_from_failed(
     observation: &Observation,
     applied: &mut Applied,
 ) {
-    let failed = applied.failed().into_keys().collect();
+    let failed: Vec<ServiceKey> = applied.failed().into_keys().collect();
+    // The output of a predecessor does not explain this failure.
+    for key in failed.iter().filter(|key| observation.containers_of(key).next().is_some()) {
+        applied.evidence.retain(|it| ServiceKey::new(&it.project, &it.compose_service) != *key);
+    }
     collect(scope, failed, observation, &mut applied.evidence);
     bound(&mut applied.evidence);
 }

@@ -38,8 +38,28 @@ pub(super) struct Plan {
 pub(super) struct SnapshotProspect {
     /// True if a change of an image needs one. A change that has begun keeps the one that it has.
     pub is_wanted: bool,
+    /// The compose services to which an earlier run has begun to give another image.
+    pub begun: BTreeSet<ServiceKey>,
     /// Its extent, or its obstacle.
     pub survey: OnceCell<Result<Survey, Problem>>,
+}
+
+impl SnapshotProspect {
+    fn new(scope: RunScope<'_>, record: &Record, observation: &Observation) -> Self {
+        let is_open = |key| record.attempt(&key).is_some_and(|attempt| !attempt.ended);
+        let is_wanted = !scope.service.snapshot.data.is_empty()
+            && !scope.is_inner()
+            && record.is_release()
+            && (record.data.snapshot_of(record.release).is_empty()
+                || !new_containers(record, observation).any(|it| is_open(it.key())));
+        // The record of an observation has the goal of an attempt as soon as its container exists.
+        let mut begun = observation.unproven.clone();
+        begun.retain(|key| {
+            let [before, now] = [record, &observation.record].map(|it| it.service(key));
+            before.map(|it| &it.image_id) != now.map(|it| &it.image_id)
+        });
+        SnapshotProspect { is_wanted, begun, survey: OnceCell::new() }
+    }
 }
 
 impl Plan {
@@ -51,13 +71,8 @@ impl Plan {
         record: &Record,
     ) -> Result<Self, Problem> {
         let answered = record.local_url_answered.clone();
-        let is_wanted = !scope.service.snapshot.data.is_empty()
-            && !scope.is_inner()
-            && record.is_release()
-            && (record.data.snapshot_of(record.release).is_empty()
-                || new_containers(record, &observation).next().is_none());
         let mut plan = Plan {
-            snapshot: SnapshotProspect { is_wanted, survey: OnceCell::new() },
+            snapshot: SnapshotProspect::new(scope, record, &observation),
             target,
             observation,
             actions: Vec::new(),

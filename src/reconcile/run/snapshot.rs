@@ -14,16 +14,17 @@ use super::snapshot_need::{due, restarts, survey};
 use super::{ties, todo};
 use crate::decide::plan::{Action, ServiceKey};
 use crate::docker::compose::Launch;
-use crate::docker::engine::Container;
+use crate::docker::engine::{Container, State};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::vacate;
 use crate::reconcile::data::copy::{self, Copying};
 use crate::reconcile::data::delete_unused;
+use crate::reconcile::data::unattended::new_containers;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::{Halt, Resumable};
-use crate::state::{CopyStage, DataCopy};
+use crate::state::{CopyStage, DataCopy, Record};
 
 /// The state of the step.
 #[derive(Default)]
@@ -112,9 +113,11 @@ fn begin(
     if !clients.stop.may_change() {
         return Err(Problem::interrupted());
     }
-    let copies: Vec<DataCopy> =
-        survey.parts.iter().map(|part| copy::plan(part, record.release, scope.now())).collect();
+    let after_failure = new_containers(record, &plan.observation).next().is_some();
+    let copies = survey.parts.iter().map(|part| copy::plan(part, record.release, scope.now()));
+    let copies: Vec<DataCopy> = copies.map(|copy| DataCopy { after_failure, ..copy }).collect();
     let mut begun = record.clone();
+    begun.data.advance(CopyStage::Fresh, CopyStage::Kept);
     begun.data.copies.extend(copies.clone());
     begun.data.stopped.extend(survey.running.iter().map(Container::key));
     record.replace(begun)?;
@@ -125,12 +128,40 @@ fn begin(
     restarts(&mut actions, &survey.running);
     let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
     applied.outset = Outset::observe(clients, &plan.observation, &actions, dependencies)?;
-    applied.stopped.clone_from(&survey.running);
-    let needs = |container: &Container| plan.target.dependencies_of(&container.key()).len();
-    applied.stopped.sort_by_cached_key(|container| Reverse(needs(container)));
+    applied.stopped = dependents_first(plan, survey.running.clone());
     log::info!(target: STEP_LOG, "{}: take a snapshot ({survey})", scope.name());
     vacate::stop(clients, record, &applied.stopped)?;
     Ok(Some((copying, scope.now())))
+}
+
+/// Starts the containers of the release that a snapshot has stopped, in this run or in a killed one,
+/// and that the change has not reached. Without the snapshot they would run.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn start_unreached(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    applied: &Applied,
+) -> Result<(), Problem> {
+    let mut down = Vec::new();
+    for key in record.data.stopped.iter().filter(|key| !applied.verdicts.contains_key(key)) {
+        let Some(past) = record.service(key).filter(|past| !past.completed) else { continue };
+        let own =
+            plan.observation.containers_of(key).filter(|it| past.containers.contains(&it.id.0));
+        down.extend(own.filter(|it| it.state == State::Exited).cloned());
+    }
+    if down.is_empty() {
+        return Ok(());
+    }
+    start_again(scope, plan, &dependents_first(plan, down));
+    plan.observe_again(scope, record)
+}
+
+fn dependents_first(plan: &Plan, mut containers: Vec<Container>) -> Vec<Container> {
+    containers.sort_by_cached_key(|it| Reverse(plan.target.dependencies_of(&it.key()).len()));
+    containers
 }
 
 /// Starts the `stopped` containers, dependencies first. The next run heals any that stay down.

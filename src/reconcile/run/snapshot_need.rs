@@ -27,6 +27,7 @@ fn changes_image(plan: &Plan, action: &Action) -> bool {
     };
     let image = observation.observed.image_of(&key, &declared.image).unwrap_or_default();
     matches!(action.reason, Reason::Image | Reason::Build)
+        || plan.snapshot.begun.contains(&key)
         || observation.record.service(&key).is_none_or(|past| match &image.local_id {
             Some(id) => *id != past.image_id && !image.aliases.contains(&past.image_id),
             None => declared.image != past.image,

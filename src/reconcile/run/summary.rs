@@ -159,7 +159,9 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     for (project, recorded) in &record.projects {
         for (name, service) in &recorded.services {
             let key = ServiceKey::new(project, name);
-            if target.effective().service(&key).is_some_and(|new| new.replicas > service.replicas) {
+            if target.effective().service(&key).is_some_and(|new| new.replicas > service.replicas)
+                || record.data.is_undone(&key, service)
+            {
                 baseline.grown.insert(key.clone());
             }
             baseline.images.insert(key, service.image.clone());

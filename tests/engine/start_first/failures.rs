@@ -131,6 +131,16 @@ fn the_old_container_stays_after_a_migration_and_when_a_neighbour_fails() {
 }
 
 #[test]
+fn a_dead_successor_goes_whatever_heal_says() {
+    let Some(sandbox) = running("") else { return };
+    configure(&sandbox, json!({ "heal": "none" }), &json!({}));
+    let old = lives(&sandbox);
+    push(&sandbox, "bad", "");
+    sandbox.renew(["sync"]).expect(2);
+    assert_eq!(lives(&sandbox), old);
+}
+
+#[test]
 fn with_keep_both_stay_until_a_good_change() {
     let Some(sandbox) = running("") else { return };
     configure(&sandbox, json!({ "on_failure": "keep" }), &json!({}));
