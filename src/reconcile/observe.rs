@@ -234,7 +234,7 @@ fn begun_changes(
             begun.remove(&fact.key());
         }
     }
-    begun.extend(record.data.stopped.union(&record.data.removed).cloned());
+    begun.extend(record.data.stopped.iter().cloned());
     begun
 }
 

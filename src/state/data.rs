@@ -18,8 +18,7 @@ pub struct DataRecord {
     /// The copies, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<DataCopy>,
-    /// The compose services that were stopped for a snapshot, and the one-shots that a restore has
-    /// undone, until they run again.
+    /// The compose services that renew has taken down for a snapshot or a restore, until they run again.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub stopped: BTreeSet<ServiceKey>,
     /// The compose services whose containers are removed for a restore, until they run again.
@@ -91,12 +90,19 @@ impl DataRecord {
     }
 
     /// Orders a restore of the copies at these `paths`, for which the containers of `removed` go.
-    pub(crate) fn restore(&mut self, paths: &BTreeSet<PathBuf>, removed: &BTreeSet<ServiceKey>) {
+    /// Those that were `resting` are left to `heal` afterwards.
+    pub(crate) fn restore(
+        &mut self,
+        paths: &BTreeSet<PathBuf>,
+        removed: &BTreeSet<ServiceKey>,
+        resting: &BTreeSet<ServiceKey>,
+    ) {
         self.advance(CopyStage::Fresh, CopyStage::Kept);
         for copy in self.copies.iter_mut().filter(|copy| paths.contains(&copy.path)) {
             copy.stage = CopyStage::Restoring;
         }
         self.removed.extend(removed.iter().cloned());
+        self.stopped.extend(removed - resting);
     }
 
     /// Gives up the snapshots whose release is not among the `kept`. Of several for one release and

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, ContainerMount, Engine};
+use crate::docker::engine::{Container, ContainerMount, Engine, State};
 use crate::problem::Problem;
+use crate::state::Record;
 use crate::sys::fs::real;
 
 /// The containers that mount some data.
@@ -59,6 +60,16 @@ impl Users {
     /// The compose services of the own containers.
     pub fn keys(&self) -> BTreeSet<ServiceKey> {
         self.own.iter().map(Container::key).collect()
+    }
+
+    /// Those of them that have only stopped containers of the release in a `record`.
+    pub fn resting(&self, record: &Record) -> BTreeSet<ServiceKey> {
+        let rests = |container: &Container| {
+            let past = record.service(&container.key()).filter(|past| !past.completed);
+            container.state == State::Exited
+                && past.is_some_and(|past| past.containers.contains(&container.id.0))
+        };
+        &self.keys() - &self.own.iter().filter(|it| !rests(it)).map(Container::key).collect()
     }
 }
 

@@ -1,7 +1,6 @@
 //! The operator's commands on data: `rollback --with-data`, which only writes the state, and
 //! `discard`, which deletes what a restore has set aside.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
@@ -41,19 +40,21 @@ pub(crate) fn rollback_with_data(
         );
         return Err(Problem::setup(Cause::NoSnapshot, message, resolution));
     }
-    let removed = to_remove(clients, service, (&before, &record), &copies)?;
-    record.data.restore(&copies.iter().map(|copy| copy.path.clone()).collect(), &removed);
+    let users = to_remove(clients, service, (&before, &record), &copies)?;
+    let (paths, resting) =
+        (copies.iter().map(|copy| copy.path.clone()).collect(), users.resting(&record));
+    record.data.restore(&paths, &users.keys(), &resting);
     state.store(&lock, &record)?;
     Ok((release, copies))
 }
 
-/// The compose services that mount the data, and those with a container of a later version.
+/// The containers that mount the data, and those of a later version.
 fn to_remove(
     clients: &Clients<'_>,
     service: &Service,
     (before, after): (&Record, &Record),
     copies: &[DataCopy],
-) -> Result<BTreeSet<ServiceKey>, Problem> {
+) -> Result<Users, Problem> {
     let engine = clients.engine()?;
     let is_own = |key: &ServiceKey| {
         before.service(key).or(after.service(key)).is_some() || before.attempt(key).is_some()
@@ -75,13 +76,12 @@ fn to_remove(
         Problem::setup(Cause::RestoreFailed, format!("the data cannot go back: {why}"), resolution)
     };
     check_users(service, &users).map_err(refuse)?;
-    let keys = users.keys();
-    match keys.iter().find(|key| after.service(key).is_some_and(|past| !past.is_known())) {
+    match users.keys().iter().find(|key| after.service(key).is_some_and(|past| !past.is_known())) {
         Some(key) => Err(refuse((
             format!("it is unknown how {} was made", key.service),
             "restore the folder by hand",
         ))),
-        None => Ok(keys),
+        None => Ok(users),
     }
 }
 

@@ -22,6 +22,8 @@ pub(super) struct DataBack {
     pub with: BTreeSet<ServiceKey>,
     /// The compose services whose containers must be gone meanwhile.
     pub removed: BTreeSet<ServiceKey>,
+    /// Those of them that did not run.
+    pub resting: BTreeSet<ServiceKey>,
 }
 
 /// Finds the snapshots of this change whose data a `failed` compose service mounts, or is tied to.
@@ -55,6 +57,7 @@ pub(super) fn find(
             return Ok(None);
         }
         back.copies.insert(copy.path.clone());
+        back.resting.extend(users.resting(record));
         back.with.extend(&tied & changed);
         // A one-shot that has completed does not start by itself, and must not run twice.
         back.removed.extend(keys.into_iter().filter(|key| !observation.is_completed(key)));

@@ -78,8 +78,8 @@ pub(super) fn quarantine(
     }
     record.attempts.retain(|_, services| !services.is_empty());
     record.went_back = true;
-    let DataBack { copies, removed, .. } = data;
-    record.data.restore(copies, removed);
+    let DataBack { copies, removed, resting, .. } = data;
+    record.data.restore(copies, removed, resting);
 
     let name = scope.name();
     let mut summary = format!("{} failed", names(culprits.keys()));
