@@ -23,9 +23,9 @@ pub(super) const COMMAND: Command = Command {
 
 const HELP: &str = "Usage: renew [--config PATH] discard NAME [--json]
 
-When data goes back to its snapshot, the data that it replaces is set aside, with
-all that was written since. This deletes all such data of service NAME, for good.
-`renew status` lists it. The data in use and the snapshots stay.
+When data goes back to its snapshot, the data that it replaces is set aside,
+with all that was written since. This deletes all such data of service NAME, for
+good. `renew status` lists it. The data in use and the snapshots stay.
 
 {options}
 

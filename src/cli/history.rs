@@ -175,6 +175,7 @@ fn table(services: &[ServicePart], screen: Screen) -> String {
 fn details(entry: &HistoryEntry) -> Vec<String> {
     let mut lines: Vec<String> = entry.all_causes().iter().map(|cause| truncate(cause)).collect();
     lines.extend(entry.actions.iter().map(action));
+    lines.extend(entry.set_aside.iter().map(|line| truncate(line)));
     lines.extend(entry.error.as_ref().map(|error| truncate(&error.message)));
     if entry.times > 1 {
         lines.push(format!("{} times, last {}", entry.times, minute(entry.last_at)));
@@ -206,7 +207,12 @@ fn truncate(message: &str) -> String {
 /// Summarizes the action on one compose service.
 fn action(done: &PastAction) -> String {
     let why = images(done).unwrap_or_else(|| done.reason.to_string());
-    one_line(&format!("{} {}: {why}", done.action, done.compose_service))
+    let order = match (&done.stopped_first, done.down_ms) {
+        (Some(_), _) => ", stopped first",
+        (None, Some(0)) => ", started first",
+        (None, _) => "",
+    };
+    one_line(&format!("{} {}: {why}{order}", done.action, done.compose_service))
 }
 
 /// Describes the change of image, if there was one.

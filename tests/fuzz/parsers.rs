@@ -95,7 +95,12 @@ const OTHERS: &[(&str, &[&str])] = &[
     ),
     (
         "reads what whoever runs it says",
-        &["cli/args.rs", "config/value/lease.rs", "config/value/privilege.rs"],
+        &[
+            "cli/args.rs",
+            "config/snapshot.rs",
+            "config/value/lease.rs",
+            "config/value/privilege.rs",
+        ],
     ),
     ("splits a list of paths, and only hashes their metadata", &["git/fingerprint.rs"]),
     ("takes the target of a link as it is", &["git/write_out.rs"]),
@@ -128,6 +133,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "push/host/keys.rs",
             "push/sender/fleet.rs",
             "sys/dns.rs",
+            "sys/folders.rs",
             "sys/processes.rs",
             "sys/zone.rs",
         ],

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 
 use super::scope::RunScope;
 use super::target::Target;
-use crate::decide::plan::{Action, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one};
+use crate::decide::plan::{
+    Action, BACK, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
+};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::data::survey::Survey;
@@ -93,6 +95,13 @@ impl Plan {
     pub fn decide(&self, scope: RunScope<'_>) -> Result<Vec<Action>, Problem> {
         let Plan { target, observation, .. } = self;
         let mut actions = target.actions(observation);
+        for action in actions.iter_mut().filter(|it| it.makes() && it.reason == Reason::Missing) {
+            if observation.record.data.removed.contains(&action.key())
+                && target.restores(&action.key())
+            {
+                action.detail = format!("{BACK}, on the restored data");
+            }
+        }
         if scope.is_rollback {
             // A rollback does not wait for the images of other compose services.
             for action in &mut actions {

@@ -106,7 +106,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
-    overlap::choose(scope, &plan, (&plan.actions, &checks.turns), &mut report)?;
+    add_course(scope, &plan, &checks, &mut report)?;
     add_notes(scope, &plan, &checks, &mut report);
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
@@ -115,6 +115,24 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         skipped_updates::mark(scope, &plan, &mut report);
     }
     Ok((report, plan.target.effective_stacks().list.clone()))
+}
+
+/// Adds notes on overlaps and snapshots. They stand below one table, so they name one of several services.
+fn add_course(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    checks: &Checks,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let first = report.notes.len();
+    overlap::choose(scope, plan, (&plan.actions, &checks.turns), report)?;
+    report.notes.extend(snapshot_need::notes(scope, plan));
+    if scope.cx.config.services.len() > 1 {
+        report.notes[first..]
+            .iter_mut()
+            .for_each(|note| *note = format!("{}: {note}", scope.name()));
+    }
+    Ok(())
 }
 
 /// Adds notes on exposing mounts, inactive profiles, shared paths and local work.
@@ -133,7 +151,6 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks, report: &mut Ser
             "{name} runs and is not active: none of its profiles is on; it is left alone"
         ));
     }
-    notes.extend(snapshot_need::notes(scope, plan));
     notes.extend(overlap::ignored_orders(plan));
     notes.extend(left_out_of_builds(scope, plan));
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));
