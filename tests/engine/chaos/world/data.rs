@@ -15,6 +15,7 @@ use super::rest::walk;
 use super::{Push, World, image};
 use crate::support::text;
 
+/// `web` has no restart policy, so after an exit with 0 it would pass for a one-shot that has completed.
 const APP: &str = "\
 services:
   db:
@@ -27,7 +28,7 @@ services:
     image: IMAGES/web:TAG
     network_mode: none
     environment: {TOKEN: \"${TOKEN}\", RELEASE: \"TURN\"}
-    command: [sh, -c, \"trap 'exit 0' TERM; : >/vol/release-TURN; : >/data/release-TURN; THEN\"]
+    command: [sh, -c, \"trap 'exit 143' TERM; : >/vol/release-TURN; : >/data/release-TURN; THEN\"]
     volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\", \"vol:/vol\", \"./data:/data\"]
 volumes: {vol: {}}
 ";
