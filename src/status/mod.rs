@@ -1,8 +1,8 @@
 //! The status document that `renew status --json` prints and the control socket serves. It is built
 //! from stored state and the free space: no request, no lock, no write.
 
-pub mod data;
-mod leases;
+mod data;
+pub mod leases;
 mod left_down;
 mod live;
 pub mod metrics;
