@@ -133,7 +133,10 @@ impl World {
     fn no_process_is_left(&self) -> Result<(), String> {
         let root = self.sandbox.root().display().to_string();
         let entries = fs::read_dir("/proc").expect("processes").flatten();
-        for proc in entries.map(|entry| entry.path()) {
+        // A private engine has its own pids. There `runc init` names the sandbox for each health check.
+        let pids_of = |proc: &Path| fs::read_link(proc.join("ns/pid")).ok();
+        let ours = pids_of(Path::new("/proc/self"));
+        for proc in entries.map(|entry| entry.path()).filter(|proc| pids_of(proc) == ours) {
             let read = |name: &str| fs::read(proc.join(name)).unwrap_or_default();
             let line = String::from_utf8_lossy(&read("cmdline")).replace('\0', " ");
             let of_the_harness = ["reaper", "registry", &format!("{root}/engine")];
