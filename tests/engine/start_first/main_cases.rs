@@ -15,6 +15,7 @@ fn a_named_container_serves_until_its_successor_is_good() {
     assert_eq!(label(&web, "com.docker.compose.container-number"), Some("1"));
     assert!(sandbox.version("web").starts_with("web:2 "));
     sandbox.assert_up_and_sync_change_nothing();
+    sandbox.renew(["history", "app"]).shows(&["started first"]);
 
     let before = lives(&sandbox);
     push(&sandbox, "bad", named);

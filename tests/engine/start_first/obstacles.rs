@@ -14,6 +14,7 @@ fn assert_stops_first(sandbox: &Sandbox, why: &str) {
     let history = sandbox.renew(["history", "app", "--json"]).expect(0).stdout;
     assert!(history.contains(&format!("\"stopped_first\": \"{why}")), "{history}");
     sandbox.renew(["why", "app"]).shows(&["stopped first:"]);
+    sandbox.renew(["history", "app"]).shows(&["stopped first"]);
 }
 
 #[test]
