@@ -91,8 +91,13 @@ impl Git<'_> {
     /// # Errors
     /// When git cannot read it.
     pub fn content(&self, entry: TreeEntry<'_>) -> Result<Vec<u8>, Problem> {
+        self.content_of(entry.oid)
+    }
+
+    /// The content of the object with this id.
+    pub(crate) fn content_of(&self, oid: &str) -> Result<Vec<u8>, Problem> {
         let mut whole = Vec::new();
-        self.read_objects([entry.oid].into_iter(), |_, content| whole = content.to_vec())?;
+        self.read_objects([oid].into_iter(), |_, content| whole = content.to_vec())?;
         Ok(whole)
     }
 

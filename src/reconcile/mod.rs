@@ -50,6 +50,7 @@ mod wait;
 pub(crate) use clients::Asker;
 pub use clients::process_cache::ProcessCache;
 pub use clients::{Clients, DockerPlace, EngineAddress, Urgency};
+pub(crate) use data::places::unmounted_entries;
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
 pub(crate) use model::overlap::StopsFirst;

@@ -10,6 +10,7 @@ pub mod recorded;
 pub mod renamed_projects;
 pub mod secrets;
 pub mod upgrade;
+pub mod working_tree;
 
 mod folders;
 mod leaving;

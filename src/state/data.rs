@@ -131,9 +131,7 @@ impl DataCopy {
 
     /// Returns true if its folder no longer exists, as after `docker volume rm`.
     pub(crate) fn is_gone(&self) -> bool {
-        self.path
-            .symlink_metadata()
-            .is_err_and(|cause| cause.kind() == std::io::ErrorKind::NotFound)
+        folders::is_missing(&self.path)
     }
 
     /// Returns true if the snapshot lies in its own folder, and there is data to exchange it with.

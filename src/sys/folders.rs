@@ -52,6 +52,11 @@ fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
+/// Returns true if nothing has this path. One that this user cannot look up may exist.
+pub(crate) fn is_missing(folder: &Path) -> bool {
+    matches!(if_there(folder.symlink_metadata()), Ok(None))
+}
+
 /// The inode of a folder; `None` for anything else, and for one that is reached through a link.
 pub(crate) fn inode(folder: &Path) -> Option<u64> {
     let meta = folder.symlink_metadata().ok().filter(fs::Metadata::is_dir)?;

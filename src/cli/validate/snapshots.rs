@@ -1,10 +1,15 @@
-//! Finds the settings that clash with `snapshot`.
+//! Finds the settings that clash with `snapshot`, and entries that name nothing. Runs compose on the
+//! files in the working tree, and only for services that have that field.
 
 use std::path::Path;
 
+use crate::cli::clients::clients;
 use crate::config::value::ValueError;
-use crate::config::{Diagnostic, Loaded, PlaceKind};
-use crate::problem::Cause;
+use crate::config::{Config, Diagnostic, Loaded, PlaceKind, Service};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::unmounted_entries;
+use crate::sys::clock::SystemClock;
+use crate::sys::stop::Stop;
 
 /// Returns the errors and the warnings about snapshots. The file loads all the same, since a run
 /// blocks only the changes concerned.
@@ -13,7 +18,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> (Vec<Diagnostic>, Vec<Diagnostic>)
     for place in loaded.places.iter().filter(|place| place.subject == PlaceKind::Snapshot) {
         let service = loaded.config.services.get(place.service);
         let Some(service) = service.filter(|it| !it.snapshot.data.is_empty()) else { continue };
-        let about = |message, hint, cause| {
+        let about = |message: &str, hint: &str, cause| {
             Diagnostic::of_place(file, place, ValueError::new(message, hint))
                 .about(service.name.as_str())
                 .because(cause)
@@ -30,6 +35,19 @@ pub fn check(loaded: &Loaded, file: &Path) -> (Vec<Diagnostic>, Vec<Diagnostic>)
             let hint = "one member of a replicated database must not go back in time; name only data that is this host's alone";
             warnings.push(about("the service has peers", hint, &Cause::SnapshotWithPeers));
         }
+        for problem in unmounted(&loaded.config, service) {
+            warnings.push(about(&problem.message, &problem.resolution, &Cause::SnapshotImpossible));
+        }
     }
     (errors, warnings)
+}
+
+/// Passes over a stack that does not resolve here or lacks some variables, since `renew plan` tells.
+fn unmounted(config: &Config, service: &Service) -> Vec<Problem> {
+    if !service.env_command.is_empty() || !service.decrypt_command.is_empty() {
+        return Vec::new();
+    }
+    let clock = SystemClock::default();
+    unmounted_entries(&clients(&clock, config, Stop::default()), config, service)
+        .unwrap_or_default()
 }

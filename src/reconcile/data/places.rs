@@ -1,15 +1,21 @@
 //! Finds the volumes and folders that `snapshot` names, among the mounts of a service. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::impossible;
+use crate::config::{Config, Service};
 use crate::decide::plan::{MountSource, ServiceKey};
+use crate::git::Git;
 use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::Model;
 use crate::reconcile::model::data::Data;
 use crate::reconcile::stack::Stack;
+use crate::reconcile::stack::working_tree::{TreeStack, in_working_tree};
 use crate::sys::fs::text_or_empty;
 use crate::sys::path::{is_yaml, normal};
+use crate::text::suggest::nearest;
 
 /// The most of a compose file that is searched.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -17,82 +23,136 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 /// Data with the compose services that declare it. A path is as compose has it, with its links.
 pub type Places = BTreeMap<Data, BTreeSet<ServiceKey>>;
 
-/// Resolves the `entries` of `snapshot`.
+/// Resolves the `entries` of `snapshot` in the stacks of a commit, which may not be checked out yet.
 ///
 /// # Errors
 /// Fails for an entry that no compose service mounts.
-pub fn find(entries: &[String], stacks: &[Stack], top: &Path) -> Result<Places, Problem> {
-    let mut places = Places::new();
+pub fn find(entries: &[String], stacks: &[Stack], git: &Git<'_>) -> Result<Places, Problem> {
+    // A file that a filter decrypts is text only in the working tree.
+    let text = |(file, oid): (&String, &String)| {
+        let committed = git.content_of(oid).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        committed.unwrap_or_else(|| text_or_empty(&git.top().join(file), FILE_BYTES_MAX))
+    };
+    let stacks = stacks.iter().map(|stack| {
+        let files = stack.resolved.tracked.iter().filter(|(file, _)| is_yaml(file));
+        Searched {
+            model: stack.model(),
+            folder: stack.folder(git.top()),
+            texts: Box::new(move || files.clone().map(text).collect()),
+        }
+    });
+    let (stacks, mut places) = (Vec::from_iter(stacks), Places::new());
     for entry in entries {
-        let mut found: Vec<_> =
-            stacks.iter().flat_map(|stack| by_name(entry, stack, top)).collect();
-        if found.is_empty() && entry.starts_with(['.', '~', '$']) {
-            found.extend(stacks.iter().flat_map(|stack| by_text(entry, stack, top)));
-        }
-        if found.is_empty() {
-            return Err(impossible(
-                format!("no compose service mounts {entry}"),
-                "in snapshot, name a volume by its key and a folder by its source, like \"./data\"; \
-                 a folder's absolute path works too",
-            ));
-        }
-        for (data, key) in found {
+        for (data, key) in resolve(entry, &stacks)? {
             places.entry(data).or_default().insert(key);
         }
     }
     Ok(places)
 }
 
-fn by_name(entry: &str, stack: &Stack, top: &Path) -> Vec<(Data, ServiceKey)> {
-    let (volume, path) =
-        (stack.model().real_name("volumes", entry), normal(&stack.folder(top).join(entry)));
-    mounts(stack, |_, source| match source {
-        MountSource::Volume(name) => [&*volume, entry].contains(&name.as_str()),
-        MountSource::Bind(source) => normal(Path::new(source)) == path,
-        _ => false,
-    })
-}
-
-/// The model has neither variables nor the folders of included files. So such a source is looked up
-/// in the text, where it stands before its target. Nothing is found if that is ambiguous.
-fn by_text(entry: &str, stack: &Stack, top: &Path) -> Vec<(Data, ServiceKey)> {
-    let files = stack.resolved.tracked.keys().filter(|file| is_yaml(file));
-    let texts: Vec<String> =
-        files.map(|file| text_or_empty(&top.join(file), FILE_BYTES_MAX)).collect();
-    let words = texts
-        .iter()
-        .flat_map(|text| text.split(|c: char| c.is_whitespace() || "'\",[]".contains(c)));
-    let targets: BTreeSet<&Path> = words
-        .filter_map(|word| word.strip_prefix(entry)?.trim_start_matches('/').strip_prefix(':'))
-        .filter_map(|rest| rest.split(':').next().map(Path::new))
-        .collect();
-    let mut found = mounts(stack, |target, source| {
-        matches!(source, MountSource::Bind(_) | MountSource::Volume(_))
-            && targets.contains(Path::new(target))
+/// Lists the entries of `snapshot` that nothing mounts in the working tree, for `renew validate`.
+///
+/// # Errors
+/// Fails if compose is missing or cannot resolve a stack.
+pub(crate) fn unmounted_entries(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<Vec<Problem>, Problem> {
+    let resolved = in_working_tree(clients, config, service)?;
+    let stacks = resolved.iter().map(|TreeStack { model, folder, files, .. }| {
+        let files = files.iter().filter(|file| is_yaml(file));
+        let texts = move || files.clone().map(|file| text_or_empty(file, FILE_BYTES_MAX)).collect();
+        Searched { model: Model::new(model), folder: folder.clone(), texts: Box::new(texts) }
     });
-    if found.iter().any(|(data, _)| *data != found[0].0) {
-        found.clear();
-    }
-    found
+    let stacks = Vec::from_iter(stacks);
+    Ok(service.snapshot.data.iter().filter_map(|entry| resolve(entry, &stacks).err()).collect())
 }
 
-/// Selects mounts of a stack by their target and source.
-fn mounts(
-    stack: &Stack,
-    is_wanted: impl Fn(&str, &MountSource) -> bool,
-) -> Vec<(Data, ServiceKey)> {
-    let mut found = Vec::new();
-    for (name, declared) in stack.model().services() {
-        for (target, source) in stack.model().mounts(declared).declared {
-            let data = match &source {
-                MountSource::Volume(volume) => Data::Volume(volume.clone()),
-                MountSource::Bind(path) => Data::Path(normal(Path::new(path))),
-                _ => continue,
-            };
-            found.extend(
-                is_wanted(&target, &source).then(|| (data, ServiceKey::new(stack.project(), name))),
-            );
-        }
+fn resolve(entry: &str, stacks: &[Searched<'_>]) -> Result<Vec<(Data, ServiceKey)>, Problem> {
+    let mut found: Vec<_> = stacks.iter().flat_map(|stack| stack.by_name(entry)).collect();
+    if found.is_empty() && entry.starts_with(['.', '~', '$']) {
+        found.extend(stacks.iter().flat_map(|stack| stack.by_text(entry)));
     }
-    found
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    let known: Vec<String> = stacks.iter().flat_map(Searched::entries).collect();
+    let resolution = match nearest(entry, known.iter().map(String::as_str)) {
+        Some(near) => format!("in snapshot, did you mean {near:?}?"),
+        None => {
+            "in snapshot, name a volume by its key and a folder by its source, like \"./data\"; \
+                 a folder's absolute path works too"
+                .to_owned()
+        }
+    };
+    Err(impossible(format!("no compose service mounts {entry}"), resolution))
+}
+
+/// A stack in which entries are looked up.
+struct Searched<'a> {
+    model: Model<'a>,
+    /// Its project directory.
+    folder: PathBuf,
+    /// Reads its compose files, with the included ones.
+    texts: Box<dyn Fn() -> Vec<String> + 'a>,
+}
+
+impl Searched<'_> {
+    fn by_name(&self, entry: &str) -> Vec<(Data, ServiceKey)> {
+        let volume = self.model.real_name("volumes", entry);
+        self.mounts(|_, data| match data {
+            Data::Volume(name) => [&*volume, entry].contains(&name.as_str()),
+            Data::Path(path) => *path == normal(&self.folder.join(entry)),
+        })
+    }
+
+    /// The model has neither variables nor the folders of included files. So such a source is looked up
+    /// in the text, where it stands before its target. Nothing is found if that is ambiguous.
+    fn by_text(&self, entry: &str) -> Vec<(Data, ServiceKey)> {
+        let texts = (self.texts)();
+        let words = texts
+            .iter()
+            .flat_map(|text| text.split(|c: char| c.is_whitespace() || "'\",[]".contains(c)));
+        let targets: BTreeSet<&Path> = words
+            .filter_map(|word| word.strip_prefix(entry)?.trim_start_matches('/').strip_prefix(':'))
+            .filter_map(|rest| rest.split(':').next().map(Path::new))
+            .collect();
+        let mut found = self.mounts(|target, _| targets.contains(Path::new(target)));
+        if found.iter().any(|(data, _)| *data != found[0].0) {
+            found.clear();
+        }
+        found
+    }
+
+    /// An entry for each volume and folder that is mounted.
+    fn entries(&self) -> Vec<String> {
+        let prefix = format!("{}_", self.model.project());
+        let entry = |(data, _)| match data {
+            Data::Volume(name) => name.strip_prefix(&prefix).unwrap_or(&name).to_owned(),
+            Data::Path(path) => {
+                let inside = path.strip_prefix(&self.folder).map(|it| Path::new(".").join(it));
+                inside.unwrap_or(path).display().to_string()
+            }
+        };
+        self.mounts(|_, _| true).into_iter().map(entry).collect()
+    }
+
+    /// Selects mounts by their target and source.
+    fn mounts(&self, is_wanted: impl Fn(&str, &Data) -> bool) -> Vec<(Data, ServiceKey)> {
+        let mut found = Vec::new();
+        for (name, declared) in self.model.services() {
+            for (target, source) in self.model.mounts(declared).declared {
+                let data = match source {
+                    MountSource::Volume(volume) => Data::Volume(volume),
+                    MountSource::Bind(path) => Data::Path(normal(Path::new(&path))),
+                    _ => continue,
+                };
+                if is_wanted(&target, &data) {
+                    found.push((data, ServiceKey::new(self.model.project(), name)));
+                }
+            }
+        }
+        found
+    }
 }

@@ -76,7 +76,7 @@ impl Surveyor<'_> {
         }
         let mut parts = Vec::new();
         for (data, declaring) in
-            places::find(&self.service.snapshot.data, &self.stacks.list, self.cx.git.top())?
+            places::find(&self.service.snapshot.data, &self.stacks.list, self.cx.git)?
         {
             if let Some(denied) = not_allowed(self.desired, declaring.into_iter()) {
                 return Err(impossible(&denied.message, denied.resolution.clone()));

@@ -107,7 +107,8 @@ pub(super) fn notes(scope: RunScope<'_>, plan: &Plan) -> Vec<String> {
         restoring.map(|copy| format!("{} goes back to its snapshot first", copy.of)).collect();
     if due(plan, &plan.actions).is_empty() {
         let unknown =
-            places::find(&scope.service.snapshot.data, &plan.target.stacks.list, scope.top()).err();
+            places::find(&scope.service.snapshot.data, &plan.target.stacks.list, scope.cx.git)
+                .err();
         notes.extend(unknown.map(|problem| problem.to_string()));
     } else if let Some(survey) = survey(scope, plan).ok().filter(|survey| !survey.parts.is_empty())
     {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::containment::requests::in_working_tree;
+use super::working_tree::in_working_tree;
 use crate::config::value::choice::UpdateOrder;
 use crate::config::{Config, Service};
 use crate::decide::plan::Lifetime;
@@ -22,8 +22,8 @@ pub(crate) fn obstacles_to_overlap(
     service: &Service,
 ) -> Result<BTreeMap<String, StopsFirst>, Problem> {
     let mut found = BTreeMap::new();
-    for (model, _) in in_working_tree(clients, config, service)? {
-        let model = Model::new(&model);
+    for stack in in_working_tree(clients, config, service)? {
+        let model = Model::new(&stack.model);
         for (name, declared) in model.services() {
             let policy = service.for_compose_service(name);
             if policy.update_order == UpdateOrder::StartFirst

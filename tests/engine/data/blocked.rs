@@ -3,7 +3,8 @@
 use serde_json::json;
 
 use super::store::{
-    READER, assert_runs_on, configure, copies_on_disk, lives, published, push, running, stack, sync,
+    READER, assert_runs_on, configure, copies_on_disk, lives, names, published, push, running,
+    stack, sync,
 };
 use crate::operator::doctor::shell;
 use crate::support::{Sandbox, text};
@@ -90,6 +91,41 @@ fn data_that_cannot_be_swapped_blocks_the_change() {
     shell(&sandbox, "mkdir away; mv SANDBOX/files/part away; ln -s $PWD/away/part SANDBOX/files");
     assert_blocked(&sandbox, "snapshot_impossible", "link");
     assert!(!sandbox.root().join("away/.renew-data").exists());
+}
+
+#[test]
+fn an_entry_that_nothing_mounts_is_named_with_the_nearest_one_before_any_change() {
+    let Some(sandbox) = running("") else { return };
+    let warnings =
+        || sandbox.renew(["validate", "--json"]).expect(0).json()["warnings"].to_string();
+    assert!(!warnings().contains("snapshot"), "{}", warnings());
+    for (entry, advice) in [("dbdta", "dbdata"), ("./fiels", "./files"), ("x", "by its key")] {
+        configure(&sandbox, &json!({ "snapshot": ["dbdata", entry] }));
+        for said in [warnings(), sandbox.renew(["plan", "--json"]).expect(0).json().to_string()] {
+            assert!(said.contains(&format!("mounts {entry}")) && said.contains(advice), "{said}");
+        }
+    }
+}
+
+#[test]
+fn a_source_with_a_variable_is_found_also_if_the_change_moves_its_target() {
+    let Some(sandbox) = published() else { return };
+    configure(&sandbox, &json!({ "snapshot": ["${STORE}/more"] }));
+    let with_target = |tag, target| {
+        stack(tag, "").replace("./files:", &format!("'${{STORE}}/more:{target}', ./files:"))
+    };
+    sandbox
+        .commit(&[("compose.yaml", &with_target("1", "/old")), (".env", "STORE=.")], "Version 1");
+    sync(&sandbox, 0, "changed");
+    let validated = sandbox.renew(["validate", "--json"]).expect(0).json();
+    assert!(!validated["warnings"].to_string().contains("snapshot"), "{validated}");
+
+    sandbox.commit(&[("compose.yaml", &with_target("2", "/new"))], "Version 2");
+    sandbox.renew(["sync", "--json"]).expect(3).shows(&["mount_moved"]);
+    sandbox.renew(["accept", "app"]).expect(0);
+    sync(&sandbox, 0, "changed");
+    let copies = names(&sandbox.host.join(".renew-data"));
+    assert!(copies.starts_with(".gitignore more."), "{copies}");
 }
 
 #[test]

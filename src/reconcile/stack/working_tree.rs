@@ -1,0 +1,85 @@
+//! Resolves stacks as the working tree has them, for `renew validate`. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::config::{Config, Service, tree_top};
+use crate::git::{Tracked, tracked};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::Model;
+use crate::reconcile::resolve::inputs::survey::{Authors, NamedFiles, Reached, Survey};
+use crate::reconcile::resolve::spec::{DEADLINE, scope_in_tree};
+use crate::reconcile::source::open::open;
+use crate::sys;
+use crate::sys::fs::real;
+
+/// The resolution for a stack that may need its encrypted files to resolve.
+const NOT_DECRYPTED: &str = "`renew validate` decrypts nothing; `renew plan` shows what is refused";
+
+/// A stack of the working tree.
+pub struct TreeStack {
+    /// The model that compose resolves it to.
+    pub model: Value,
+    /// Its project directory.
+    pub folder: PathBuf,
+    /// The files that compose may open for it.
+    pub files: BTreeSet<PathBuf>,
+    /// The files that it reaches outside git.
+    pub reached: Reached,
+}
+
+/// Resolves the stacks of a service in the working tree.
+///
+/// # Errors
+/// Fails if compose is missing or cannot resolve a stack.
+pub fn in_working_tree(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<Vec<TreeStack>, Problem> {
+    let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
+    let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
+    let repository = open(clients, config, service.timeouts.git);
+    let tracked = repository.and_then(|repository| tracked::list(&repository)).ok();
+    let authors = if service.contained.is_some() { Authors::Contained } else { Authors::Trusted };
+    let mut stacks = Vec::new();
+    for files in &service.stacks {
+        let given = service.env_file.clone().filter(|file| file.is_file());
+        let scope = scope_in_tree(service, files, &here, given);
+        let mut survey =
+            Survey { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
+        let files = survey.checked_files(authors)?;
+        let (text, _) = compose.config(&survey.scope, DEADLINE).map_err(|problem| match service
+            .decrypt_command
+            .is_empty()
+        {
+            true => problem,
+            false => problem.with_resolution(NOT_DECRYPTED.to_owned()),
+        })?;
+        let model: Value = serde_json::from_slice(&text).unwrap_or_default();
+        survey.scope.project = Some(Model::new(&model).project().to_owned());
+        let reached = with_untracked(survey.reached()?, &top, tracked.as_ref());
+        stacks.push(TreeStack { model, folder: survey.scope.directory, files, reached });
+    }
+    Ok(stacks)
+}
+
+/// Adds the untracked inputs in the working tree `top` to the paths outside it, as a survey of an
+/// export does. A missing one counts only in an untracked folder.
+fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> Reached {
+    let NamedFiles { outside: mut reached, files } = named;
+    let Some(tracked) = tracked else { return reached };
+    for (file, users) in files {
+        let Ok(inside) = file.strip_prefix(top) else { continue };
+        let decisive = if file.exists() { Some(inside) } else { inside.parent() };
+        if decisive.is_some_and(|path| path != Path::new("") && !tracked.has(path)) {
+            for user in users {
+                reached.entry(user).or_default().insert(file.to_string_lossy().into_owned());
+            }
+        }
+    }
+    reached
+}
