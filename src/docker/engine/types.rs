@@ -57,7 +57,7 @@ pub struct Info {
 
 impl Info {
     /// Returns true if the engine uses the containerd image store.
-    pub fn containerd_store(&self) -> bool {
+    pub(crate) fn containerd_store(&self) -> bool {
         self.store != ImageStore::Classic
     }
 }
