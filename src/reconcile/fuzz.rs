@@ -9,6 +9,7 @@ use crate::decide::waves::waves;
 use crate::docker::dotenv::assignments;
 use crate::fuzz::{Parser, seen, text};
 use crate::git::is_plain;
+use crate::reconcile::data::places::targets_of;
 use crate::reconcile::model::addresses::fixes_an_address;
 use crate::reconcile::model::ports::published;
 use crate::reconcile::model::private_paths::refuse_private;
@@ -49,6 +50,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "reconcile/resolve/unset_variables.rs",
             "reconcile/resolve/export/selection.rs",
             "reconcile/resolve/export/needed.rs",
+            "reconcile/data/places.rs",
         ],
         words: &[
             "env_file: ",
@@ -58,6 +60,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "${A:+",
             "A=",
             "$A,",
+            "$A/:/data:ro",
             "The \"A\" variable",
         ],
         pace_us: 15,
@@ -119,7 +122,8 @@ fn compose_file(input: &[u8]) -> Option<u64> {
     let redirected = needed::replace_path(&text, "/etc/", "/copy/etc/");
     assert_eq!(needed::replace_path(&redirected, "/etc/", "/copy/etc/"), redirected);
     let shows_all = profiles::shows_all(input);
-    if files.is_empty() { None } else { seen(&(files, meant, unset, shows_all)) }
+    let targets: Vec<&Path> = targets_of("$A", &text).collect();
+    if files.is_empty() { None } else { seen(&(files, meant, unset, shows_all, targets)) }
 }
 
 /// Reads lines of `PATH -> TARGET`. Checks that a path reported as inside the tree is inside and

@@ -76,7 +76,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "init/running.rs",
             "reconcile/handover/partners.rs",
             "reconcile/observe/local_image.rs",
-            "reconcile/stack/containment/requests.rs",
+            "reconcile/stack/working_tree.rs",
             "reconcile/resolve/export.rs",
             "reconcile/resolve/inputs/survey.rs",
             "reconcile/resolve/inputs/survey/texts.rs",

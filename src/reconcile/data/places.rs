@@ -111,13 +111,7 @@ impl Searched<'_> {
     /// in the text, where it stands before its target. Nothing is found if that is ambiguous.
     fn by_text(&self, entry: &str) -> Vec<(Data, ServiceKey)> {
         let texts = (self.texts)();
-        let words = texts
-            .iter()
-            .flat_map(|text| text.split(|c: char| c.is_whitespace() || "'\",[]".contains(c)));
-        let targets: BTreeSet<&Path> = words
-            .filter_map(|word| word.strip_prefix(entry)?.trim_start_matches('/').strip_prefix(':'))
-            .filter_map(|rest| rest.split(':').next().map(Path::new))
-            .collect();
+        let targets: BTreeSet<&Path> = texts.iter().flat_map(|it| targets_of(entry, it)).collect();
         let mut found = self.mounts(|target, _| targets.contains(Path::new(target)));
         if found.iter().any(|(data, _)| *data != found[0].0) {
             found.clear();
@@ -155,4 +149,13 @@ impl Searched<'_> {
         }
         found
     }
+}
+
+/// Finds the targets at which a compose file mounts `source` in the short syntax.
+pub fn targets_of<'t>(source: &str, text: &'t str) -> impl Iterator<Item = &'t Path> {
+    text.split(|c: char| c.is_whitespace() || "'\",[]".contains(c))
+        .filter_map(move |word| {
+            word.strip_prefix(source)?.trim_start_matches('/').strip_prefix(':')
+        })
+        .filter_map(|rest| rest.split(':').next().map(Path::new))
 }
