@@ -71,6 +71,8 @@ fn a_failure_is_seen_and_mended_from_the_operators_machine() {
     assert!(!bad.stdout.contains("`renew retry") && !bad.stdout.contains("`docker"), "{bad}");
     sandbox.as_operator("push web1 --plan").expect(0).shows(&["web stays (quarantined)"]);
     sandbox.as_operator("push web1 --plan --exit-code").expect(2);
+    // The state is "rolled back" until the next run, which the engine's events wake sooner or later.
+    sandbox.as_operator("push web1").expect(2).shows(&["quarantined"]);
     sandbox
         .as_operator("fleet status")
         .expect(2)
