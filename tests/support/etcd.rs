@@ -41,7 +41,12 @@ impl EtcdCluster {
              --cert-file=cert.pem --key-file=key.pem --trusted-ca-file=ca.crt",
             self.addresses[0]
         );
-        self.more = flags.split(' ').map(str::to_owned).collect();
+        self.restart_with(&flags);
+    }
+
+    /// Restarts a single member with these further flags.
+    pub fn restart_with(&mut self, flags: &str) {
+        self.more = flags.split_whitespace().map(str::to_owned).collect();
         self.kill(0);
         self.heal();
     }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
+use crate::operator::doctor::shell;
 use crate::support::{
     EtcdCluster, Front, HOSTS, Running, ThreeHosts, Turn, certificates, free_address, text, trials,
     wait_for,
@@ -249,6 +250,44 @@ fn tls_takes_a_private_authority_and_a_client_certificate() {
     set_lease(&hosts, "a", &json!({ "url": good["url"], "ca_file": good["ca_file"] }));
     hosts.renew("a", &["sync"]).expect(3);
     assert_eq!((hosts.log().len(), hosts.journal("a")), (0, None), "etcd wants a certificate");
+}
+
+#[test]
+fn home_made_certificates_are_refused_with_their_remedy() {
+    let Some((hosts, mut etcd)) = with_pending_change(1) else { return };
+    let (address, root) = (free_address(), hosts.sandbox.root());
+    certificates(root, &address.ip().to_string());
+    // The server shows the self-signed certificate that its clients trust.
+    shell(
+        &hosts.sandbox,
+        "mv key.pem client.key; mv cert.pem client.pem; cp ca.key key.pem; cp ca.crt cert.pem",
+    );
+    etcd.add_tls(address);
+    // Made by OpenSSL 3.0 without extensions. Later versions always add some.
+    hosts.sandbox.write("version-1.pem", include_str!("version-1.pem"));
+    for (certificate, remedy) in [("../client.pem", "CA:FALSE"), ("../version-1.pem", "-extfile")] {
+        let lease = json!({
+            "url": format!("etcds://{address}"),
+            "ca_file": "../ca.crt", "cert_file": certificate, "key_file": "../client.key",
+        });
+        set_lease(&hosts, "a", &lease);
+        let found = refused(&hosts, "a", "lease_misconfigured");
+        assert!(found.contains(remedy), "{found}");
+    }
+}
+
+#[test]
+fn an_etcd_without_its_gateway_or_with_users_is_named_as_the_cause() {
+    let Some((hosts, mut etcd)) = with_pending_change(1) else { return };
+    etcd.restart_with("--enable-grpc-gateway=false");
+    let found = refused(&hosts, "a", "lease_misconfigured");
+    assert!(found.contains("enable-grpc-gateway: true"), "{found}");
+
+    etcd.restart_with("");
+    etcd.etcdctl(&["user", "add", "root:secret"]);
+    etcd.etcdctl(&["auth", "enable"]);
+    let found = refused(&hosts, "a", "lease_misconfigured");
+    assert!(found.contains("does not support the users"), "{found}");
 }
 
 /// A FleetLock server with one slot, which identifies a host by the base path of its URL. Like one of the

@@ -83,6 +83,12 @@ fn broken_tools_and_disks_are_reported() {
     let old = "HTTP/1.1 200 OK\r\nApi-Version: 1.40\r\nContent-Length: 0\r\n\r\n";
     let socket = sandbox.root().join("old.sock");
     Front::unix(&socket, &socket, |_, _| Turn::Answer(old.to_owned()));
+    let snap = json!({ "DockerRootDir": "/var/snap/docker/common/var-lib-docker" });
+    let (socket, engine) = (sandbox.root().join("snap.sock"), sandbox.engine_socket());
+    Front::unix(&socket, engine.as_ref(), move |line, _| match line.ends_with("/info") {
+        true => Turn::Answer(format!("HTTP/1.1 200 OK\r\n\r\n{snap}")),
+        false => Turn::Pass,
+    });
     for (damage, expected) in [
         ("PATH=/nowhere", "fail git git_missing, ok engine"),
         (&says("bin", "git", "git version 2.20.1"), "fail git git_too_old"),
@@ -90,6 +96,7 @@ fn broken_tools_and_disks_are_reported() {
         (&says(plugins, "docker-compose", "2.3.3"), "fail compose compose_too_old"),
         ("export DOCKER_HOST=unix:///nowhere", "fail engine engine_not_running, ok stack"),
         ("export DOCKER_HOST=unix://$PWD/old.sock", "fail engine engine_too_old"),
+        ("export DOCKER_HOST=unix://$PWD/snap.sock", "ok engine, warn platform engine_snap"),
         ("mount -o bind,ro SANDBOX SANDBOX", "fail tree tree_unwritable"),
         ("mount -t tmpfs -o mode=755 none SANDBOX", "fail tree not_a_repository, ok state"),
         ("mount -t tmpfs none remote.git", "fail remote git_fetch, ok stack"),

@@ -106,3 +106,14 @@ fn hosts_that_get_one_tree_in_turn_are_seen_in_step() {
     let grouped = sandbox.as_operator("fleet status h0 retry").expect(2);
     grouped.shows(&["app on h0, retry (paused)", "`renew push resume h0 app`"]);
 }
+
+#[test]
+fn a_refused_self_update_keeps_the_application_from_no_host() {
+    let Some(sandbox) = fleet() else { return };
+    let _daemons = ["h0", "h1"].map(|name| enrol(&sandbox, name));
+    let push = sandbox.as_operator("push --all --include-self --json").expect(3);
+    let push = push.hosts_are(&["changed"; 2]);
+    for update in ["/hosts/0/self/result", "/hosts/1/self/result"] {
+        assert_eq!(text(&push, update), "refused", "{push}");
+    }
+}
