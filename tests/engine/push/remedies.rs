@@ -97,7 +97,7 @@ fn an_interrupted_push_names_the_command_for_its_result() {
 fn a_push_under_nohup_outlives_its_terminal() {
     let Some((sandbox, daemon)) = running() else { return };
     let _daemon =
-        restart(&sandbox, daemon, |config| config["defaults"]["verify"]["soak"] = json!("4s"));
+        restart(&sandbox, daemon, |config| config["defaults"]["verify"]["soak"] = json!("8s"));
     sandbox.draft("compose.yaml", &stack("b"));
     let (renew, mut nohup) = (sandbox.operator("ann", "push web1", &[]), Command::new("nohup"));
     nohup.arg(renew.get_program()).args(renew.get_args()).env_clear();
