@@ -263,7 +263,7 @@ fn home_made_certificates_are_refused_with_their_remedy() {
         "mv key.pem client.key; mv cert.pem client.pem; cp ca.key key.pem; cp ca.crt cert.pem",
     );
     etcd.add_tls(address);
-    // Made by OpenSSL 3.0 without extensions. Later versions always add some.
+    // Made by `openssl x509 -req` of OpenSSL 3.0, without extensions.
     hosts.sandbox.write("version-1.pem", include_str!("version-1.pem"));
     for (certificate, remedy) in [("../client.pem", "CA:FALSE"), ("../version-1.pem", "-extfile")] {
         let lease = json!({

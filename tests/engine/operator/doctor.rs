@@ -4,6 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::{Value, json};
 
+use crate::images::registries::answer;
 use crate::support::{Endpoint, Front, Output, Sandbox, Turn, text};
 
 /// A stack of one container that needs no network.
@@ -86,7 +87,7 @@ fn broken_tools_and_disks_are_reported() {
     let snap = json!({ "DockerRootDir": "/var/snap/docker/common/var-lib-docker" });
     let (socket, engine) = (sandbox.root().join("snap.sock"), sandbox.engine_socket());
     Front::unix(&socket, engine.as_ref(), move |line, _| match line.ends_with("/info") {
-        true => Turn::Answer(format!("HTTP/1.1 200 OK\r\n\r\n{snap}")),
+        true => answer("200 OK", "", &snap.to_string()),
         false => Turn::Pass,
     });
     for (damage, expected) in [
