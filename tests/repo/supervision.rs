@@ -36,3 +36,24 @@ fn a_shard_runs_its_share_and_an_empty_selection_fails() {
         assert!(!run(shard, filter).status.success(), "{shard} {filter}");
     }
 }
+
+/// A target without tests ends at once, which is when a shell can lose the status of a child.
+#[test]
+fn an_executable_that_ends_at_once_keeps_its_status() {
+    let wrong_statuses = || {
+        let status = |_| Command::new(SCRIPT).arg("/bin/echo").env_remove("SHARD").output();
+        let codes = (0..250).map(status).map(|output| output.expect("bash").status.code());
+        codes.filter(|code| *code != Some(0)).collect::<Vec<_>>()
+    };
+    std::thread::scope(|scope| {
+        for runs in [(); 4].map(|()| scope.spawn(wrong_statuses)) {
+            assert_eq!(runs.join().expect("no panic"), []);
+        }
+    });
+}
+
+#[test]
+fn the_executable_can_be_interrupted() {
+    let interrupted = supervise("kill -INT $$; exit 0", "60");
+    assert_eq!(interrupted.status.code(), Some(130), "{interrupted:?}");
+}
