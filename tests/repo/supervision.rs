@@ -57,3 +57,12 @@ fn the_executable_can_be_interrupted() {
     let interrupted = supervise("kill -INT $$; exit 0", "60");
     assert_eq!(interrupted.status.code(), Some(130), "{interrupted:?}");
 }
+
+#[test]
+fn an_executable_is_run_although_its_path_looks_like_an_assignment() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let failing = folder.path().join("branch=main");
+    std::os::unix::fs::symlink("/bin/false", &failing).expect("a link");
+    let failed = Command::new(SCRIPT).arg(failing).env_remove("SHARD").output().expect("bash");
+    assert_eq!(failed.status.code(), Some(1), "{failed:?}");
+}
