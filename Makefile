@@ -1,6 +1,6 @@
 # Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test thorough endless chaos leases soak unit clippy lint matrix demo bench release package deny setup setup-test install fuzz
+.PHONY: build test thorough endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz
 PREFIX ?= /usr/local
 
 build:
@@ -72,6 +72,11 @@ lint: clippy
 # The engine tests against several engines and compose plugins, by hand: MATRIX="28.5 20.10/2.40".
 matrix: setup
 	scripts/matrix $(MATRIX)
+
+# The engine tests of `make test` on the newest engine of the matrix, with the containerd store and the
+# newest compose. TESTS="heal:: git::" selects among all engine tests instead.
+current: $(if $(TESTS),setup,setup-test)
+	scripts/matrix current $(if $(TESTS),-- $(TESTS),--main)
 
 # KEEP=1 keeps the demo's repository and containers.
 demo:

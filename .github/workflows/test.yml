@@ -52,7 +52,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        goal: [test, thorough SHARD=1/4, thorough SHARD=2/4, thorough SHARD=3/4, thorough SHARD=4/4]
+        goal: [test, current, thorough SHARD=1/4, thorough SHARD=2/4, thorough SHARD=3/4, thorough SHARD=4/4]
     steps:
       - uses: actions/checkout@v4
         with:

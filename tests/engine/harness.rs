@@ -78,7 +78,8 @@ fn the_wrappers_record_and_forward_each_command() {
     let Some(sandbox) = Sandbox::open() else { return };
     let plugin = sandbox.root().join("docker/cli-plugins/docker-compose");
     let output = Command::new(plugin).args(["version", "--short"]).output().expect("compose");
-    assert!(String::from_utf8_lossy(&output.stdout).contains('.'));
+    let real = Command::new(sandbox.real_compose()).args(["version", "--short"]).output();
+    assert!(!output.stdout.is_empty() && output == real.expect("compose"), "{output:?}");
     let docker = Command::new(sandbox.root().join("bin/docker")).arg("--version").output();
     assert!(docker.expect("docker").status.success());
     let lines: Vec<String> = sandbox.started().into_iter().map(|one| one.line).collect();
