@@ -15,7 +15,7 @@ use super::stash::{self, SavedWork};
 use super::submodules::connected::{self, StoreLink};
 use super::submodules::gitmodules;
 use super::submodules::updates::{self, SubmoduleUpdate};
-use super::{differences, in_the_way, partial_checkout, sparse};
+use super::{attributes, differences, in_the_way, partial_checkout, sparse};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 
@@ -115,7 +115,7 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
         .map(|change| Path::new(&change.name))
         .collect();
     let repositories: BTreeSet<OsString> = gitmodules::populated_paths(git).into_iter().collect();
-    let (mut feed, mut linked) = (Vec::new(), Vec::new());
+    let (mut attribute_files, mut others, mut linked) = (Vec::new(), Vec::new(), Vec::new());
     for change in moving {
         // A checkout would read the repository in this folder, so only the index is updated.
         if repositories.contains(&change.name) {
@@ -133,6 +133,8 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
         if change.to.is_none() && above.into_iter().any(|above| coming.contains(above)) {
             continue;
         }
+        let is_attributes = Path::new(&change.name).ends_with(attributes::FILE);
+        let feed = if is_attributes { &mut attribute_files } else { &mut others };
         feed.extend_from_slice(change.name.as_bytes());
         feed.push(0);
     }
@@ -146,7 +148,8 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
         &target.id,
     ];
     index::update(git, linked)?;
-    if !feed.is_empty() {
+    // A checkout of paths converts them by the attribute files that it finds on disk.
+    for feed in [attribute_files, others].into_iter().filter(|feed| !feed.is_empty()) {
         partial_checkout::mark_started(git, target);
         git.check_with_input(&args, Some(feed))?;
         partial_checkout::mark_finished(git);

@@ -2,10 +2,9 @@
 //! keywords. Writes nothing.
 
 use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
+use std::ffi::OsStr;
 
+use super::attributes::{self, Attributes};
 use super::handle::Git;
 use super::listing::TreeEntry;
 use super::moves::Move;
@@ -58,10 +57,8 @@ pub fn contents(
     tree: &str,
     files: &BTreeMap<&str, TreeEntry<'_>>,
 ) -> Result<BTreeMap<String, Option<Vec<u8>>>, Problem> {
-    let git = with_attributes_of(git, tree);
-    let feed: Vec<u8> = files.keys().flat_map(|path| [path.as_bytes(), b"\0"].concat()).collect();
-    let args = [&["check-attr", "-z", "--stdin"], ATTRIBUTES].concat();
-    let found = git.check_with_input(&args, Some(feed))?.text();
+    let attributes = Attributes::of(git, tree, files.keys().map(OsStr::new).collect())?;
+    let found = attributes.look_up(ATTRIBUTES)?;
     let words: Vec<&str> = found.split('\0').collect();
     let filters = words.chunks_exact(3).filter(|record| record[1] == "filter");
     let filters: BTreeMap<&str, &str> = filters.map(|record| (record[0], record[2])).collect();
@@ -73,8 +70,7 @@ pub fn contents(
             contents.insert(path.to_owned(), None);
             continue;
         }
-        let named = format!("--path={path}");
-        let content = match git.run(&["cat-file", "--filters", &named, entry.oid]) {
+        let content = match attributes.convert(path.as_ref(), entry.oid, None) {
             Ok(done) => done.ok().then_some(done.stdout),
             Err(problem) if problem.cause == Cause::GitTimeout => {
                 hanging.push(filters.get(path));
@@ -87,13 +83,6 @@ pub fn contents(
     Ok(contents)
 }
 
-/// Returns a handle that reads attributes from `tree`. Git before 2.43 reads them from disk anyway.
-pub(super) fn with_attributes_of<'a>(git: &Git<'a>, tree: &str) -> Git<'a> {
-    let mut git = git.clone();
-    git.env.push(("GIT_ATTR_SOURCE".to_owned(), PathBuf::from(tree)));
-    git
-}
-
 /// Like [`failing`], but starts no process unless the root attributes suggest filters or an
 /// attributes file moves.
 pub(super) fn failing_if_declared<'m>(
@@ -101,8 +90,8 @@ pub(super) fn failing_if_declared<'m>(
     target: &Commit,
     moving: &[&'m Move],
 ) -> Result<Vec<&'m Move>, Problem> {
-    let there = git.files().read(&git.top.join(".gitattributes"), ATTRIBUTES_BYTES_MAX);
-    let comes = moving.iter().any(|change| change.path.ends_with(".gitattributes"));
+    let there = git.files().read(&git.top.join(attributes::FILE), ATTRIBUTES_BYTES_MAX);
+    let comes = moving.iter().any(|change| change.path.ends_with(attributes::FILE));
     match comes || may_filter(git, &there.unwrap_or_default()) {
         true => failing(git, target, moving, LfsFilter::Skipped),
         false => Ok(Vec::new()),
@@ -121,14 +110,9 @@ pub(super) fn failing<'m>(
     if coming.is_empty() {
         return Ok(Vec::new());
     }
-    let git = with_attributes_of(git, &target.tree);
-    let mut feed = Vec::new();
-    for (change, _) in &coming {
-        feed.extend_from_slice(change.name.as_bytes());
-        feed.push(0);
-    }
-    let found =
-        git.check_with_input(&["check-attr", "-z", "--stdin", "filter"], Some(feed))?.text();
+    let paths = coming.iter().map(|(change, _)| &*change.name).collect();
+    let attributes = Attributes::of(git, &target.tree, paths)?;
+    let found = attributes.look_up(&["filter"])?;
     let values = found.split('\0').skip(2).step_by(3);
     let mut failing = Vec::new();
     for ((change, to), filter) in coming.into_iter().zip(values) {
@@ -136,10 +120,7 @@ pub(super) fn failing<'m>(
         if is_storage || ["unspecified", "unset"].contains(&filter) {
             continue;
         }
-        let mut named = OsString::from("--path=");
-        named.push(&change.name);
-        let args = [OsStr::new("cat-file"), "--filters".as_ref(), &named, to.oid.as_ref()];
-        match git.run(&args) {
+        match attributes.convert(&change.name, &to.oid, None) {
             Ok(done) if !done.ok() => failing.push(change),
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             // The filter hangs.

@@ -6,6 +6,7 @@
 //! [`checkout`], in this order.
 
 pub mod access;
+mod attributes;
 pub mod blank;
 pub mod checkout;
 pub mod clone;

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use super::filtered::{ATTRIBUTES, with_attributes_of};
+use super::attributes::Attributes;
+use super::filtered::ATTRIBUTES;
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry};
 use super::unsupported::{POINTER_BYTES_MAX, Unsupported, is_pointer};
@@ -42,14 +43,16 @@ pub fn write_out(
         (of_kind(&[EntryKind::Folder]), of_kind(&[EntryKind::File, EntryKind::Program]));
     folders.iter().try_for_each(|it| beneath.folder(it.path.as_ref())).map_err(unwritable)?;
 
-    let git = with_attributes_of(git, tree);
-    let converted = converted(&git, listing, &files)?;
+    let attributes = Attributes::of(git, tree, files.iter().map(|it| it.path.as_ref()).collect())?;
+    let converted = converted(&attributes)?;
     let (alone, together): (Vec<_>, Vec<_>) =
         files.iter().partition(|it| it.size > IN_MEMORY_BYTES_MAX || converted.contains(it.path));
     git.contents(&together, |entry, content| {
         beneath.plain_file(entry.path.as_ref(), content).map_err(unwritable)
     })?;
-    alone.iter().try_for_each(|entry| write_converted(&git, entry, &root.join(entry.path)))?;
+    alone
+        .iter()
+        .try_for_each(|entry| write_converted(&attributes, entry, &root.join(entry.path)))?;
 
     // An image gets these modes, so they must not depend on the umask.
     Files::OWN.set_mode(root, 0o755).map_err(unwritable)?;
@@ -78,29 +81,22 @@ fn select<'l>(listing: &'l Listing, paths: &BTreeSet<String>) -> Vec<TreeEntry<'
     entries
 }
 
-/// The paths of the `files` that a checkout changes: by a filter, an encoding or its line endings.
-fn converted(
-    git: &Git<'_>,
-    listing: &Listing,
-    files: &[TreeEntry<'_>],
-) -> Result<BTreeSet<String>, Problem> {
-    let has_attributes = listing.entries().any(|entry| entry.path.ends_with(".gitattributes"));
-    if !has_attributes && !git.git_dir.join("info/attributes").exists() {
-        return Ok(BTreeSet::new());
-    }
-    let feed = files.iter().flat_map(|file| [file.path.as_bytes(), b"\0"].concat()).collect();
-    let args = [&["check-attr", "-z", "--stdin", "eol"], ATTRIBUTES].concat();
-    let found = git.check_with_input(&args, Some(feed))?.text();
+/// The paths that a checkout changes: by a filter, an encoding or its line endings.
+fn converted(attributes: &Attributes<'_>) -> Result<BTreeSet<String>, Problem> {
+    let found = attributes.look_up(&[&["eol"], ATTRIBUTES].concat())?;
     let words: Vec<&str> = found.split('\0').collect();
     let records = words.chunks_exact(3);
     let set = records.filter(|record| !["unspecified", "unset", "lf"].contains(&record[2]));
     Ok(set.map(|record| record[0].to_owned()).collect())
 }
 
-fn write_converted(git: &Git<'_>, entry: &TreeEntry<'_>, place: &Path) -> Result<(), Problem> {
-    let mut git = git.clone();
-    git.redirect = Some(Redirect::OutputTo(place.to_path_buf()));
-    if !git.run(&["cat-file", "--filters", &format!("--path={}", entry.path), entry.oid])?.ok() {
+fn write_converted(
+    attributes: &Attributes<'_>,
+    entry: &TreeEntry<'_>,
+    place: &Path,
+) -> Result<(), Problem> {
+    let to = Redirect::OutputTo(place.to_path_buf());
+    if !attributes.convert(entry.path.as_ref(), entry.oid, Some(to))?.ok() {
         return Err(Unsupported::Filter(entry.path.to_owned()).problem());
     }
     match read_bounded(place, POINTER_BYTES_MAX) {

@@ -209,3 +209,32 @@ services:
     assert!(sandbox.has_env("web", "PW=second"));
     sandbox.settled();
 }
+
+#[test]
+fn files_are_converted_by_the_attributes_of_their_own_commit() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let stack =
+        "services: {web: {image: 'IMAGES/web:1', env_file: [a/values], volumes: ['./a/key:/key']}}";
+    let script = ("crypt", "tr a-zA-Z n-za-mN-ZA-M\n");
+    sandbox
+        .commit(&[script, ("compose.yaml", stack), ("a/.gitattributes", "# None\n")], "A filter");
+    sandbox.host_pull();
+    for dir in [sandbox.root().join("author"), sandbox.host.clone()] {
+        for (setting, value) in
+            [("clean", "sh crypt"), ("smudge", "sh crypt"), ("required", "true")]
+        {
+            sandbox.git(&dir, &["config", &format!("filter.crypt.{setting}"), value]);
+        }
+    }
+    for (attributes, word) in [("[kv]* filter=crypt\n", "filtered"), ("# None again\n", "plain")] {
+        let value = format!("WORD={word}");
+        sandbox.commit(
+            &[("a/.gitattributes", attributes), ("a/values", &value), ("a/key", word)],
+            word,
+        );
+        sandbox.plan_then_sync(0);
+        assert!(sandbox.has_env("web", &value));
+        assert_eq!(sandbox.docker(["exec", &sandbox.ids()["web"][0], "cat", "/key"]), word);
+    }
+}
