@@ -227,8 +227,16 @@ fn definition_change(
     action: &Action,
     declared: &DesiredService,
 ) -> Option<DefinitionChange> {
-    let needs_verdict =
-        action.step != Step::Nothing || deployment.observation.unproven.contains(key);
+    let is_done = match action.step {
+        Step::Nothing => true,
+        // A removal gets a verdict only if it fails.
+        Step::Remove => !deployment
+            .observation
+            .containers_of(key)
+            .any(|it| action.containers.contains(&it.id.0)),
+        Step::Start | Step::Recreate | Step::Signal => false,
+    };
+    let needs_verdict = !is_done || deployment.observation.unproven.contains(key);
     match deployment.verdicts.get(key) {
         _ if deployment.open.contains(key) => return None,
         Some(Verdict::Bad(_) | Verdict::Undecided(_)) => return None,

@@ -396,3 +396,22 @@ fn a_manual_rollback_holds_the_release_until_retry() {
     sandbox.renew(["retry", "app"]).expect(2);
     sandbox.only_changed(&first, &["web"]);
 }
+
+#[test]
+fn a_rollback_returns_to_the_count_that_last_ran() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    for (keys, code, count) in [
+        ("scale: 2", 0, 2),
+        ("scale: 1", 0, 1),
+        ("scale: 1, command: ['false']", 2, 1),
+        ("scale: 0", 0, 0),
+        ("scale: 2, command: ['false', again]", 2, 0),
+    ] {
+        let stack =
+            format!("services: {{web: {{image: 'IMAGES/web:1', restart: always, {keys}}}}}");
+        sandbox.commit(&[("compose.yaml", &stack)], keys);
+        sandbox.renew(["sync"]).expect(code);
+        assert_eq!(sandbox.inspect("web").len(), count, "{keys}");
+    }
+}
