@@ -15,6 +15,7 @@ use super::{Sandbox, wait_for};
 
 const PROJECT: &str = "com.docker.compose.project";
 const SERVICE: &str = "com.docker.compose.service";
+const HOOK: &str = "com.docker.compose.hook";
 const HOLDER: &str = "renew.holder";
 
 impl Sandbox {
@@ -59,13 +60,42 @@ impl Sandbox {
         run(compose).expect(0).stdout.trim().to_owned()
     }
 
+    /// Runs the words of `command` with compose in the checkout, with the plugins that renew has.
+    #[track_caller]
+    pub fn compose_with_plugins(&self, command: &str, env: &[(&str, &str)]) -> Output {
+        let mut compose = Command::new(&self.wrappers.compose);
+        compose.current_dir(&self.host).args(command.split(' ')).envs(env.iter().copied());
+        compose.env("DOCKER_CONFIG", &self.wrappers.docker_config);
+        run(compose).expect(0)
+    }
+
     /// `docker inspect` of every container of this sandbox's images, except those that only retain
-    /// an image.
+    /// an image or run a hook.
     #[track_caller]
     pub fn containers(&self) -> Vec<Value> {
         let mut all = self.containers_and_holders();
-        all.retain(|one| label(one, HOLDER).is_none());
+        all.retain(|one| label(one, HOLDER).or(label(one, HOOK)).is_none());
         all
+    }
+
+    /// `docker inspect` of the containers of `pre_start` hooks.
+    #[track_caller]
+    pub fn hooks(&self) -> Vec<Value> {
+        let mut all = self.containers_and_holders();
+        all.retain(|one| label(one, HOOK).is_some());
+        all
+    }
+
+    /// Returns true if the engine keeps its images in the containerd store.
+    pub fn has_containerd_store(&self) -> bool {
+        self.docker(["info", "-f", "{{.DriverStatus}}"]).contains("io.containerd.snapshotter")
+    }
+
+    /// Returns true if compose is older than this major and minor version. A `dev` build is not.
+    pub fn compose_is_before(&self, version: (u32, u32)) -> bool {
+        let own = self.compose(["version", "--short"]);
+        let mut numbers = own.trim_start_matches('v').split('.').map_while(|it| it.parse().ok());
+        numbers.next().zip(numbers.next()).is_some_and(|own| own < version)
     }
 
     /// `docker inspect` of the containers that only retain an image.

@@ -81,6 +81,11 @@ impl Registry {
         format!("{}:{}", self.host, self.port)
     }
 
+    /// Its log since its last start, with a line for each request.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.dir.join("log")).expect("a log")
+    }
+
     /// Ends the process; what was pushed stays.
     pub fn down(&mut self) {
         if let Some(mut guard) = self.guard.take() {

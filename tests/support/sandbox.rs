@@ -149,6 +149,16 @@ impl Sandbox {
         Some(sandbox)
     }
 
+    /// The same; `None` too if compose is older than this major and minor version.
+    pub fn with_compose(version: (u32, u32)) -> Option<Sandbox> {
+        let sandbox = Sandbox::open()?;
+        if sandbox.compose_is_before(version) {
+            needs::left_out(&format!("it needs compose {}.{}: make current", version.0, version.1));
+            return None;
+        }
+        Some(sandbox)
+    }
+
     /// The same, with another build of renew.
     #[must_use]
     pub fn with_binary(mut self, binary: PathBuf) -> Sandbox {
@@ -271,6 +281,11 @@ impl Sandbox {
         self.registry.borrow().address()
     }
 
+    /// Returns true if the registry has had a request about the image with this name.
+    pub fn registry_was_asked_for(&self, name: &str) -> bool {
+        self.registry.borrow().log().contains(&format!("/v2/{}/{name}/", self.id))
+    }
+
     /// Stops the registry.
     pub fn registry_down(&self) {
         self.registry.borrow_mut().down();
@@ -386,6 +401,13 @@ impl Sandbox {
     /// Makes the compose plugin report this version from now on.
     pub fn compose_claims_version(&self, version: &str) {
         self.wrappers.claim_version(version);
+    }
+
+    /// Lets renew use the compose plugin that is installed on this machine while `work` runs.
+    pub fn with_installed_compose(&self, work: impl FnOnce()) {
+        self.wrappers.use_compose(&super::wrappers::installed_compose());
+        work();
+        self.wrappers.use_compose(self.real_compose());
     }
 
     /// Clears the list of started processes.

@@ -55,13 +55,18 @@ impl Wrappers {
         fs::create_dir_all(&plugins).expect("a folder");
         fs::write(wrappers.docker_config.join("config.json"), "{}").expect("a file");
         wrappers.write(&wrappers.bin_dir.join("docker"), "docker", &wrappers.docker);
-        wrappers.write(&plugins.join("docker-compose"), "compose", &wrappers.compose);
+        wrappers.use_compose(&wrappers.compose);
         // A compose of `scripts/matrix` has its buildx beside it.
         let buildx = wrappers.compose.with_file_name("docker-buildx");
         if buildx.is_file() {
             wrappers.write(&plugins.join("docker-buildx"), "buildx", &buildx);
         }
         wrappers
+    }
+
+    /// Makes the wrapper of compose run this plugin.
+    pub fn use_compose(&self, real: &Path) {
+        self.write(&self.docker_config.join("cli-plugins/docker-compose"), "compose", real);
     }
 
     fn write(&self, at: &Path, name: &str, real: &Path) {
@@ -117,13 +122,13 @@ impl Wrappers {
 
 /// The plugin that `RENEW_TEST_COMPOSE` names, else this machine's.
 fn find_compose() -> PathBuf {
-    std::env::var_os("RENEW_TEST_COMPOSE")
-        .map(PathBuf::from)
-        .or_else(|| {
-            let mut plugins = PLUGIN_DIRS.iter().map(|dir| Path::new(dir).join("docker-compose"));
-            plugins.find(|path| path.is_file())
-        })
-        .expect("the compose plugin: run scripts/setup")
+    std::env::var_os("RENEW_TEST_COMPOSE").map_or_else(installed_compose, PathBuf::from)
+}
+
+/// This machine's compose plugin.
+pub fn installed_compose() -> PathBuf {
+    let mut plugins = PLUGIN_DIRS.iter().map(|dir| Path::new(dir).join("docker-compose"));
+    plugins.find(|path| path.is_file()).expect("the compose plugin: run scripts/setup")
 }
 
 fn find_docker() -> PathBuf {

@@ -1,10 +1,8 @@
 //! A stack whose `web` is built from the repository, beside a `db` that is pulled.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 
-use crate::support::{Output, Sandbox, run, text};
+use crate::support::{Output, Sandbox, text};
 
 pub const STACK: &str = "services:
   db: {image: 'IMAGES/db:1', network_mode: none, restart: unless-stopped}
@@ -75,9 +73,14 @@ pub fn image_id(sandbox: &Sandbox, name: &str) -> String {
 
 /// The private names that images of the sandbox have.
 pub fn private_names(sandbox: &Sandbox) -> Vec<String> {
+    names(sandbox, "renew-build:")
+}
+
+/// The names with this beginning that images of the sandbox have.
+pub fn names(sandbox: &Sandbox, prefix: &str) -> Vec<String> {
     let images = sandbox.labelled("images");
     let names = images.iter().filter_map(|image| image["RepoTags"].as_array()).flatten();
-    let names = names.filter_map(Value::as_str).filter(|name| name.starts_with("renew-build:"));
+    let names = names.filter_map(Value::as_str).filter(|name| name.starts_with(prefix));
     names.map(str::to_owned).collect()
 }
 
@@ -89,10 +92,7 @@ pub fn n_builds(sandbox: &Sandbox) -> usize {
 /// Runs `docker compose up -d --build` in the checkout.
 #[track_caller]
 pub fn up_with_build(sandbox: &Sandbox, builder: Builder) -> Output {
-    let mut compose = Command::new(sandbox.real_compose());
-    compose.current_dir(&sandbox.host).args(["up", "-d", "--build"]);
-    compose.env("DOCKER_CONFIG", sandbox.root().join("docker")).envs([builder.variable()]);
     // As the manual advises for the containerd store.
-    compose.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
-    run(compose).expect(0)
+    let env = [builder.variable(), ("BUILDX_NO_DEFAULT_ATTESTATIONS", "1")];
+    sandbox.compose_with_plugins("up -d --build", &env)
 }
