@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde_json::Value;
+
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem};
 use crate::sys;
@@ -124,12 +126,34 @@ impl<'a> Compose<'a> {
     /// # Errors
     /// As [`Compose::config`].
     pub fn leaves_out_no_host_path(&self) -> Result<bool, Problem> {
+        Ok(!self.read(NO_HOST_PATH, &[])?.to_string().contains("create_host_path"))
+    }
+
+    /// A top-level section of the model that compose prints in YAML, but not in JSON.
+    pub(crate) fn section(
+        &self,
+        scope: &Scope,
+        name: &str,
+        deadline: Duration,
+    ) -> Result<Value, Problem> {
+        let yaml = self.run_config(&self.scoped(scope, deadline).arg("config"), scope)?.text();
+        let rest = yaml.lines().skip_while(|line| line.strip_suffix(':') != Some(name)).skip(1);
+        let block: Vec<&str> =
+            rest.take_while(|line| line.is_empty() || line.starts_with(' ')).collect();
+        // Without interpolation compose prints the file as it is, and so converts it.
+        let file = format!("services: {{}}\n{name}:\n{}\n", block.join("\n"));
+        Ok(self.read(file.as_bytes(), &["--no-interpolate"])?[name].clone())
+    }
+
+    /// The model of the text of one compose file, with these further `options` of `config`.
+    pub(crate) fn read(&self, file: &[u8], options: &[&str]) -> Result<Value, Problem> {
         let mut job = self.job(Duration::from_secs(20));
         // Ignore any project or `.env` in the current folder.
         job = job.args(["-p", "asked", "--env-file", "/dev/null", "-f", "-"]);
-        job = job.args(["config", "--format", "json"]);
-        job.stdin = Some(NO_HOST_PATH.to_vec());
-        Ok(!self.run_config(&job, &Scope::default())?.text().contains("create_host_path"))
+        job = job.args(["config", "--format", "json"]).args(options);
+        job.stdin = Some(file.to_vec());
+        Ok(serde_json::from_slice(&self.run_config(&job, &Scope::default())?.stdout)
+            .unwrap_or_default())
     }
 
     /// The names of all compose services, those of inactive profiles included.

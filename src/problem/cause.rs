@@ -83,7 +83,7 @@ macro_rules! causes {
 causes! {
     (Owner::Stack, Blame::Change, Retry::Later) {
         Exited = "exited", Restarting = "restarting", Unhealthy = "unhealthy",
-        LocalUrl = "local_url", CutOff = "cut_off",
+        LocalUrl = "local_url", CutOff = "cut_off", HookFailed = "hook_failed",
     }
     (Owner::Stack, Blame::Service, Retry::Later) {
         CannotStart = "cannot_start",
@@ -275,7 +275,7 @@ mod tests {
         for (found, expected) in [
             (
                 keys(Cause::speaks_against_target),
-                "exited restarting unhealthy local_url cut_off cannot_start",
+                "exited restarting unhealthy local_url cut_off hook_failed cannot_start",
             ),
             (keys(|c| c.blame() == Blame::Service), "cannot_start"),
             (keys(|c| c.blame() == Blame::Disturbed), "name_taken vanished"),

@@ -16,6 +16,7 @@ pub mod restart;
 pub mod set_aside;
 mod signal;
 mod stack_waves;
+mod start;
 pub mod vacate;
 mod wave;
 mod work;
@@ -26,7 +27,7 @@ use crate::decide::plan::{Action, Sequence, ServiceKey, Step, Ties, needs, stack
 use crate::docker::compose::Scope;
 use crate::reconcile::preflight::handover_order::in_turn;
 use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::verify::Verdicts;
+use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::reconcile::wait::{Halt, Resumable};
 use stack_waves::StackWaves;
 use work::StackWork;
@@ -90,6 +91,10 @@ impl Apply<'_> {
             .iter()
             .partition(|action| remove::is_still_needed(action, self.sequence, verdicts));
         remove::remove_all(self, &go, verdicts);
+        let removed = actions.iter().filter(|action| action.step == Step::Remove);
+        let removed = removed.map(|action| (action.key(), Verdict::Good));
+        launch::clear_hooks(self.clients, &removed.chain(verdicts.clone()).collect());
+        networks::remove_renamed(self, actions);
         Ok(stay.into_iter().map(Action::key).collect())
     }
 

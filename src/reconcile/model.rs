@@ -4,6 +4,7 @@
 
 pub mod addresses;
 pub mod build;
+pub mod complete;
 pub mod data;
 pub mod hooks;
 pub mod mounts;
@@ -38,6 +39,9 @@ pub const STOP_GRACE: Duration = Duration::from_secs(10);
 /// rest do not affect a container (docker/compose `pkg/compose/hash.go` omits them too).
 pub(super) const NOT_DEFINITION: &[&str] =
     &["image", "build", "pull_policy", "depends_on", "profiles", "scale", "develop"];
+
+/// The top-level sections whose entries are part of the definition of a service that refers to them.
+pub(super) const SECTIONS: [&str; 5] = ["networks", "volumes", "configs", "secrets", "models"];
 
 /// A resolved model of one stack.
 #[derive(Debug, Clone, Copy)]
@@ -226,7 +230,7 @@ impl<'m> Model<'m> {
             deploy.remove("replicas");
         }
         let mut whole = Map::from_iter([("service".to_owned(), Value::Object(own))]);
-        for section in ["networks", "volumes", "configs", "secrets"] {
+        for section in SECTIONS {
             let mut refers = Map::new();
             for name in referred(&service[section]) {
                 if let Some(definition) = self.0[section].get(&name) {

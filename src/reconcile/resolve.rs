@@ -32,10 +32,11 @@ use crate::docker::compose::{Compose, Scope, TempFile};
 use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::model::complete::complete;
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::privileges::asked_paths;
 use crate::reconcile::model::providers::refuse_providers;
-use crate::reconcile::model::{Model, parse, variables};
+use crate::reconcile::model::{Model, parse};
 use crate::reconcile::source::repository::Repository;
 use crate::reconcile::source::target::short;
 use crate::state::{Resolved, StateDir, UnsetVariable};
@@ -54,7 +55,7 @@ use unset_uses::UnsetSearch;
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 8;
+const FORMAT: u32 = 9;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;
@@ -324,7 +325,7 @@ impl<'a> Resolver<'a> {
     ) -> Result<(Value, String), Problem> {
         let to_host = |text: &str| export.surroundings().to_host_in_model(text);
         let mut model = parse::read(text, to_host)?;
-        let warnings = variables::learn(self.compose, scope, &mut model, &self.temp, DEADLINE)?;
+        let warnings = complete(self.compose, scope, &mut model, &self.temp, DEADLINE)?;
         if detour.is_taken() {
             model = parse::read(model.to_string().as_bytes(), to_host)?;
         }

@@ -32,6 +32,7 @@ mod progress;
 mod pull;
 mod release;
 mod rollback;
+mod running_hooks;
 pub mod scope;
 mod scripts;
 mod sealed_env;
@@ -64,7 +65,6 @@ use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::secrets::{self, RunSecrets};
 use crate::state::{Record, ServiceLock, commits, skipped};
 use crate::sys::child_record::ChildRecord;
-use build::Building;
 use checks::Checks;
 use plan::Plan;
 use progress::{Locks, Progress, Stage};
@@ -96,11 +96,16 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 4. Plan
         let plan = Plan::new(scope, target, observation, record)?;
         data_record::review(scope, &plan, record)?;
-        let building = Building::select(scope, &plan, record)?;
-        *run = Some(Progress::new(plan, building, record, withheld, report));
+        let stage = Stage::await_hooks_or_build(scope, &plan, record)?;
+        *run = Some(Progress::new(plan, stage, record, withheld, report));
         return Ok(());
     };
     *stage = match stage {
+        Stage::AwaitHooks(wait) => {
+            wait.advance(scope, plan)?;
+            build::replan(scope, plan, record, applied)?;
+            Stage::build(scope, plan, record)?
+        }
         // 5. Build
         Stage::Build(building, meanwhile, inner) => {
             if inner.is_some() || building.is_waiting && meanwhile.needs_healing(scope, record) {

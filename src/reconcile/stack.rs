@@ -67,6 +67,17 @@ impl Stack {
         recorded.inputs == self.inputs && recorded.compose_version != self.resolved.compose_version
     }
 
+    /// Returns true if the stack's compose is older than this major and minor version.
+    pub fn compose_is_before(&self, version: (u32, u32)) -> bool {
+        is_before(&self.resolved.compose_version, version)
+    }
+
+    /// Returns true if compose uses a network with the declared name as it is, whoever made it. Older
+    /// ones refuse it (docker/compose `resolveOrCreateNetwork`).
+    pub fn uses_foreign_networks(&self) -> bool {
+        !self.compose_is_before((5, 4))
+    }
+
     /// The resolved model.
     pub fn model(&self) -> Model<'_> {
         Model::new(&self.resolved.model)
@@ -130,11 +141,33 @@ pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack,
     of_project.find_map(|stack| Some((stack, stack.model().service(&key.service)?)))
 }
 
+/// Returns true if `version` is older than `other`. An unknown version counts as new.
+fn is_before(version: &str, other: (u32, u32)) -> bool {
+    let mut numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
+    numbers.next().zip(numbers.next()).is_some_and(|own| own < other)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use super::{Stack, StackSpec, Stamp};
+    use super::{Stack, StackSpec, Stamp, is_before};
+
+    #[test]
+    fn versions_of_compose_are_compared_by_number() {
+        for (version, older) in [
+            ("2.26.1", true),
+            ("2.26.1-4", true),
+            ("2.27.0", false),
+            ("2.40.3", false),
+            ("2.9.0", true),
+            ("5.1.0", false),
+            ("dev+1f0c93ab", false),
+            ("", false),
+        ] {
+            assert_eq!(is_before(version, (2, 27)), older, "{version}");
+        }
+    }
 
     #[test]
     fn the_recorded_inputs_are_those_that_the_next_run_finds() {

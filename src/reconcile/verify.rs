@@ -68,6 +68,11 @@ impl Watch {
         }
     }
 
+    /// Adds subjects to a watch that verifies.
+    pub fn extend(&mut self, subjects: impl IntoIterator<Item = Subject>) {
+        self.subjects.extend(subjects.into_iter().map(|subject| (subject, None)));
+    }
+
     /// Waits until each subject has a verdict.
     ///
     /// # Errors

@@ -68,6 +68,12 @@ mod harness;
 mod heal {
     pub mod containers;
 }
+mod hooks {
+    pub mod changes;
+    pub mod running;
+    #[allow(dead_code, reason = "as above")]
+    pub mod stack;
+}
 mod images {
     pub mod aging_host;
     pub mod min_age;

@@ -98,6 +98,10 @@ mod heal {
     pub mod networks;
     pub mod stopped_on_purpose;
 }
+mod hooks {
+    #[allow(dead_code, reason = "as above")]
+    pub mod stack;
+}
 mod images {
     pub mod aging_host;
     pub mod engine_settings;

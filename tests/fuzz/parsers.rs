@@ -105,6 +105,10 @@ const OTHERS: &[(&str, &[&str])] = &[
     ("splits a list of paths, and only hashes their metadata", &["git/fingerprint.rs"]),
     ("takes the target of a link as it is", &["git/write_out.rs"]),
     ("drops entries from a JSON list of the engine", &["docker/engine/view.rs"]),
+    (
+        "takes or edits keys of the JSON that compose writes",
+        &["docker/compose.rs", "docker/engine/hooks.rs"],
+    ),
     ("looks for words in a text, to tell them", &["docker/compose/unresolved.rs"]),
     ("reads one period in a single pass, with checked arithmetic", &["reconcile/stack/policy.rs"]),
     (

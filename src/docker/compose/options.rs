@@ -77,6 +77,8 @@ pub enum Existing {
 pub(crate) enum Launch {
     /// Starts it, unless it runs.
     Start,
+    /// Starts it with `up`, the only command that copies in the logins for `use_api_socket`.
+    Up,
     /// Stops it within this time, and starts it.
     Restart(Duration),
 }

@@ -20,6 +20,12 @@ impl Compose<'_> {
         self.run_up(job, up)
     }
 
+    /// Like [`Compose::up`], but starts no container.
+    pub(crate) fn create_alone(&self, up: &Up<'_>) -> Result<Done, Problem> {
+        let job = self.scoped(up.scope, up.deadline).args(["up", "--no-start", "--no-deps"]);
+        self.run_up(job, up)
+    }
+
     /// Runs `up --no-start`, which creates containers without starting them. Like a manual `up`, it
     /// includes dependencies: they always go into the labels, and up to compose 2.26 into the
     /// configuration hash. Each dependency keeps its number of containers.
@@ -78,6 +84,13 @@ impl Compose<'_> {
         let scope = Scope { files: vec!["-".into()], env_files: vec!["/dev/null".into()], ..scope };
         let mut job = match launch {
             Launch::Start => self.scoped(&scope, deadline).arg("start"),
+            Launch::Up => self.scoped(&scope, deadline).args([
+                "up",
+                "--detach",
+                "--no-recreate",
+                "--pull",
+                "never",
+            ]),
             Launch::Restart(grace) => self.scoped(&scope, deadline + grace).arg("restart"),
         };
         job.stdin = Some(model.into_bytes());

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::client::Engine;
 use super::error::EngineError;
+use super::hooks::{HOOK, is_hook};
 use super::outgoing::Outgoing;
 use super::types::{Container, ContainerId, ImageId, Inspected, State};
 use super::wire;
@@ -15,8 +16,6 @@ use crate::sys::http::{Method, escape};
 pub(super) const PROJECT: &str = "com.docker.compose.project";
 /// `True` on containers of `compose run`.
 const ONE_OFF: &str = "com.docker.compose.oneoff";
-/// Set on containers that run a lifecycle hook.
-const HOOK: &str = "com.docker.compose.hook";
 
 impl Engine {
     /// All containers of a compose project, running or not, without those of `compose run` and of
@@ -35,7 +34,12 @@ impl Engine {
         &self,
         project: &str,
     ) -> Result<Vec<Container>, EngineError> {
-        self.list(&format!("{PROJECT}={project}"))
+        self.list(&format!("{PROJECT}={project}"), is_of_a_service)
+    }
+
+    /// The containers of a compose project that look like those of `pre_start` hooks.
+    pub(crate) fn hooks(&self, project: &str) -> Result<Vec<Container>, EngineError> {
+        self.list(&format!("{PROJECT}={project}"), is_hook)
     }
 
     /// The containers of all compose projects of the host in one request, sorted by project. Includes
@@ -44,14 +48,16 @@ impl Engine {
     /// # Errors
     /// See [`EngineError`].
     pub fn all_compose_containers(&self) -> Result<Vec<Container>, EngineError> {
-        self.list(PROJECT)
+        self.list(PROJECT, is_of_a_service)
     }
 
     /// All containers of the host, running or not, without those of `compose run` and of lifecycle
     /// hooks.
     pub(crate) fn lasting_containers(&self) -> Result<Vec<Container>, EngineError> {
         let listed: Vec<wire::Listed> = self.read("/containers/json?all=1")?;
-        let lasting = listed.into_iter().filter(|one| is_of_a_service(&one.labels));
+        let lasting = listed
+            .into_iter()
+            .filter(|one| !is_one_off(&one.labels) && !one.labels.contains_key(HOOK));
         Ok(lasting.map(Container::from).collect())
     }
 
@@ -84,15 +90,16 @@ impl Engine {
         Ok(listed)
     }
 
-    fn list(&self, label: &str) -> Result<Vec<Container>, EngineError> {
+    fn list(
+        &self,
+        label: &str,
+        is_wanted: fn(&BTreeMap<String, String>) -> bool,
+    ) -> Result<Vec<Container>, EngineError> {
         let filters = serde_json::json!({ "label": [label] }).to_string();
         let path = format!("/containers/json?all=1&filters={}", escape(&filters));
         let listed: Vec<wire::Listed> = self.read(&path)?;
-        let mut containers: Vec<Container> = listed
-            .into_iter()
-            .filter(|one| is_of_a_service(&one.labels))
-            .map(Container::from)
-            .collect();
+        let mut containers: Vec<Container> =
+            listed.into_iter().filter(|one| is_wanted(&one.labels)).map(Container::from).collect();
         containers.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
         self.with_ports(containers)
     }
@@ -180,6 +187,9 @@ fn sort_key(container: &Container) -> impl Ord {
 }
 
 pub(super) fn is_of_a_service(labels: &BTreeMap<String, String>) -> bool {
-    let one_off = labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"));
-    !one_off && !labels.contains_key(HOOK)
+    !is_one_off(labels) && !is_hook(labels)
+}
+
+fn is_one_off(labels: &BTreeMap<String, String>) -> bool {
+    labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"))
 }

@@ -10,6 +10,7 @@ mod events;
 mod exec;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod hooks;
 mod idle;
 mod image_folder;
 mod logs;
@@ -28,6 +29,7 @@ pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub(crate) use events::{Ending, ending, signal_times};
 pub(crate) use exec::{ExecId, exec_exit_code, start_exec};
+pub(crate) use hooks::{Aliases, HOOK, NewHook};
 pub(crate) use idle::{create_stand_in, is_stand_in};
 pub use logs::{LogTail, log_tail};
 pub(crate) use outgoing::{Outgoing, usual_name};
@@ -41,6 +43,7 @@ pub use types::{
     Platform, RestartPolicy, State,
 };
 pub use view::EngineView;
+pub(crate) use view::ViewRules;
 
 #[cfg(test)]
 mod tests;

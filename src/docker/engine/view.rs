@@ -1,5 +1,5 @@
-//! A private socket in front of the engine that leaves some containers out of every list. All other
-//! requests and answers pass unchanged.
+//! A private socket in front of the engine that leaves some containers and networks out of every
+//! list. All other requests and answers pass unchanged, unless compose is to create a hook.
 //!
 //! Compose has no way to recreate a single replica. Removing one and scaling up again would lose
 //! its name and its anonymous volumes. Through this view compose sees only that replica, and
@@ -19,6 +19,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::client::Engine;
+use super::hooks::NewHook;
 use super::types::ContainerId;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Client, Http, Method, Request};
@@ -28,8 +29,8 @@ use crate::sys::trust::temp_dir;
 
 /// The limit for the head of a request, far above what compose sends.
 const HEAD_BYTES_MAX: u64 = 64 << 10;
-/// The limit for a list of containers, enough for thousands.
-const LIST_BYTES_MAX: u64 = 32 << 20;
+/// The limit for a body that is rewritten, enough for a list of thousands of containers.
+const BODY_BYTES_MAX: u64 = 32 << 20;
 /// The limit for open connections. Compose opens about one for each service and image.
 const CONNECTIONS_MAX: usize = 256;
 
@@ -41,9 +42,31 @@ pub struct EngineView {
     _folder: TempDir,
 }
 
+/// The ways in which a view differs from the engine.
+#[derive(Default)]
+pub(crate) struct ViewRules {
+    /// The containers that no list has.
+    pub containers: BTreeSet<ContainerId>,
+    /// The ids of the networks that no list has.
+    pub networks: BTreeSet<String>,
+    /// If this is set, the creation of this hook is the only change that passes.
+    pub hook: Option<NewHook>,
+}
+
+impl ViewRules {
+    /// Returns true if the engine itself would do.
+    pub fn is_empty(&self) -> bool {
+        self.containers.is_empty() && self.networks.is_empty() && self.hook.is_none()
+    }
+
+    fn hides(&self, id: &str) -> bool {
+        self.networks.contains(id) || self.containers.iter().any(|it| it.as_str() == id)
+    }
+}
+
 struct Relay {
     engine: PathBuf,
-    hidden: BTreeSet<ContainerId>,
+    rules: ViewRules,
     timeout: Duration,
 }
 
@@ -57,12 +80,21 @@ impl EngineView {
         hidden: BTreeSet<ContainerId>,
         timeout: Duration,
     ) -> io::Result<EngineView> {
+        EngineView::with(engine, ViewRules { containers: hidden, ..ViewRules::default() }, timeout)
+    }
+
+    /// Like [`EngineView::open`], with any rules.
+    pub(crate) fn with(
+        engine: &Engine,
+        rules: ViewRules,
+        timeout: Duration,
+    ) -> io::Result<EngineView> {
         // The state directory may be too deep for the 108 bytes of a socket address (unix(7)).
         let folder = TempDir::create_in(&temp_dir())?;
         let path = folder.path().join("engine.sock");
         let listener = UnixListener::bind(&path)?;
         let (stopper, wait) = ending()?;
-        let relay = Arc::new(Relay { engine: engine.socket.clone(), hidden, timeout });
+        let relay = Arc::new(Relay { engine: engine.socket.clone(), rules, timeout });
         thread::Builder::new().spawn(move || log_failure(accept(&listener, &wait, &relay)))?;
         let host = format!("unix://{}", path.display());
         Ok(EngineView { host, _stopper: stopper, _folder: folder })
@@ -93,12 +125,22 @@ impl Relay {
             }
         }
         let target = head.split(' ').nth(1).unwrap_or_default();
-        if target.split('?').next().is_some_and(|path| path.ends_with("/containers/json")) {
+        let path = target.split('?').next().unwrap_or_default();
+        if path.ends_with("/containers/json") || path.ends_with("/networks") {
             return self.list(target, caller);
+        }
+        let only_reads = ["GET ", "HEAD "].iter().any(|method| head.starts_with(method));
+        let mut request = format!("{}\r\nConnection: close\r\n\r\n", head.trim_end());
+        if let Some(hook) = self.rules.hook.as_ref().filter(|_| !only_reads) {
+            let Some((target, body)) = hook.rewrite(target, &read_body(&head, &mut input)?) else {
+                let refusal = r#"{"message": "renew runs this hook itself"}"#;
+                return write!(&*caller, "{}", message("HTTP/1.1 403 ", refusal));
+            };
+            request = message(&format!("POST {target} HTTP/1.1\r\nHost: engine"), &body);
         }
         let engine = UnixStream::connect(&self.engine)?;
         self.limit(&engine)?;
-        write!(&engine, "{}\r\nConnection: close\r\n\r\n", head.trim_end())?;
+        (&engine).write_all(request.as_bytes())?;
         thread::scope(|threads| {
             thread::Builder::new().spawn_scoped(threads, || {
                 log_failure(io::copy(&mut input, &mut &engine));
@@ -112,25 +154,39 @@ impl Relay {
     fn list(&self, target: &str, mut caller: &UnixStream) -> io::Result<()> {
         let request = Request::new(Method::Get, format!("http://engine{target}"), self.timeout);
         let answer = Client::unix(&self.engine, &Cancel::default())
-            .send(&request.body_bytes_max(LIST_BYTES_MAX))
+            .send(&request.body_bytes_max(BODY_BYTES_MAX))
             .map_err(io::Error::other)?;
         let mut json: Value = serde_json::from_slice(&answer.body)?;
-        if let Value::Array(containers) = &mut json {
-            containers.retain(|one| !self.hidden.iter().any(|id| one["Id"] == id.as_str()));
+        if let Value::Array(listed) = &mut json {
+            listed.retain(|one| !self.rules.hides(one["Id"].as_str().unwrap_or_default()));
         }
-        let (status, body) = (answer.head.status, json.to_string());
-        write!(
-            caller,
-            "HTTP/1.1 {status} \r\nContent-Type: application/json\r\nContent-Length: {}\r\n\
-             Connection: close\r\n\r\n{body}",
-            body.len()
-        )
+        let status = format!("HTTP/1.1 {} ", answer.head.status);
+        caller.write_all(message(&status, &json.to_string()).as_bytes())
     }
 
     fn limit(&self, stream: &UnixStream) -> io::Result<()> {
         stream.set_read_timeout(Some(self.timeout))?;
         stream.set_write_timeout(Some(self.timeout))
     }
+}
+
+/// Reads the body that follows the `head` of a request.
+fn read_body(head: &str, input: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut fields = head.lines().filter_map(|line| line.split_once(':'));
+    let length = fields.find(|(name, _)| name.eq_ignore_ascii_case("content-length"));
+    let length: u64 = length.and_then(|(_, value)| value.trim().parse().ok()).unwrap_or(0);
+    let mut body = Vec::new();
+    input.take(length.min(BODY_BYTES_MAX)).read_to_end(&mut body)?;
+    Ok(body)
+}
+
+/// The last request or answer of a connection, from the `start` of its head and its JSON.
+fn message(start: &str, body: &str) -> String {
+    format!(
+        "{start}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\
+         Connection: close\r\n\r\n{body}",
+        body.len()
+    )
 }
 
 /// Compose sees a broken connection and reports it, so the log is enough here.

@@ -38,11 +38,12 @@ pub(super) fn create<'n>(
     let planned = work.to_create();
     let units = units(work, wanted.keys().copied());
     for round in rounds(units, work.apply.turns, work.stack.project()) {
-        let mut batches: BTreeMap<Existing, Vec<Unit<'n>>> = BTreeMap::new();
+        let mut batches: BTreeMap<_, Vec<Unit<'n>>> = BTreeMap::new();
         for unit in round {
-            batches.entry(existing_for(&unit, wanted)).or_default().push(unit);
+            let flags = (work.has_pre_start(&unit), existing_for(&unit, wanted));
+            batches.entry(flags).or_default().push(unit);
         }
-        for (existing, units) in &batches {
+        for ((_, existing), units) in &batches {
             let names = units.concat();
             let result = match names.iter().all(|name| planned.contains(name)) {
                 true => up(work, &names, &work.scope, *existing),
@@ -62,6 +63,12 @@ pub(super) fn create<'n>(
         }
     }
     Ok(complaints)
+}
+
+/// Lists the `wanted` services whose containers [`create`] does not start.
+pub(super) fn left_unstarted<'n>(work: &StackWork<'_>, wanted: &Wanted<'n, '_>) -> Vec<&'n str> {
+    let units = units(work, wanted.keys().copied()).into_iter();
+    units.filter(|unit| work.has_pre_start(unit)).flatten().collect()
 }
 
 /// Creates the units one after the other, except those that are complete already.

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::launch::view_without;
+use super::launch::open_view;
 use super::work::StackWork;
-use super::{from_worktree, leftovers, set_aside};
+use super::{from_worktree, leftovers, networks, set_aside};
 use crate::decide::plan::{Action, Parent, Reason, Shared, Step};
 use crate::docker::compose::{Existing, Scope, Up};
-use crate::docker::engine::{Container, State};
+use crate::docker::engine::{Container, State, ViewRules};
 use crate::docker::temporary_name::{is_temporary, temporary_name};
 use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::engine::taken_name;
@@ -97,8 +97,7 @@ pub(super) fn up(
         lock => Some(lock?),
     };
     stop_first(work, names);
-    let hidden = Some(set_aside::hidden(work)?).filter(|hidden| !hidden.is_empty());
-    let view = hidden.map(|it| view_without(work.apply.clients, it, deadline)).transpose()?;
+    let view = open_view(work.apply.clients, hidden(work)?, deadline)?;
     let scope = &Scope { view_host: view.as_ref().map(|view| view.host.clone()), ..scope.clone() };
     for pause in RETRY_PAUSES.iter().map(Some).chain([None]) {
         leftovers::sweep(work.apply.clients, work.stack.project())?;
@@ -125,6 +124,15 @@ pub(super) fn up(
         }
     }
     Ok(String::new())
+}
+
+/// The containers and networks that no `up` of the stack may see.
+///
+/// # Errors
+/// When the engine does not answer.
+pub(super) fn hidden(work: &StackWork<'_>) -> Result<ViewRules, Problem> {
+    let networks = networks::renamed(work.apply, work.stack)?.into_iter().map(|it| it.id).collect();
+    Ok(ViewRules { containers: set_aside::hidden(work)?, networks, hook: None })
 }
 
 /// Stops the containers that share the process namespace of a container that compose will stop.

@@ -12,6 +12,7 @@ use crate::docker::engine::State;
 use crate::git;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::complete::complete;
 use crate::reconcile::model::mounts::writable;
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::{Model, variables};
@@ -198,7 +199,7 @@ fn read_model(apply: &Apply<'_>, scope: &Scope) -> Result<Value, Problem> {
     let (text, _) = compose.config(scope, DEADLINE)?;
     // Invalid JSON becomes `null`, which matches no plan.
     let mut model: Value = serde_json::from_slice(&text).unwrap_or_default();
-    variables::learn(&compose, scope, &mut model, &apply.state.temp(), DEADLINE)?;
+    complete(&compose, scope, &mut model, &apply.state.temp(), DEADLINE)?;
     Ok(model)
 }
 
@@ -230,9 +231,11 @@ fn still_matches_plan(apply: &Apply<'_>, stack: &Stack, up: &Up<'_>) -> bool {
 /// alone. Otherwise uses `--no-deps`.
 fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     let compose = work.apply.clients.compose()?;
+    let only_creates = work.has_pre_start(up.services);
+    let alone = || if only_creates { compose.create_alone(up) } else { compose.up(up) };
     let dependencies = work.stack.model().below(up.services);
     if dependencies.is_empty() {
-        return compose.up(up);
+        return alone();
     }
     let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     let (mut own, mut others) = (Vec::new(), Vec::new());
@@ -252,13 +255,14 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
         own.contains(&name) || owner.is_some_and(|owner| up.services.contains(&owner.as_str()))
     };
     if !keeps && !compose.leaves_others_alone(up, &scales, is_own, &others)? {
-        return compose.up(up);
+        return alone();
     }
     let existing = if keeps { Existing::Keep } else { up.existing };
     match compose.create(&Up { existing, ..*up }, &scales)? {
+        created if created.ok() && only_creates => Ok(created),
         created if created.ok() => start_created(work, up, created),
         // A dependency may be at fault. Missing containers can be created without it.
-        _ if keeps => compose.up(up),
+        _ if keeps => alone(),
         failed => Ok(failed),
     }
 }

@@ -1,24 +1,32 @@
 //! Starts and restarts existing containers: through the engine, or through compose if they have
 //! lifecycle hooks. Only the hooks of the definition that a container was created from may run.
 
-use std::collections::BTreeSet;
+mod pre_start;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::config::Service;
-use crate::decide::plan::{ContainerFact, Definition};
+use crate::decide::plan::{ContainerFact, Definition, ServiceKey};
 use crate::docker::compose::{Launch, Scope};
-use crate::docker::engine::{ContainerId, EngineView, State};
+use crate::docker::engine::{
+    Aliases, Container, ContainerId, EngineView, Inspected, NewHook, State, ViewRules,
+};
 use crate::problem::foreign::compose::error_summary;
-use crate::problem::foreign::hints::diagnose;
+use crate::problem::foreign::hints::{VANISHED, diagnose};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::{hooks, variables};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stacks, declared};
+use crate::reconcile::verify::{POLL_INTERVAL, Verdict};
+use crate::reconcile::wait::{Halt, Resumable};
 use crate::secrets;
 use crate::state::StateDir;
+
+pub(super) use pre_start::clear_hooks;
 
 /// Launches the containers of one service. The fields are those of [`super::Apply`].
 pub struct Launcher<'a> {
@@ -29,35 +37,100 @@ pub struct Launcher<'a> {
     pub state: &'a StateDir,
 }
 
+/// The version of a compose service that a container was created as.
+pub(super) struct Version<'v> {
+    pub key: ServiceKey,
+    pub definition: Value,
+    /// The object ids of its mounted files.
+    pub files: &'v BTreeMap<String, String>,
+    /// Recognises the other containers of this version. `pre_start` runs only if none of them does.
+    pub is_replica: &'v dyn Fn(&Container) -> bool,
+}
+
+/// The end of a launch that has not failed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Launched {
+    /// Nothing is left to do.
+    Done,
+    /// A hook outlasts the run, as this text says. A later run goes on from there.
+    Later(String),
+}
+
 impl Launcher<'_> {
-    /// Starts or restarts a container.
+    /// Starts or restarts a container, and keeps the thread while its hooks run.
     ///
     /// # Errors
-    /// When the engine refuses, a `pre_start` fails, compose cannot be run or times out, or renew
-    /// is asked to stop.
-    pub fn launch(&self, id: &ContainerId, launch: Launch) -> Result<(), Problem> {
-        let engine = self.clients.engine()?;
+    /// When the engine refuses, a `pre_start` fails or takes too long, compose cannot be run or
+    /// times out, or renew is asked to stop.
+    pub fn launch(&self, container: &Container, launch: Launch) -> Result<(), Problem> {
+        loop {
+            match self.advance(&container.id, launch) {
+                Ok(Launched::Done) => break,
+                Ok(Launched::Later(why)) => {
+                    return Err(not_started(&container.compose_service, &why));
+                }
+                Err(Halt::Failed(problem)) => return Err(problem),
+                Err(Halt::Wait(_) | Halt::Repeat(_)) => self.clients.clock.sleep(POLL_INTERVAL),
+            }
+        }
+        clear_hooks(self.clients, &[(container.key(), Verdict::Good)].into());
+        Ok(())
+    }
+
+    /// Starts or restarts an observed container. Waits without a thread while a hook runs.
+    ///
+    /// # Errors
+    /// As [`Launcher::launch`].
+    pub(super) fn advance(&self, id: &ContainerId, launch: Launch) -> Resumable<Launched> {
         let fact = self.observation.observed.containers.iter().find(|fact| fact.id == id.0);
         if let Some(fact) = fact
             && let Some(definition) = self.definition_with_hooks(fact)
-            && let Some(before) = engine.inspect(id)?
         {
-            let launch = if before.state == State::Running { launch } else { Launch::Start };
-            let Some(complaint) = self.by_compose(fact, &definition, launch)? else {
-                return Ok(());
-            };
-            let name = &fact.compose_service;
-            if engine.inspect(id)?.is_none_or(|now| now.started_at == before.started_at) {
-                return Err(not_started(name, &complaint));
+            let (key, files) = (fact.key(), &BTreeMap::new());
+            return self.with_hooks(
+                id,
+                launch,
+                &Version { key, definition, files, is_replica: &|_| true },
+            );
+        }
+        let engine = self.clients.engine()?;
+        let launched = match launch {
+            Launch::Start | Launch::Up => engine.start(id),
+            Launch::Restart(grace) => engine.restart(id, grace),
+        };
+        Ok(launched.map(|()| Launched::Done).map_err(Problem::from)?)
+    }
+
+    /// Like [`Launcher::advance`], for any container of a known version.
+    pub(super) fn with_hooks(
+        &self,
+        id: &ContainerId,
+        launch: Launch,
+        version: &Version<'_>,
+    ) -> Resumable<Launched> {
+        let before = self.inspect(id, &version.key)?;
+        let mut running = self.others(&version.key, id)?;
+        running.retain(|other| other.state == State::Running);
+        if before.state != State::Running && !running.iter().any(version.is_replica) {
+            let aliases = if running.is_empty() { Aliases::OfService } else { Aliases::None };
+            if let later @ Launched::Later(_) = self.run_pre_start(&before, version, aliases)? {
+                return Ok(later);
+            }
+        }
+        let launch = match before.state {
+            State::Running => launch,
+            State::Created if version.definition["service"]["use_api_socket"] == true => Launch::Up,
+            _ => Launch::Start,
+        };
+        if let Some(complaint) = self.by_compose(&before, version, launch, None)? {
+            let name = &version.key.service;
+            if self.inspect(id, &version.key)?.started_at == before.started_at {
+                return Err(not_started(name, &complaint).into());
             }
             // As after an `up`, the verdict comes from the container.
             log::warn!("{}: {name} was started, but compose said: {complaint}", self.service.name);
-            return Ok(());
         }
-        Ok(match launch {
-            Launch::Start => engine.start(id),
-            Launch::Restart(grace) => engine.restart(id, grace),
-        }?)
+        Ok(Launched::Done)
     }
 
     /// The definition that a container was created from, if that is known and has start hooks.
@@ -83,19 +156,36 @@ impl Launcher<'_> {
         }
     }
 
-    /// Lets compose launch one container. Returns its complaint if it fails.
+    /// Lets compose launch one container, or only create the container of a `hook` for it. Returns
+    /// compose's complaint if it fails.
     fn by_compose(
         &self,
-        fact: &ContainerFact,
-        definition: &Value,
+        container: &Inspected,
+        Version { key, definition, .. }: &Version<'_>,
         launch: Launch,
+        hook: Option<(&Value, NewHook)>,
     ) -> Result<Option<String>, Problem> {
-        let (name, deadline) = (&fact.compose_service, self.service.timeouts.up);
-        let model = hooks::model_of_one(name, definition, &fact.image_id, &fact.joins);
+        let (image, network) = (container.image_id.as_str(), &container.network_mode);
+        let mut model = hooks::model_of_one(&key.service, definition, image, network);
+        let (declared, hook) = hook.unzip();
+        if let Some(declared) = declared {
+            model["services"][&key.service]["pre_start"] = vec![declared.clone()].into();
+        }
         let (model, variables) = variables::as_compose_file(&model);
-        let view = self.without_other_replicas(fact, launch)?;
+        // Compose would launch the other replicas too.
+        let containers = self.others(key, &container.id)?.into_iter().map(|it| it.id).collect();
+        let deadline = self.service.timeouts.up;
+        let timeout = match launch {
+            Launch::Start | Launch::Up => deadline,
+            Launch::Restart(grace) => deadline + grace,
+        };
+        let view = open_view(
+            self.clients,
+            ViewRules { containers, hook, ..ViewRules::default() },
+            timeout,
+        )?;
         let scope = Scope {
-            project: Some(fact.project.clone()),
+            project: Some(key.project.clone()),
             // The paths of a resolved model are absolute.
             directory: "/".into(),
             variables,
@@ -107,39 +197,37 @@ impl Launcher<'_> {
         Ok((!done.ok()).then(|| error_summary(&secrets::hide(&done.complaint()))))
     }
 
-    /// Hides the other replicas that compose would launch too. A start must see the running ones:
-    /// `pre_start` runs only if there is none.
-    fn without_other_replicas(
-        &self,
-        fact: &ContainerFact,
-        launch: Launch,
-    ) -> Result<Option<EngineView>, Problem> {
-        let (engine, key) = (self.clients.engine()?, fact.key());
-        let mut others = engine.containers_with_outgoing(&key.project)?;
-        others.retain(|other| other.belongs_to(&key) && other.id.0 != fact.id);
-        let mut timeout = self.service.timeouts.up;
-        match launch {
-            Launch::Start => others.retain(|other| other.state != State::Running),
-            Launch::Restart(grace) => timeout += grace,
-        }
-        if others.is_empty() {
-            return Ok(None);
-        }
-        let hidden = others.into_iter().map(|other| other.id).collect();
-        view_without(self.clients, hidden, timeout).map(Some)
+    /// Lists the containers of a compose service beside this one.
+    fn others(&self, key: &ServiceKey, id: &ContainerId) -> Result<Vec<Container>, Problem> {
+        let mut others = self.clients.engine()?.containers_with_outgoing(&key.project)?;
+        others.retain(|other| other.belongs_to(key) && other.id != *id);
+        Ok(others)
+    }
+
+    fn inspect(&self, id: &ContainerId, key: &ServiceKey) -> Result<Inspected, Problem> {
+        self.clients.engine()?.inspect(id)?.ok_or_else(|| {
+            Problem::engine(
+                Cause::Vanished,
+                format!("a container of {} is gone", key.service),
+                VANISHED,
+            )
+        })
     }
 }
 
-/// Opens a view of the engine in which compose does not see the `hidden` containers.
+/// Opens a view of the engine for compose, unless the `rules` are empty.
 ///
 /// # Errors
 /// When its socket cannot be created, or the engine does not answer.
-pub(super) fn view_without(
+pub(super) fn open_view(
     clients: &Clients<'_>,
-    hidden: BTreeSet<ContainerId>,
+    rules: ViewRules,
     timeout: Duration,
-) -> Result<EngineView, Problem> {
-    EngineView::open(clients.engine()?, hidden, timeout).map_err(|cause| {
+) -> Result<Option<EngineView>, Problem> {
+    if rules.is_empty() {
+        return Ok(None);
+    }
+    EngineView::with(clients.engine()?, rules, timeout).map(Some).map_err(|cause| {
         let message = format!("cannot open a socket to hide containers from compose: {cause}");
         Problem::setup(Cause::TempDir, message, "make the temporary directory writable")
     })

@@ -1,5 +1,5 @@
-//! Removes networks whose changed definition was accepted, or whose project was renamed or taken
-//! down. Volumes are never touched.
+//! Removes networks whose changed definition or name was accepted, or whose project was renamed or
+//! taken down. Volumes are never touched.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +12,8 @@ use crate::docker::engine::{Container, NetworkInspected};
 use crate::problem::foreign::engine::is_network_gone;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::preflight::is_own;
+use crate::reconcile::stack::Stack;
 use crate::state::Record;
 
 /// The label in which compose records the project of a network.
@@ -61,7 +63,9 @@ impl Apply<'_> {
             }
             let mut networks = Vec::new();
             for (name, real) in changed_networks(desired, &self.observation.record) {
-                if let Some(network) = self.clients.engine()?.network(real)? {
+                if let Some(network) = self.clients.engine()?.network(real)?
+                    && (belongs_to(&network, &desired.project) || !stack.uses_foreign_networks())
+                {
                     check_removable(&network, &desired.project, &leaving)?;
                     networks.push(network);
                 }
@@ -89,6 +93,43 @@ impl Apply<'_> {
     }
 }
 
+/// Lists the networks that containers of a stack are in, and for whose key it declares another name.
+/// Compose 5 would remove them in the first `up`, while the containers of later waves still use them.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn renamed(apply: &Apply<'_>, stack: &Stack) -> Result<Vec<NetworkInspected>, Problem> {
+    let model = stack.model();
+    let declared: BTreeSet<String> =
+        model.section("networks").map(|(key, _)| model.real_name("networks", key)).collect();
+    let own = apply.observation.containers.iter().filter(|it| it.project == stack.project());
+    let mut joined = own.flat_map(|container| &container.networks);
+    if stack.compose_is_before((5, 0)) || joined.all(|it| declared.contains(&it.name)) {
+        return Ok(Vec::new());
+    }
+    let mut networks = apply.clients.engine()?.networks()?;
+    networks.retain(|network| {
+        belongs_to(network, stack.project())
+            && !declared.contains(&network.name)
+            && model
+                .section("networks")
+                .any(|(key, it)| it["external"] != true && is_own(network, key))
+    });
+    Ok(networks)
+}
+
+/// Removes the networks that the `actions` have left behind under a former name, as compose would.
+pub(super) fn remove_renamed(apply: &Apply<'_>, actions: &[Action]) {
+    for stack in &apply.stacks.list {
+        if actions.iter().any(|action| action.makes() && action.project == stack.project())
+            && let Err(problem) =
+                renamed(apply, stack).and_then(|old| remove_empty(apply.clients, &old))
+        {
+            log::debug!("a network of {} stays: {problem}", stack.project());
+        }
+    }
+}
+
 /// Removes the networks of renamed projects that have no containers left, because the new project
 /// may need the same subnets. A network that is in use stays.
 pub(super) fn remove_after_rename(apply: &Apply<'_>, removed: &[&Action]) {
@@ -100,22 +141,33 @@ pub(super) fn remove_after_rename(apply: &Apply<'_>, removed: &[&Action]) {
     }
 }
 
-/// Removes the networks of a project that has no containers left. One that any container is in
-/// stays, since a stopped container could not start without it.
+/// Removes the networks of a project that has no containers left.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
 pub fn remove_unused(clients: &Clients<'_>, project: &str) -> Result<(), Problem> {
     let engine = clients.engine()?;
-    let containers = engine.lasting_containers()?;
-    if containers.iter().any(|container| container.project == project) {
+    if !engine.containers_with_outgoing(project)?.is_empty() {
         return Ok(());
     }
-    for network in engine.networks()?.iter().filter(|network| belongs_to(network, project)) {
-        if containers.iter().flat_map(|it| &it.networks).any(|it| it.name == network.name) {
-            log::info!("network {} of project {project} stays: it is in use", network.name);
+    let mut networks = engine.networks()?;
+    networks.retain(|network| belongs_to(network, project));
+    remove_empty(clients, &networks)
+}
+
+/// Removes those `networks` that no container is in. A stopped one could not start without its own.
+fn remove_empty(clients: &Clients<'_>, networks: &[NetworkInspected]) -> Result<(), Problem> {
+    let engine = clients.engine()?;
+    for network in networks {
+        if engine
+            .lasting_containers()?
+            .iter()
+            .flat_map(|it| &it.networks)
+            .any(|it| it.name == network.name)
+        {
+            log::info!("network {} stays: it is in use", network.name);
         } else if let Err(error) = engine.remove_network(&network.id) {
-            log::info!("network {} of project {project} stays: {error}", network.name);
+            log::info!("network {} stays: {error}", network.name);
         }
     }
     Ok(())

@@ -5,15 +5,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::batch::containers_of;
-use super::compose_up::{check_containers, up};
-use super::launch::view_without;
+use super::compose_up::{check_containers, hidden, up};
+use super::launch::{Launched, open_view};
 use super::restart::watching;
 use super::work::{StackWork, subject};
-use super::{from_worktree, remove, set_aside};
+use super::{from_worktree, remove, start};
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{Action, Reason, Shared, Step};
 use crate::docker::compose::{Existing, Scope};
-use crate::docker::engine::Container;
+use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::verify::{Verdict, Watch};
@@ -37,6 +37,8 @@ pub(super) struct OneByOne {
 /// The part of the current step that is due.
 enum Phase {
     Change,
+    /// The new containers wait for a `pre_start` hook.
+    Start,
     /// An earlier run has made the change, and left it without a verdict.
     Resume,
     Verify(Watch),
@@ -85,6 +87,17 @@ impl OneByOne {
             let watch = match &mut self.phase {
                 Phase::Change => {
                     self.change(work)?;
+                    self.phase = Phase::Start;
+                    continue;
+                }
+                Phase::Start => {
+                    let name = self.action.compose_service.as_str();
+                    if work.has_pre_start(&[name])
+                        && let Launched::Later(why) =
+                            start::created(work, name, &|it| self.is_final(it))?
+                    {
+                        return Ok(Verdict::Undecided(why));
+                    }
                     self.phase = Phase::Verify(self.watch(work)?);
                     continue;
                 }
@@ -188,10 +201,11 @@ fn replace(
 ) -> Result<String, Problem> {
     log::info!("{}: replacing {}", work.apply.service.name.as_str(), old.name);
     let others = all.iter().filter(|other| other.number != old.number);
-    let hidden = others.map(|other| other.id.clone()).chain(set_aside::hidden(work)?).collect();
+    let mut hidden = hidden(work)?;
+    hidden.containers.extend(others.map(|other| other.id.clone()));
     let timeout = work.apply.service.timeouts.up + work.apply.stop_grace(&old.key());
-    let view = view_without(work.apply.clients, hidden, timeout)?;
-    let scope = Scope { one_replica_host: Some(view.host.clone()), ..scope };
+    let view = open_view(work.apply.clients, hidden, timeout)?;
+    let scope = Scope { one_replica_host: view.as_ref().map(|view| view.host.clone()), ..scope };
     up(work, &[&old.compose_service], &scope, Existing::Replace)
 }
 
@@ -215,6 +229,7 @@ fn was_left_at_work(work: &StackWork<'_>, container: &Container) -> bool {
         let image = observed.image_of(&container.key(), &declared.image);
         let image = image.as_ref().and_then(|it| it.local_id.as_ref());
         !attempt.ended
+            && container.state != State::Created
             && attempt.left_because.is_some()
             && attempt.goal.definition_sha256 == declared.definition
             && attempt.goal.files == declared.files

@@ -48,7 +48,7 @@ pub fn dependent(
     let seen = engine.inspect(&which.id)?;
     let is_stale = seen.is_some_and(|seen| seen.state == State::Running && seen.started_at < limit);
     if is_stale {
-        launcher.launch(&which.id, Launch::Restart(grace))?;
+        launcher.launch(which, Launch::Restart(grace))?;
     }
     Ok(is_stale)
 }

@@ -3,20 +3,22 @@
 use std::collections::BTreeMap;
 
 use super::batch::{self, Complaints, containers_of};
-use super::launch::Launcher;
+use super::launch::Launched;
 use super::overlap::Overlap;
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
-use super::{compose_up, networks, restart, set_aside, signal};
+use super::{compose_up, networks, restart, set_aside, signal, start};
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Reason, Sequence, Step};
-use crate::docker::compose::{Existing, Launch};
-use crate::docker::engine::ContainerId;
+use crate::decide::waves::Condition;
+use crate::docker::compose::Existing;
+use crate::docker::engine::Container;
 use crate::problem::{Blame, Problem, Trouble};
 use crate::reconcile::model::addresses::fixes_an_address;
+use crate::reconcile::observe::hooks;
 use crate::reconcile::preflight::Preflight;
 use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::verify::{Verdict, Watch};
+use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, look_again};
 use crate::reconcile::wait::{Halt, Resumable};
 
 /// The compose services of one wave with their actions. One without an action is only verified.
@@ -26,6 +28,8 @@ pub(super) type Wave<'a> = BTreeMap<&'a str, Option<&'a Action>>;
 pub(super) struct StartedWave {
     /// The compose services that have their verdict already.
     judged: BTreeMap<String, Verdict>,
+    /// Those whose containers wait for a `pre_start` hook.
+    unstarted: BTreeMap<String, Unstarted>,
     /// Those whose replicas are replaced in turn, once the others are verified.
     one_by_one: BTreeMap<String, OneByOne>,
     /// Those whose old containers run until the new ones have proved good.
@@ -35,77 +39,175 @@ pub(super) struct StartedWave {
     complaints: Complaints,
 }
 
+/// The containers that are yet to be started.
+#[derive(Clone, Copy)]
+enum Unstarted {
+    Existing,
+    Created,
+}
+
 impl StartedWave {
     /// Starts stopped containers, and lets compose create the others.
     ///
     /// # Errors
     /// When renew is asked to stop.
     pub fn start(work: &StackWork<'_>, wave: &Wave<'_>) -> Result<StartedWave, Problem> {
-        let mut bad: BTreeMap<&str, Problem> = BTreeMap::new();
+        let mut started = StartedWave::new(work);
+        match started.carry_out(work, wave) {
+            Ok(()) => Ok(started),
+            Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
+            // The engine no longer answers, so the state of the whole wave is unknown.
+            Err(problem) => {
+                let bad =
+                    wave.keys().map(|name| ((*name).to_owned(), Verdict::Bad(problem.clone())));
+                Ok(StartedWave { judged: bad.collect(), ..StartedWave::new(work) })
+            }
+        }
+    }
+
+    fn new(work: &StackWork<'_>) -> StartedWave {
+        StartedWave {
+            judged: BTreeMap::new(),
+            unstarted: BTreeMap::new(),
+            one_by_one: BTreeMap::new(),
+            overlaps: BTreeMap::new(),
+            watch: Watch::new(work.apply.clients, Vec::new()),
+            complaints: Complaints::new(),
+        }
+    }
+
+    fn carry_out(&mut self, work: &StackWork<'_>, wave: &Wave<'_>) -> Result<(), Problem> {
+        let (engine, model) = (work.apply.clients.engine()?, work.stack.model());
+        let running_hooks = hooks::running(engine, work.stack.project())?;
         let mut by_compose: BTreeMap<&str, (&Action, Existing)> = BTreeMap::new();
-        let mut one_by_one = BTreeMap::new();
         // Fixed addresses come first: the engine gives the other containers any free address.
-        let model = work.stack.model();
         let (fixed, free): (Vec<_>, Vec<_>) =
             wave.iter().partition(|(name, _)| fixes_an_address(model, name));
         for (name, action) in fixed.into_iter().chain(free) {
             let Some(action) = action else { continue };
-            announce(work.apply.service.name.as_str(), action);
-            if let Some(steps) = OneByOne::plan(work, action) {
-                one_by_one.insert((*name).to_owned(), steps);
-                continue;
-            }
-            let done = match action.step {
-                Step::Signal => signal::send(work, action),
-                _ if action.starts_again() => start(work, action),
-                _ if set_aside::can_put_back(work, &action.key()) => {
-                    set_aside::put_back(work.apply, action)
-                }
-                _ => set_aside::make_way(work.apply, action).map(|()| {
-                    by_compose.insert(name, (action, compose_up::existing(work, action)));
-                }),
-            };
-            match done {
-                Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-                Err(problem) if networks::lost_its_network(work, action, &problem) => {
-                    by_compose.insert(name, (action, Existing::Replace));
-                }
-                Err(problem) => {
-                    let Apply { clients, stacks, observation, top, .. } = work.apply;
-                    let preflight = Preflight::new(clients, stacks, observation, work.actions, top);
-                    bad.insert(name, preflight.explain(action, problem));
-                }
-                Ok(()) => {}
+            if let Some(why) = start::held_up(work, &running_hooks, action) {
+                self.judged.insert((*name).to_owned(), Verdict::Undecided(why));
+            } else if let Some(existing) = self.begin(work, action)? {
+                by_compose.insert(name, (action, existing));
             }
         }
-        let complaints = match batch::create(work, &by_compose) {
-            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-            Err(problem) => return Ok(all_bad(work, wave, &problem)),
-            Ok(complaints) => complaints,
-        };
-        let engine = work.apply.clients.engine()?;
-        let containers = match engine.containers_with_outgoing(work.stack.project()) {
-            Ok(containers) => containers,
-            Err(error) => return Ok(all_bad(work, wave, &error.into())),
-        };
-        for (name, (action, existing)) in &by_compose {
+        self.complaints = batch::create(work, &by_compose)?;
+        let containers = engine.containers_with_outgoing(work.stack.project())?;
+        let unstarted = batch::left_unstarted(work, &by_compose);
+        for (name, (action, existing)) in by_compose {
             let own = containers_of(&containers, name);
-            if let Some(problem) = compose_up::check_result(work, action, *existing, &own) {
-                bad.insert(name, problem);
+            if let Some(problem) = compose_up::check_result(work, action, existing, &own) {
+                self.judged.insert(name.to_owned(), Verdict::Bad(problem));
+            } else if unstarted.contains(&name) {
+                self.unstarted.insert(name.to_owned(), Unstarted::Created);
             }
         }
-        let (mut subjects, mut overlaps) = (Vec::new(), BTreeMap::new());
-        for (name, action) in wave
-            .iter()
-            .filter(|(name, _)| !bad.contains_key(**name) && !one_by_one.contains_key(**name))
-        {
-            subjects.extend(subject(work, name, *action, &containers_of(&containers, name)));
-            overlaps
-                .extend(Overlap::find(work, name, &containers).map(|it| ((*name).to_owned(), it)));
+        for &name in wave.keys() {
+            let comes_later =
+                self.one_by_one.contains_key(name) || self.unstarted.contains_key(name);
+            if !comes_later && !self.judged.contains_key(name) {
+                self.watch_service(work, name, &containers);
+            }
         }
-        let bad = bad.into_iter().map(|(name, problem)| (name.to_owned(), Verdict::Bad(problem)));
-        let watch = Watch::new(work.apply.clients, subjects);
-        Ok(StartedWave { judged: bad.collect(), one_by_one, overlaps, watch, complaints })
+        Ok(())
+    }
+
+    /// Does the part of an action that needs no `up`. If one has to follow, returns how it treats the
+    /// old containers.
+    fn begin(
+        &mut self,
+        work: &StackWork<'_>,
+        action: &Action,
+    ) -> Result<Option<Existing>, Problem> {
+        let name = action.compose_service.clone();
+        announce(work.apply.service.name.as_str(), action);
+        if let Some(steps) = OneByOne::plan(work, action) {
+            self.one_by_one.insert(name, steps);
+            return Ok(None);
+        }
+        let begun = match action.step {
+            Step::Signal => signal::send(work, action).map(|()| None),
+            _ if action.starts_again() => match start::existing(work, action) {
+                Ok(Launched::Done) => Ok(None),
+                Err(Halt::Failed(problem)) => Err(problem),
+                Ok(Launched::Later(_)) | Err(Halt::Wait(_) | Halt::Repeat(_)) => {
+                    self.unstarted.insert(name, Unstarted::Existing);
+                    return Ok(None);
+                }
+            },
+            _ if set_aside::can_put_back(work, &action.key()) => {
+                set_aside::put_back(work.apply, action).map(|()| None)
+            }
+            _ => set_aside::make_way(work.apply, action)
+                .map(|()| Some(compose_up::existing(work, action))),
+        };
+        match begun {
+            Err(problem) if networks::lost_its_network(work, action, &problem) => {
+                Ok(Some(Existing::Replace))
+            }
+            Err(problem) => self.fail(work, action, problem).map(|()| None),
+            begun => begun,
+        }
+    }
+
+    /// Holds the failure of an action against its compose service, unless renew is asked to stop.
+    fn fail(
+        &mut self,
+        work: &StackWork<'_>,
+        action: &Action,
+        problem: Problem,
+    ) -> Result<(), Problem> {
+        if problem.trouble == Trouble::Interrupted {
+            return Err(problem);
+        }
+        let Apply { clients, stacks, observation, top, .. } = work.apply;
+        let preflight = Preflight::new(clients, stacks, observation, work.actions, top);
+        self.judged.insert(
+            action.compose_service.clone(),
+            Verdict::Bad(preflight.explain(action, problem)),
+        );
+        Ok(())
+    }
+
+    /// Begins to verify a compose service, given `all` containers of its project.
+    fn watch_service(&mut self, work: &StackWork<'_>, name: &str, all: &[Container]) {
+        let action = work.acting.get(name).copied();
+        self.watch.extend(subject(work, name, action, &containers_of(all, name)));
+        self.overlaps.extend(Overlap::find(work, name, all).map(|it| (name.to_owned(), it)));
+    }
+
+    /// Runs the hooks of all compose services side by side, and starts each when its own have ended.
+    fn start_after_hooks(&mut self, work: &StackWork<'_>) -> Resumable<()> {
+        for (name, unstarted) in self.unstarted.clone() {
+            let is_parent = |other: &String| work.depends(&name, other, Condition::Together);
+            let Some(action) = work.acting.get(name.as_str()) else { continue };
+            let launched = match (self.judged.iter().find(|(other, _)| is_parent(other)), unstarted)
+            {
+                (Some((_, Verdict::Undecided(why))), _) => Ok(Launched::Later(why.clone())),
+                (Some((_, Verdict::Bad(problem))), _) => Err(problem.clone().into()),
+                _ if self.unstarted.keys().any(is_parent) => continue,
+                (_, Unstarted::Existing) => start::existing(work, action),
+                (_, Unstarted::Created) => start::created(work, &name, &|_| true),
+            };
+            match launched {
+                Ok(Launched::Done) => {
+                    let all =
+                        work.apply.clients.engine()?.containers_with_outgoing(work.stack.project());
+                    self.watch_service(work, &name, &all.map_err(Problem::from)?);
+                }
+                Ok(Launched::Later(why)) => {
+                    drop(self.judged.insert(name.clone(), Verdict::Undecided(why)))
+                }
+                Err(Halt::Failed(problem)) => self.fail(work, action, problem)?,
+                Err(Halt::Wait(_) | Halt::Repeat(_)) => continue,
+            }
+            self.unstarted.remove(&name);
+        }
+        if self.unstarted.is_empty() {
+            Ok(())
+        } else {
+            Err(look_again(work.apply.clients, POLL_INTERVAL))
+        }
     }
 
     /// Waits for the verdict on each compose service of the wave.
@@ -114,8 +216,9 @@ impl StartedWave {
     /// When renew is asked to stop.
     pub fn verify(&mut self, work: &StackWork<'_>) -> Resumable<BTreeMap<String, Verdict>> {
         let clients = work.apply.clients;
+        let started = self.start_after_hooks(work);
         let verified = restart::watching(clients, &mut self.watch, |watch| watch.verify(clients));
-        let verified = verified.and_then(|()| self.replace_replicas(work));
+        let verified = started.and(verified).and_then(|()| self.replace_replicas(work));
         let verified = verified.and_then(|()| self.end_overlaps(work));
         let mut verdicts = self.verdicts();
         match verified {
@@ -200,27 +303,4 @@ fn announce(service: &str, action: &Action) {
     let (step, reason) = (action.step.name(), action.reason.name());
     let name = &action.compose_service;
     log::info!(target: STEP_LOG, "{service}: {step} {name} ({reason}: {})", action.detail);
-}
-
-fn start(work: &StackWork<'_>, action: &Action) -> Result<(), Problem> {
-    let Apply { clients, service, stacks, observation, state, .. } = *work.apply;
-    let launcher = Launcher { clients, service, stacks, observation, state };
-    let launch = match action.restarts() {
-        true => Launch::Restart(work.stack.model().longest_stop(&[&action.compose_service])),
-        false => Launch::Start,
-    };
-    action.containers.iter().try_for_each(|id| launcher.launch(&ContainerId(id.clone()), launch))
-}
-
-/// Fails the whole wave: the engine no longer answers, so its state is unknown.
-fn all_bad(work: &StackWork<'_>, wave: &Wave<'_>, problem: &Problem) -> StartedWave {
-    let bad = wave.keys().map(|name| ((*name).to_owned(), Verdict::Bad(problem.clone())));
-    let watch = Watch::new(work.apply.clients, Vec::new());
-    StartedWave {
-        judged: bad.collect(),
-        one_by_one: BTreeMap::new(),
-        overlaps: BTreeMap::new(),
-        watch,
-        complaints: Complaints::new(),
-    }
 }

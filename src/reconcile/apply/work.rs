@@ -11,7 +11,7 @@ use crate::docker::compose::Scope;
 use crate::docker::engine::{Container, State};
 use crate::git::Git;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::model::{STOP_GRACE, stop_grace};
+use crate::reconcile::model::{STOP_GRACE, hooks, stop_grace};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_order::Turn;
 use crate::reconcile::preflight::overlap::Orders;
@@ -112,6 +112,13 @@ impl StackWork<'_> {
             }
         }
         names
+    }
+
+    /// Returns true if one of these compose services has a `pre_start` hook. Compose then only creates
+    /// their containers, and renew starts them.
+    pub fn has_pre_start(&self, names: &[&str]) -> bool {
+        let mut declared = names.iter().filter_map(|name| self.stack.model().service(name));
+        declared.any(|service| !hooks::pre_start(service).is_empty())
     }
 
     /// Returns true if `dependent` depends on `dependency` with this condition.

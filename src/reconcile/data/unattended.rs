@@ -10,6 +10,7 @@ use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::hooks;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
@@ -23,6 +24,7 @@ const PROBES_KEPT: usize = 5;
 const PROBE_OVERHEAD: Duration = Duration::from_millis(300);
 
 /// The containers of a version that is not the release, which have run and so may have changed data.
+/// A `pre_start` hook counts as a run.
 pub fn new_containers<'o>(
     record: &'o Record,
     observation: &'o Observation,
@@ -34,7 +36,8 @@ pub fn new_containers<'o>(
                 past.image_id == container.image_id.0
                     && past.definition_sha256 == attempt.goal.definition_sha256
             });
-            container.state != State::Created
+            let has_hook = !hooks::pre_start(&attempt.goal.definition["service"]).is_empty();
+            (container.state != State::Created || has_hook)
                 && !attempt.before.contains(&container.id.0)
                 && !is_release
         })

@@ -1,35 +1,44 @@
 //! Compose's lifecycle hooks, and the model with which it runs them for an existing container.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use crate::decide::plan::{Join, Shared};
-
-/// Keys that name other services or models, and so matter only when a container is created.
-const REFERENCES: [&str; 3] = ["links", "volumes_from", "models"];
+/// Keys that may name other services or models, and matter only when a container is created.
+const REFERENCES: [&str; 5] = ["links", "volumes_from", "ipc", "pid", "models"];
 
 /// Returns true if compose runs a hook when it starts a container of the service.
 pub fn run_at_start(service: &Value) -> bool {
     ["pre_start", "post_start"].iter().any(|key| service.get(*key).is_some())
 }
 
-/// Makes a model of the one service `name` from its definition. `image` and `joins` are those of
-/// its container: a `pre_start` runs that image by default, and in the same network.
-pub fn model_of_one(name: &str, definition: &Value, image: &str, joins: &[Join]) -> Value {
+/// The `pre_start` hooks of a service, in their order.
+pub fn pre_start(service: &Value) -> &[Value] {
+    service["pre_start"].as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// Takes the service's own `image` out of its hooks, where compose has copied it. They then follow
+/// the service to any other name or id of an image.
+pub fn inherit(service: &mut Value, image: &str) {
+    for hook in pre_start_mut(service) {
+        hook.retain(|key, value| key != "image" || value != image);
+    }
+}
+
+/// The `pre_start` hooks of a service, to be changed.
+pub fn pre_start_mut(service: &mut Value) -> impl Iterator<Item = &mut Map<String, Value>> {
+    let hooks = service.get_mut("pre_start").and_then(Value::as_array_mut);
+    hooks.into_iter().flatten().filter_map(Value::as_object_mut)
+}
+
+/// Makes a model of the one service `name` from its definition, without `pre_start`. `image` and
+/// `network_mode` are those of its container: a hook runs that image by default, in that network.
+pub fn model_of_one(name: &str, definition: &Value, image: &str, network_mode: &str) -> Value {
     let mut model = definition.as_object().cloned().unwrap_or_default();
     let mut own = definition["service"].as_object().cloned().unwrap_or_default();
-    own.retain(|key, _| !REFERENCES.contains(&key.as_str()));
+    own.retain(|key, _| !REFERENCES.contains(&key.as_str()) && key != "pre_start");
     // Its failure would prevent a restart, and is likely in a container that has lost its network.
     own.remove("pre_stop");
     own.insert("image".to_owned(), json!(image));
-    for shared in [Shared::Network, Shared::Ipc, Shared::Processes] {
-        let mode = shared.mode_key().and_then(|key| own.get_mut(key));
-        if let Some(mode) = mode
-            && mode.as_str().is_some_and(|mode| mode.starts_with("service:"))
-        {
-            let join = joins.iter().find(|join| join.shared == shared);
-            *mode = json!(join.map_or("none".to_owned(), |it| format!("container:{}", it.with)));
-        }
-    }
+    own.entry("network_mode").and_modify(|mode| *mode = json!(network_mode));
     model.remove("service");
     model.insert("services".to_owned(), json!({ name: own }));
     Value::Object(model)
@@ -39,27 +48,29 @@ pub fn model_of_one(name: &str, definition: &Value, image: &str, joins: &[Join])
 mod tests {
     use serde_json::json;
 
-    use super::{model_of_one, run_at_start};
-    use crate::decide::plan::{Join, Joined, Shared};
+    use super::{inherit, model_of_one, run_at_start};
 
     #[test]
-    fn a_model_of_one_has_its_start_hooks_and_names_no_other_service() {
+    fn a_model_of_one_has_its_post_start_and_names_no_other_service() {
         let (hook, volumes) = (json!([{ "command": ["x"] }]), json!({ "data": { "name": "d" } }));
         let service = json!({
-            "post_start": hook, "pre_stop": hook, "links": ["db"], "volumes_from": ["db"],
-            "network_mode": "service:vpn", "ipc": "service:db", "pid": "host",
+            "pre_start": hook, "post_start": hook, "pre_stop": hook, "links": ["db"],
+            "volumes_from": ["db"], "network_mode": "service:vpn", "ipc": "service:db",
         });
         assert!(run_at_start(&service) && !run_at_start(&json!({ "pre_stop": hook })));
         let definition = json!({ "service": service, "volumes": volumes });
-        let with = "1d".to_owned();
-        let join = Join { shared: Shared::Network, with, state: Joined::ParentRestarted };
-        let web = json!({
-            "image": "sha256:1", "post_start": hook,
-            "network_mode": "container:1d", "ipc": "none", "pid": "host",
-        });
+        let web =
+            json!({ "image": "sha256:1", "post_start": hook, "network_mode": "container:1d" });
         assert_eq!(
-            model_of_one("web", &definition, "sha256:1", &[join]),
+            model_of_one("web", &definition, "sha256:1", "container:1d"),
             json!({ "services": { "web": web }, "volumes": volumes })
         );
+    }
+
+    #[test]
+    fn only_the_image_of_the_service_is_inherited() {
+        let mut service = json!({ "pre_start": [{ "image": "a", "user": "a" }, { "image": "b" }] });
+        inherit(&mut service, "a");
+        assert_eq!(service, json!({ "pre_start": [{ "user": "a" }, { "image": "b" }] }));
     }
 }

@@ -35,7 +35,8 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
         ));
     }
     // Some builds of compose before 2.30 print the key `gpus`, but none acts on it.
-    let gpus = if candidate.compose_is_before(30) { &Value::Null } else { &declared["gpus"] };
+    let gpus =
+        if candidate.stack.compose_is_before((2, 30)) { &Value::Null } else { &declared["gpus"] };
     let missing = cdi_devices(declared, gpus).into_iter().find(|device| !has_device(info, device));
     if let Some(device) = missing {
         let why = match info.has_cdi {

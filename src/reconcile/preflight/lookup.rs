@@ -141,11 +141,6 @@ impl Candidate<'_> {
         self.stack.model()
     }
 
-    /// Returns true if the compose that resolved the stack is older than version 2.`minor`.
-    pub fn compose_is_before(&self, minor: u32) -> bool {
-        is_before(&self.stack.resolved.compose_version, minor)
-    }
-
     /// Returns true if the container with these labels belongs to this compose service.
     pub fn owns(&self, labels: &BTreeMap<String, String>) -> bool {
         compose_label(labels, "project") == Some(&self.key.project)
@@ -153,12 +148,6 @@ impl Candidate<'_> {
             && !compose_label(labels, "oneoff")
                 .is_some_and(|text| text.eq_ignore_ascii_case("true"))
     }
-}
-
-/// Returns true if `version` is older than 2.`minor`. An unknown version counts as new.
-pub(super) fn is_before(version: &str, minor: u32) -> bool {
-    let second = version.strip_prefix("2.").and_then(|rest| rest.split('.').next());
-    second.and_then(|number| number.parse::<u32>().ok()).is_some_and(|number| number < minor)
 }
 
 /// Describes a container for a message, by its compose service and its short id.

@@ -12,8 +12,7 @@ use crate::reconcile::model::referred;
 use crate::reconcile::model::variables::plain;
 use crate::sys::http::Cidr;
 
-/// The label with a network's key in the compose file. Compose refuses an existing network with
-/// another value (docker/compose `resolveOrCreateNetwork`).
+/// The label with a network's key in the compose file.
 const NAME: &str = "com.docker.compose.network";
 /// The label with a network's project.
 const PROJECT: &str = "com.docker.compose.project";
@@ -39,7 +38,11 @@ pub(super) fn check(
             (true, None) if may_come() => None,
             (true, None) => absent(preflight, candidate, "network", &name),
             (true, Some(_)) => None,
-            (false, Some(found)) if !is_own(found, &key) => Some(foreign(candidate, found)),
+            (false, Some(found))
+                if !is_own(found, &key) && !candidate.stack.uses_foreign_networks() =>
+            {
+                Some(foreign(candidate, found))
+            }
             // The network is kept, or recreated by `apply::networks`.
             (false, Some(_)) => None,
             (false, None) => check_subnet(preflight, candidate, &name, definition)?,

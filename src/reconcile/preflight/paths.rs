@@ -79,7 +79,7 @@ fn docker_creates(preflight: &Preflight<'_>, candidate: &Candidate<'_>, options:
     match options["create_host_path"].as_bool() {
         Some(creates) => creates,
         // Up to compose 2.26, a bind without options needs an existing source.
-        None if options.is_null() => !candidate.compose_is_before(27),
+        None if options.is_null() => !candidate.stack.compose_is_before((2, 27)),
         None => {
             let compose = preflight.clients.compose();
             !compose.and_then(|compose| compose.leaves_out_no_host_path()).unwrap_or(false)

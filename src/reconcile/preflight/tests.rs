@@ -1,23 +1,7 @@
 //! Tests of the checks that need no engine.
 
 use super::images::runs;
-use super::lookup::is_before;
 use crate::docker::engine::Platform;
-
-#[test]
-fn versions_of_compose_are_compared_by_number() {
-    for (version, older) in [
-        ("2.26.1", true),
-        ("2.26.1-4", true),
-        ("2.27.0", false),
-        ("2.40.3", false),
-        ("2.9.0", true),
-        ("5.1.0", false),
-        ("", false),
-    ] {
-        assert_eq!(is_before(version, 27), older, "{version}");
-    }
-}
 
 #[test]
 fn image_platforms_are_checked_against_the_host() {

@@ -84,8 +84,7 @@ impl Building {
             self.results.extend(self.queue.pop_front().map(|reference| (reference, result)));
         }
         if self.is_waiting {
-            replan(scope, plan, record)?;
-            applied.ran_before = Applied::new(&plan.observation).ran_before;
+            replan(scope, plan, record, applied)?;
         }
         plan.not_requested.clone_from(&self.in_backoff);
         plan.unavailable.clone_from(&self.in_backoff);
@@ -96,12 +95,13 @@ impl Building {
     }
 }
 
-/// Plans from the start. A build takes long, so a window, the gate and the containers may be
-/// different by now.
-fn replan(
+/// Plans from the start. A build or a hook takes long, so a window, the gate and the containers may
+/// be different by now.
+pub(super) fn replan(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
 ) -> Result<(), Problem> {
     let mut target = Target::resolve(scope, record)?;
     if pause::paused(scope.cx, scope.service)?.is_some() {
@@ -110,5 +110,6 @@ fn replan(
     let observation = target.observe(scope, record)?;
     prune(scope.cx, scope.service, record, &observation);
     *plan = Plan::new(scope, target, observation, record)?;
+    applied.ran_before = Applied::new(&plan.observation).ran_before;
     Ok(())
 }

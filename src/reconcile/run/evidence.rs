@@ -5,7 +5,7 @@ use super::applied::Applied;
 use super::plan::Plan;
 use super::scope::RunScope;
 use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
-use crate::docker::engine::{Container, LogTail, State, log_tail};
+use crate::docker::engine::{Container, HOOK, LogTail, State, log_tail};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::Observation;
@@ -85,12 +85,25 @@ fn collect(
             _ => 0,
         });
         let Some(container) = worst else { continue };
+        let hook = failed_hook(scope, container);
+        let container = hook.as_ref().unwrap_or(container);
         match read_log(scope, container) {
             Ok(Some(log)) => collected.push(evidence(container, &log)),
             Ok(None) => {}
             Err(problem) => log::debug!("cannot read the log of {}: {problem}", container.name),
         }
     }
+}
+
+/// The `pre_start` hook that has kept a container from starting. Only a failed one outlasts an apply.
+fn failed_hook(scope: RunScope<'_>, container: &Container) -> Option<Container> {
+    if !matches!(container.state, State::Created | State::Exited) {
+        return None;
+    }
+    let hooks = scope.cx.clients.engine().ok()?.hooks(&container.project).ok()?;
+    hooks
+        .into_iter()
+        .find(|hook| hook.belongs_to(&container.key()) && hook.labels.contains_key(HOOK))
 }
 
 fn read_log(scope: RunScope<'_>, container: &Container) -> Result<Option<LogTail>, Problem> {

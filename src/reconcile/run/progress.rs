@@ -10,6 +10,7 @@ use super::meanwhile::Meanwhile;
 use super::plan::Plan;
 use super::pull::Pulling;
 use super::rollback::{self, Reversal};
+use super::running_hooks::HookWait;
 use super::scope::{LockedRecord, RunScope};
 use super::snapshot::Snapshotting;
 use super::todo::Todo;
@@ -38,6 +39,8 @@ pub(super) struct Progress {
 
 /// A step of a run, with the state that it keeps while it waits.
 pub(super) enum Stage {
+    /// Waits for hooks that were running when the run began.
+    AwaitHooks(HookWait),
     /// Waits for builds, or for the run that heals meanwhile.
     Build(Box<Building>, Meanwhile, Box<Option<Progress>>),
     /// Waits for images.
@@ -92,12 +95,11 @@ impl Progress {
     /// A run that has changed nothing yet.
     pub fn new(
         plan: Plan,
-        building: Building,
+        stage: Stage,
         record: &LockedRecord<'_>,
         withheld: Withheld,
         report: ServiceReport,
     ) -> Progress {
-        let stage = Stage::Build(Box::new(building), Meanwhile::default(), Box::default());
         let previous_commit = record.commit.clone();
         let applied = Applied { previous_commit, withheld, ..Applied::new(&plan.observation) };
         Progress { stage, plan, checks: Checks::default(), applied, report }
@@ -106,9 +108,11 @@ impl Progress {
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         self.stage = match self.stage {
-            Stage::Build(..) | Stage::Pull(_) | Stage::CleanUp(_) | Stage::Done(_) => {
-                Stage::Done(Err(problem))
-            }
+            Stage::AwaitHooks(_)
+            | Stage::Build(..)
+            | Stage::Pull(_)
+            | Stage::CleanUp(_)
+            | Stage::Done(_) => Stage::Done(Err(problem)),
             Stage::Apply(_) | Stage::Verify(_) => {
                 let failed = soak::rule_out_outage(scope, record, &mut self.applied, Err(problem));
                 self.report.error = failed.err();
@@ -122,6 +126,34 @@ impl Progress {
 }
 
 impl Stage {
+    /// The first stage of a run that has a plan.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn await_hooks_or_build(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &LockedRecord<'_>,
+    ) -> Result<Stage, Problem> {
+        match HookWait::begin(scope, plan)? {
+            Some(wait) => Ok(Stage::AwaitHooks(wait)),
+            None => Stage::build(scope, plan, record),
+        }
+    }
+
+    /// Selects the builds of a plan.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn build(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &LockedRecord<'_>,
+    ) -> Result<Stage, Problem> {
+        let building = Building::select(scope, plan, record)?;
+        Ok(Stage::Build(Box::new(building), Meanwhile::default(), Box::default()))
+    }
+
     /// Applies `todo`, or rolls it back if earlier attempts at it were cut off too often.
     ///
     /// # Errors

@@ -170,7 +170,7 @@ fn start_again(scope: RunScope<'_>, plan: &Plan, stopped: &[Container]) {
     let (stacks, observation) = (&plan.target.stacks, &plan.observation);
     let launcher = Launcher { clients: cx.clients, service, stacks, observation, state: &cx.state };
     for container in stopped.iter().rev() {
-        if let Err(problem) = launcher.launch(&container.id, Launch::Start) {
+        if let Err(problem) = launcher.launch(container, Launch::Start) {
             log::warn!("{}: cannot start {} again: {problem}", scope.name(), container.name);
         }
     }

@@ -15,6 +15,7 @@ use super::{sealed_env, waits};
 use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, ServiceKey, Wait, Waits, plan, ties,
 };
+use crate::docker::engine::HOOK;
 use crate::problem::Problem;
 use crate::reconcile::observe::builds::HeldImages;
 use crate::reconcile::observe::{Observation, observe};
@@ -27,7 +28,7 @@ use crate::reconcile::stack::recorded::recorded_image;
 use crate::reconcile::stack::upgrade::upgrade_record;
 use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
-use crate::state::Record;
+use crate::state::{Record, ServiceRecord};
 
 /// The resolved stacks of a service, with their fallback.
 pub struct Target {
@@ -98,7 +99,7 @@ impl Target {
             deferred_until: None,
         };
         target.set_desired(scope, changes);
-        let others_wait = target.let_return(scope, record);
+        let others_wait = target.let_finish(scope, record);
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
         if !scope.is_inner() {
             cx.claim(service, &target.stacks)?;
@@ -185,22 +186,25 @@ impl Target {
         self.choose_fallback(scope, record, None)
     }
 
-    /// Lets the compose services that go forward again do so outside a window: they only finish a
-    /// rollback. Returns the waits of all others.
-    fn let_return(&mut self, scope: RunScope<'_>, record: &Record) -> BTreeMap<ServiceKey, Wait> {
+    /// Lets the compose services that only finish something do so outside a window. Returns the waits
+    /// of all others.
+    fn let_finish(&mut self, scope: RunScope<'_>, record: &Record) -> BTreeMap<ServiceKey, Wait> {
         let until = self.deferred_until.clone().filter(|_| self.stacks.fallen_back.is_none());
-        let Some(until) = until.filter(|_| scope.is_rollback) else { return BTreeMap::new() };
+        let Some(until) = until.filter(|_| !scope.is_beside_build || scope.is_rollback) else {
+            return BTreeMap::new();
+        };
         let mut keys: BTreeSet<ServiceKey> = record.services().map(|(key, _)| key).collect();
         for stack in &self.desired.stacks {
             keys.extend(stack.services.keys().map(|name| ServiceKey::new(&stack.project, name)));
         }
         let n_all = keys.len();
         keys.retain(|key| {
-            let entry = record.last_quarantine(key).filter(|entry| !entry.holds());
-            !entry.zip(self.desired.service(key)).is_some_and(|(entry, declared)| {
-                (&entry.target.image, &entry.target.definition_sha256)
-                    == (&declared.image, &declared.definition)
-            })
+            !unfinished(scope, record, key).zip(self.desired.service(key)).is_some_and(
+                |(goal, declared)| {
+                    (&goal.image, &goal.definition_sha256)
+                        == (&declared.image, &declared.definition)
+                },
+            )
         });
         if keys.len() == n_all {
             return BTreeMap::new();
@@ -349,4 +353,25 @@ impl Target {
     ) -> Option<ServiceKey> {
         self.dependencies_of(key).into_iter().find(|dependency| failed.contains_key(dependency))
     }
+}
+
+/// The version that a compose service has to reach whatever the time: the one to which a rollback goes
+/// forward again, or one whose `pre_start` hook has begun and may have migrated data.
+fn unfinished<'r>(
+    scope: RunScope<'_>,
+    record: &'r Record,
+    key: &ServiceKey,
+) -> Option<&'r ServiceRecord> {
+    if scope.is_rollback {
+        return record
+            .last_quarantine(key)
+            .filter(|entry| !entry.holds())
+            .map(|entry| &entry.target);
+    }
+    let attempt = record.attempt(key).filter(|attempt| !attempt.ended)?;
+    let hooks = scope.cx.clients.engine().ok()?.hooks(&key.project).ok()?;
+    hooks
+        .iter()
+        .any(|hook| hook.belongs_to(key) && hook.labels.contains_key(HOOK))
+        .then_some(&attempt.goal)
 }

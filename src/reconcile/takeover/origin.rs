@@ -13,6 +13,7 @@ use crate::docker::engine::{Container, Inspected};
 use crate::git::Commit;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
+use crate::reconcile::model::complete::complete;
 use crate::reconcile::model::variables;
 use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
 use crate::reconcile::resolve::env_file::Env;
@@ -182,7 +183,7 @@ pub fn definition_from_labels(
         let compose = cx.clients.compose()?;
         let (text, _) = compose.config(&scope, DEADLINE)?;
         let mut model: Value = serde_json::from_slice(&text).unwrap_or_default();
-        variables::learn(&compose, &scope, &mut model, cx.resolver.temp(), DEADLINE)?;
+        complete(&compose, &scope, &mut model, cx.resolver.temp(), DEADLINE)?;
         let mut stack = stack.clone();
         stack.resolved.model = model;
         Origin::new(cx, stack, DesiredStack::default(), "", std::slice::from_ref(unrecorded))

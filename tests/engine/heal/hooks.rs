@@ -1,71 +1,16 @@
 //! Compose's lifecycle hooks: they run when renew starts a container, and their images are there
-//! before anything stops. `RENEW_TEST_COMPOSE` names a compose that has them.
+//! before anything stops. `make current` has a compose that knows them.
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::{Sandbox, needs, run};
-
-/// A sandbox with the images `web:1` and `db:1`; `None` if its compose does not know `hook`.
-fn knowing(hook: &str) -> Option<Sandbox> {
-    let sandbox = Sandbox::open()?;
-    // Debian's 2.26 has a newer parser: it accepts `post_start`, and never runs it.
-    let mut version = Command::new(sandbox.real_compose());
-    version.args(["version", "--short"]);
-    let probe = format!("services: {{a: {{image: a, {hook}: [{{command: [a]}}]}}}}");
-    sandbox.write("probe.yaml", &probe);
-    let mut config = Command::new(sandbox.real_compose());
-    config.args(["-p", "probe", "-f", "probe.yaml", "config"]).current_dir(sandbox.root());
-    if run(config).code != 0 || run(version).stdout.trim_start_matches('v').starts_with("2.2") {
-        needs::left_out(&format!("it needs a compose with {hook}"));
-        return None;
-    }
-    sandbox.publish("web:1");
-    sandbox.publish("db:1");
-    fs::create_dir(sandbox.root().join("out")).expect("a folder");
-    Some(sandbox)
-}
-
-/// A hook that writes down `word`, and then fails if there is a file of that name.
-fn hook(word: &str) -> String {
-    format!("command: [sh, -c, 'echo {word} >>/out/log; [ ! -e /out/{word} ]']")
-}
-
-/// Commits a stack in which `web` has these further lines.
-fn commit(sandbox: &Sandbox, lines: &[&str]) {
-    let (out, lines) = (sandbox.root().join("out"), lines.join("\n    "));
-    let stack = format!(
-        "services:
-  db: {{image: 'IMAGES/db:1'}}
-  web:
-    image: IMAGES/web:1
-    volumes: ['{}:/out']
-    {lines}\n",
-        out.display()
-    );
-    sandbox.commit(&[("compose.yaml", &stack)], "Hooks");
-}
-
-fn post_start(word: &str) -> String {
-    format!("post_start: [{{{}}}]", hook(word))
-}
+use crate::hooks::stack::{
+    POST_START, PRE_START, commit, hook, kill_web, knowing, post_start, ran,
+};
 
 fn pre_start(word: &str, image: &str) -> String {
     format!("pre_start: [{{image: 'IMAGES/{image}', {}}}]", hook(word))
-}
-
-/// The words of the hooks that ran since the last call.
-fn ran(sandbox: &Sandbox) -> String {
-    let log = sandbox.root().join("out/log");
-    let words = fs::read_to_string(&log).unwrap_or_default();
-    let _ = fs::remove_file(log);
-    words.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-fn kill_web(sandbox: &Sandbox) {
-    sandbox.docker(["kill", &sandbox.ids()["web"][0]]);
 }
 
 #[test]
@@ -80,7 +25,7 @@ fn a_container_without_hooks_is_started_without_compose() {
 
 #[test]
 fn healing_runs_post_start_and_leaves_a_stopped_dependency_alone() {
-    let Some(sandbox) = knowing("post_start") else { return };
+    let Some(sandbox) = knowing(POST_START) else { return };
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "per_service": { "db": { "heal": "none" } },
     }]));
@@ -106,7 +51,7 @@ fn healing_runs_post_start_and_leaves_a_stopped_dependency_alone() {
 
 #[test]
 fn only_the_hooks_of_the_containers_own_definition_run() {
-    let Some(sandbox) = knowing("post_start") else { return };
+    let Some(sandbox) = knowing(POST_START) else { return };
     sandbox.config(json!([{
         "name": "app", "compose_files": ["compose.yaml"], "recreate_on": ["image"],
     }]));
@@ -135,7 +80,7 @@ fn only_the_hooks_of_the_containers_own_definition_run() {
 
 #[test]
 fn replicas_are_healed_as_by_hand_and_keep_their_number() {
-    let Some(sandbox) = knowing("pre_start") else { return };
+    let Some(sandbox) = knowing(PRE_START) else { return };
     commit(
         &sandbox,
         &[&format!("pre_start: [{{{}}}]", hook("pre")), &post_start("post"), "scale: 2"],
@@ -160,7 +105,7 @@ fn replicas_are_healed_as_by_hand_and_keep_their_number() {
 
 #[test]
 fn a_failed_pre_start_keeps_the_container_stopped() {
-    let Some(sandbox) = knowing("pre_start") else { return };
+    let Some(sandbox) = knowing(PRE_START) else { return };
     commit(&sandbox, &[&pre_start("pre", "db:1"), "depends_on: [db]"]);
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
@@ -184,7 +129,7 @@ fn a_failed_pre_start_keeps_the_container_stopped() {
 
 #[test]
 fn a_dependent_that_is_restarted_runs_post_start_but_not_pre_stop() {
-    let Some(sandbox) = knowing("post_start") else { return };
+    let Some(sandbox) = knowing(POST_START) else { return };
     let stop = format!("pre_stop: [{{{}}}]", hook("stop"));
     commit(&sandbox, &[&post_start("post"), &stop, "network_mode: service:db"]);
     sandbox.plan_then_sync(0);
@@ -201,7 +146,7 @@ fn a_dependent_that_is_restarted_runs_post_start_but_not_pre_stop() {
 
 #[test]
 fn a_container_with_hooks_is_recreated_if_its_network_is_gone() {
-    let Some(sandbox) = knowing("post_start") else { return };
+    let Some(sandbox) = knowing(POST_START) else { return };
     commit(&sandbox, &[&post_start("post")]);
     sandbox.plan_then_sync(0);
     sandbox.compose(["kill"]);
@@ -214,7 +159,7 @@ fn a_container_with_hooks_is_recreated_if_its_network_is_gone() {
 
 #[test]
 fn the_image_of_a_hook_is_pulled_for_a_change_and_for_healing() {
-    let Some(sandbox) = knowing("pre_start") else { return };
+    let Some(sandbox) = knowing(PRE_START) else { return };
     commit(&sandbox, &[]);
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
@@ -237,7 +182,7 @@ fn the_image_of_a_hook_is_pulled_for_a_change_and_for_healing() {
 
 #[test]
 fn the_image_of_a_hook_that_exists_nowhere_blocks_the_change() {
-    let Some(sandbox) = knowing("pre_start") else { return };
+    let Some(sandbox) = knowing(PRE_START) else { return };
     commit(&sandbox, &[]);
     sandbox.plan_then_sync(0);
     let (before, state) = (sandbox.ids(), sandbox.container("web")["State"].clone());

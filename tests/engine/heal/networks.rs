@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use crate::preflight::checks::obstacle;
-use crate::support::{Sandbox, free_address};
+use crate::support::{Sandbox, free_address, needs};
 use crate::{THREE, three_pushed, three_running};
 
 /// Returns a stack in which `web` is in its project's network and an external one, and `db` only in the
@@ -89,6 +89,9 @@ pub fn subnet(sandbox: &Sandbox, n: u32) -> String {
 #[test]
 fn a_foreign_network_of_the_same_name_blocks_a_change() {
     let Some(sandbox) = three_running() else { return };
+    if !sandbox.compose_is_before((5, 4)) {
+        return needs::left_out("this compose uses such a network");
+    }
     let foreign = sandbox.fill("SANDBOX_back");
     let spare = format!("{}.0/24", subnet(&sandbox, 2));
     sandbox.docker(["network", "create", "--subnet", &spare, &foreign]);

@@ -85,7 +85,7 @@ pub(super) const NAMESPACED_SYSCTLS: &[&str] =
 
 /// Top-level keys that are harmless, or are checked where a service refers to them.
 pub(super) const SECTIONS: &[&str] =
-    &["configs", "name", "networks", "secrets", "services", "version", "volumes"];
+    &["configs", "models", "name", "networks", "secrets", "services", "version", "volumes"];
 
 /// Keys of a hook that affect only the container.
 pub(super) const HOOK_KEYS: &[&str] = &["command", "environment", "user", "working_dir"];

@@ -1,0 +1,153 @@
+//! Runs the `pre_start` hooks of a container. Compose creates the container of each hook, and renew
+//! starts and watches it: a compose that is ended would kill it, and the next one would repeat it.
+//!
+//! Nothing is stored. The container of a hook is named after the start that it prepares, and stays
+//! until that start has a verdict. So the run after a kill finds its result.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::{Launched, Launcher, Version, not_started};
+use crate::docker::compose::Launch;
+use crate::docker::engine::{
+    Aliases, Container, ContainerId, Engine, EngineError, HOOK, Inspected, NewHook, State,
+};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::hooks;
+use crate::reconcile::observe::engine_outage::is_up_since;
+use crate::reconcile::observe::hooks::{is_overdue, still_running};
+use crate::reconcile::report::STEP_LOG;
+use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Verdicts, look_again};
+use crate::reconcile::wait::Resumable;
+use crate::sys::sha256::sha256;
+
+/// The end of the name of a hook whose failure was reported. It stays for its output.
+const FAILED: &str = "-failed";
+
+impl Launcher<'_> {
+    /// Runs those hooks of a `container` that have no result yet, one after the other.
+    ///
+    /// # Errors
+    /// When a hook fails, the engine does not answer, or renew is asked to stop.
+    pub(super) fn run_pre_start(
+        &self,
+        container: &Inspected,
+        version: &Version<'_>,
+        aliases: Aliases,
+    ) -> Resumable<Launched> {
+        let service = &version.key.service;
+        for (index, declared) in hooks::pre_start(&version.definition["service"]).iter().enumerate()
+        {
+            let name = hook_name(container, version, index);
+            let Some(hook) = self.find_hook(&name)? else {
+                log::info!(target: STEP_LOG, "{}: run pre_start[{index}] of {service} ({name})", self.service.name);
+                let started =
+                    self.start_hook(container, version, declared, NewHook { name, aliases });
+                started.map_err(|problem| against_change(container, problem))?;
+                return Err(look_again(self.clients, POLL_INTERVAL));
+            };
+            if hook.has_process() {
+                if is_overdue(self.service, hook.created, self.clients.clock.now()) {
+                    return Ok(Launched::Later(still_running(&name)));
+                }
+                return Err(look_again(self.clients, POLL_INTERVAL));
+            }
+            if hook.exit_code != 0 {
+                let complaint = format!("pre_start[{index}] exited with code {}", hook.exit_code);
+                let resolution = format!("fix what `docker logs {name}{FAILED}` shows");
+                let problem = not_started(service, &complaint).with_resolution(resolution);
+                return Err(against_change(container, problem).into());
+            }
+        }
+        Ok(Launched::Done)
+    }
+
+    /// Finds a hook that runs or has a result. Removes one that never started, or that the end of
+    /// the engine cut off.
+    fn find_hook(&self, name: &str) -> Result<Option<Inspected>, Problem> {
+        let (engine, now) = (self.clients.engine()?, self.clients.clock.now());
+        let Some(hook) = engine.inspect(&ContainerId(name.to_owned()))? else { return Ok(None) };
+        if let Some(started) = hook.started_at
+            && (hook.has_process() || hook.exit_code == 0 || is_up_since(engine, started, now)?)
+        {
+            return Ok(Some(hook));
+        }
+        engine.remove(&hook.id)?;
+        Ok(None)
+    }
+
+    fn start_hook(
+        &self,
+        container: &Inspected,
+        version: &Version<'_>,
+        declared: &Value,
+        hook: NewHook,
+    ) -> Result<(), Problem> {
+        let (engine, id) = (self.clients.engine()?, ContainerId(hook.name.clone()));
+        // Compose always complains, since it may not start what it has created.
+        let complaint =
+            self.by_compose(container, version, Launch::Start, Some((declared, hook)))?;
+        let complaint = match engine.inspect(&id)?.map(|hook| engine.start(&hook.id)) {
+            Some(Err(refusal @ EngineError::Refused { .. })) => refusal.to_string(),
+            Some(started) => return Ok(started?),
+            None => complaint.unwrap_or_default(),
+        };
+        Err(not_started(&version.key.service, &format!("its pre_start cannot run: {complaint}")))
+    }
+}
+
+/// The name of the container of a hook. It is the same for a `container` that was created once more
+/// as the same version on the same data, and another one after each start.
+fn hook_name(container: &Inspected, version: &Version<'_>, index: usize) -> String {
+    let Version { key, definition, files, .. } = version;
+    let data = container.mounts.iter().filter(|mount| mount.writable);
+    let data: BTreeSet<&String> = data.map(|mount| &mount.source).collect();
+    let start = json!([definition, files, container.image_id.as_str(), data, container.started_at]);
+    format!("{}-{}-pre_start-{index}-{:.8}", key.project, key.service, sha256(&start.to_string()))
+}
+
+/// Holds the failure of a hook against the version of a new `container`, unless the host is at fault.
+fn against_change(container: &Inspected, mut problem: Problem) -> Problem {
+    if container.started_at.is_none() && problem.cause == Cause::NotStarted {
+        problem.cause = Cause::HookFailed;
+    }
+    problem
+}
+
+/// Removes the ended hooks of the compose services that have their verdict. The next change repeats
+/// a removal that fails.
+pub fn clear_hooks(clients: &Clients<'_>, verdicts: &Verdicts) {
+    for project in verdicts.keys().map(|key| &key.project).collect::<BTreeSet<_>>() {
+        if let Err(problem) =
+            clients.engine().and_then(|engine| Ok(clear(engine, project, verdicts)?))
+        {
+            log::debug!("cannot remove the hooks of {project}: {problem}");
+        }
+    }
+}
+
+fn clear(engine: &Engine, project: &str, verdicts: &Verdicts) -> Result<(), EngineError> {
+    let mut ended = engine.hooks(project)?;
+    ended.retain(|it| {
+        it.labels.contains_key(HOOK) && matches!(it.state, State::Exited | State::Created)
+    });
+    let (reported, new): (Vec<Container>, Vec<Container>) =
+        ended.into_iter().partition(|hook| hook.name.ends_with(FAILED));
+    for hook in reported.iter().chain(&new) {
+        match verdicts.get(&hook.key()) {
+            None | Some(Verdict::Undecided(_)) => {}
+            // No hook has run since the one that failed.
+            Some(Verdict::Bad(_)) if new.iter().all(|other| other.key() != hook.key()) => {}
+            Some(Verdict::Bad(_))
+                if !hook.name.ends_with(FAILED)
+                    && engine.inspect(&hook.id)?.is_some_and(|seen| seen.exit_code != 0) =>
+            {
+                engine.rename(&hook.id, &format!("{}{FAILED}", hook.name))?;
+            }
+            Some(Verdict::Bad(_) | Verdict::Good | Verdict::Starting) => engine.remove(&hook.id)?,
+        }
+    }
+    Ok(())
+}
