@@ -18,7 +18,7 @@ use crate::docker::engine::{Container, State};
 use crate::docker::reference::Reference;
 use crate::git::{self, Git};
 use crate::problem::Problem;
-use crate::reconcile::Clients;
+use crate::reconcile::{Clients, is_made_here};
 use crate::sys::fs::real;
 use crate::text::sanitize::shell_word;
 
@@ -278,7 +278,7 @@ fn built_here(
     services: &Value,
 ) -> Result<BTreeSet<String>, Problem> {
     let mut built = BTreeSet::new();
-    for Container { compose_service: name, image_id, .. } in &stack.containers {
+    for Container { compose_service: name, image_id, image_ref, .. } in &stack.containers {
         let (Some(declared), Ok(id)) = (services.get(name), Reference::parse(image_id.as_str()))
         else {
             continue;
@@ -288,7 +288,11 @@ fn built_here(
                 other == name || it["image"].is_string() && it["image"] == declared["image"];
             is_same && it.get("build").is_some()
         });
-        if !is_built && clients.engine()?.image(&id)?.is_some_and(|one| one.repo_digests.is_empty())
+        if !is_built
+            && clients
+                .engine()?
+                .image(&id)?
+                .is_some_and(|one| is_made_here(clients, image_ref, &one))
         {
             built.insert(name.clone());
         }

@@ -8,6 +8,7 @@ pub mod prune;
 pub mod pull;
 mod pull_permits;
 pub mod retain;
+pub mod second_tags;
 mod sizes;
 pub mod tags;
 

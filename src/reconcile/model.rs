@@ -28,6 +28,7 @@ use serde_json::{Map, Value, json};
 
 use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
 use crate::decide::waves::{Condition, Dependencies};
+use crate::state::ServiceRecord;
 use crate::sys::path::normal;
 use crate::sys::sha256::sha256;
 use variables::plain;
@@ -205,15 +206,24 @@ impl<'m> Model<'m> {
     /// The references that compose needs to start a service, besides [`Model::image`]: the images
     /// of its `pre_start` hooks and of its mounts.
     pub fn helper_images(&self, name: &str, service: &Value) -> BTreeSet<String> {
-        let list = |key: &str| service[key].as_array().into_iter().flatten();
-        let of_hooks = list("pre_start").filter_map(|hook| hook["image"].as_str());
-        let mounted = list("volumes").filter(|mount| mount["type"] == "image");
-        // A source may name a service instead, and then means the image that is built for it.
-        let mounted = mounted
-            .filter_map(|mount| mount["source"].as_str())
-            .filter(|source| self.service(source).and_then(build::Section::of).is_none());
+        let of_hooks = hooks::pre_start(service).iter().filter_map(|hook| hook["image"].as_str());
+        let mounted = self.mounted_images(service).into_iter();
+        let pulled = mounted.filter(|(source, image)| source == image).map(|(source, _)| source);
         let own = self.image(name, service);
-        of_hooks.chain(mounted).filter(|image| *image != own).map(str::to_owned).collect()
+        of_hooks.chain(pulled).filter(|image| *image != own).map(str::to_owned).collect()
+    }
+
+    /// The references of the images that a service mounts, by their sources. A source may name a
+    /// service, and then means the image that is built for it.
+    pub fn mounted_images<'s>(&self, service: &'s Value) -> BTreeMap<&'s str, String> {
+        let mut images = BTreeMap::new();
+        for mount in service["volumes"].as_array().into_iter().flatten() {
+            if let Some(source) = mount["source"].as_str().filter(|_| mount["type"] == "image") {
+                let built = self.service(source).filter(|it| build::Section::of(it).is_some());
+                images.insert(source, built.map_or(source.to_owned(), |it| self.image(source, it)));
+            }
+        }
+        images
     }
 
     /// The number of containers that a service declares.
@@ -225,7 +235,10 @@ impl<'m> Model<'m> {
     /// The definition of a service with everything it refers to, keys in order.
     pub fn definition(&self, service: &Value) -> Value {
         let mut own = service.as_object().cloned().unwrap_or_default();
-        own.retain(|key, _| !NOT_DEFINITION.contains(&key.as_str()) && !key.starts_with("x-"));
+        own.retain(|key, _| {
+            !NOT_DEFINITION.contains(&key.as_str()) && !key.starts_with("x-")
+                || key == ServiceRecord::MOUNTED_IMAGES
+        });
         if let Some(deploy) = own.get_mut("deploy").and_then(Value::as_object_mut) {
             deploy.remove("replicas");
         }

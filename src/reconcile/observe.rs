@@ -15,7 +15,7 @@ pub mod interrupted;
 pub mod local_image;
 pub mod mounts;
 pub mod networks;
-mod origin;
+pub mod origin;
 pub mod outgoing;
 pub mod sharing;
 pub mod topology;

@@ -55,6 +55,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     let seen = &deployment.observation.record.images;
     record.images.tags.clone_from(&seen.tags);
     record.images.from_registry.clone_from(&seen.from_registry);
+    record.images.made_here.clone_from(&seen.made_here);
     for (stack, desired) in deployment.stacks.list.iter().zip(&deployment.desired.stacks) {
         let project = record.projects.entry(desired.project.clone()).or_default();
         let existed = deployment.observation.record.projects.get(&desired.project);
@@ -369,13 +370,22 @@ fn current(
     past: Option<&ServiceRecord>,
 ) -> Option<ServiceRecord> {
     let containers: Vec<_> = deployment.observation.containers_of(key).collect();
-    let image_id = containers.first().map(|c| c.image_id.0.clone()).unwrap_or_default();
+    let ids = deployment.observation.ids_of(key);
+    let image_id = match (containers.first(), past) {
+        // The record may know their image by the id of an equal one.
+        (Some(first), Some(past))
+            if past.containers == ids && first.image_manifest_digest.is_some() =>
+        {
+            past.image_id.clone()
+        }
+        (first, _) => first.map(|c| c.image_id.0.clone()).unwrap_or_default(),
+    };
     Some(ServiceRecord {
         completed: deployment.observation.is_completed(key)
             && declared.lifetime == Lifetime::OneShot,
         image_digests: digests(deployment.observation, &image_id, past),
         image_id,
-        containers: containers.iter().map(|c| c.id.0.clone()).collect(),
+        containers: ids,
         labels: containers.iter().filter_map(|c| c.config_hash.clone()).collect(),
         ..declared_record(stack, &key.service, declared, past, deployment.unmoved)?
     })

@@ -48,6 +48,7 @@ mod ties;
 mod todo;
 mod verifying;
 mod waits;
+mod way_back;
 mod withheld;
 
 use std::time::Duration;
@@ -94,8 +95,9 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 3. Observe
         let observation = settled::observe(scope, &mut target, record)?;
         // 4. Plan
-        let plan = Plan::new(scope, target, observation, record)?;
+        let mut plan = Plan::new(scope, target, observation, record)?;
         data_record::review(scope, &plan, record)?;
+        way_back::secure(scope, &mut plan, record);
         let stage = Stage::await_hooks_or_build(scope, &plan, record)?;
         *run = Some(Progress::new(plan, stage, record, withheld, report));
         return Ok(());

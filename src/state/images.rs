@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::builds::BuiltImage;
 use super::file::is_zero;
-use super::projects::Projects;
+use super::projects::{Projects, ServiceRecord};
 use super::seen_tags::SeenTag;
 use crate::decide::backoff::STALE;
 use crate::decide::plan::ServiceKey;
@@ -40,6 +40,9 @@ pub struct Images {
     /// The ids of pulled images that the engine cannot tell from built ones.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub from_registry: BTreeSet<String>,
+    /// The ids of built or loaded images that the engine cannot tell from pulled ones.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub made_here: BTreeSet<String>,
     /// The tags that `image_min_age` applies to, by reference.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, SeenTag>,
@@ -110,6 +113,24 @@ impl Images {
         self.built.get(reference)?.iter().find(|built| built.id == id)
     }
 
+    /// Returns true if an image came from a `build:` section.
+    pub(crate) fn is_built(&self, id: &str) -> bool {
+        self.built.values().flatten().any(|built| built.id == id)
+    }
+
+    /// Returns true if renew has pulled an image, or has seen it in a registry.
+    pub(crate) fn is_pulled(&self, id: &str) -> bool {
+        self.from_registry.contains(id) || self.pulled.contains_key(id) && !self.is_built(id)
+    }
+
+    /// The name under which a registry has the image of a compose service. The containerd store also
+    /// lists one for an image that was made here: its id.
+    pub(crate) fn pullable<'p>(&self, past: &'p ServiceRecord) -> Option<&'p String> {
+        let id = past.image_id.as_str();
+        let is_local = (self.is_built(id) || self.made_here.contains(id)) && !self.is_pulled(id);
+        past.image_digests.iter().find(|digest| !is_local || !digest.ends_with(id))
+    }
+
     /// Records the newest build of a reference, in place of an earlier one with the same result.
     pub(crate) fn record_build(&mut self, reference: &str, image: BuiltImage) {
         let all = self.built.entry(reference.to_owned()).or_default();
@@ -152,12 +173,15 @@ impl Images {
     }
 }
 
-/// Returns the image id of each compose service that has one.
+/// Returns the image id of each compose service that has one, and of each image that it mounts.
 fn image_ids(projects: &Projects) -> BTreeMap<ServiceKey, &str> {
     let mut ids = BTreeMap::new();
     for (project, record) in projects {
         for (name, past) in record.services.iter().filter(|(_, past)| !past.image_id.is_empty()) {
             ids.insert(ServiceKey::new(project, name), past.image_id.as_str());
+            for (source, id) in past.mounted_images() {
+                ids.insert(ServiceKey::new(project, &format!("{name} {source}")), id);
+            }
         }
     }
     ids

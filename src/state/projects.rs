@@ -105,6 +105,16 @@ pub(super) fn services(projects: &Projects) -> impl Iterator<Item = (ServiceKey,
 }
 
 impl ServiceRecord {
+    /// The key of a service's definition that has the id of each image that it mounts, by source.
+    pub(crate) const MOUNTED_IMAGES: &str = "x-mounted-images";
+
+    /// Lists source and id of the images that its containers mount.
+    pub(crate) fn mounted_images(&self) -> impl Iterator<Item = (&str, &str)> {
+        let all =
+            self.definition["service"][Self::MOUNTED_IMAGES].as_object().into_iter().flatten();
+        all.filter_map(|(source, id)| Some((source.as_str(), id.as_str()?)))
+    }
+
     /// A commit that has its files, in a release of the commit `of_release`.
     pub(crate) fn files_commit<'a>(&'a self, of_release: &'a str) -> &'a str {
         if self.commit.is_empty() { of_release } else { &self.commit }

@@ -166,7 +166,8 @@ impl Record {
 
     /// Lists the ids of the images of the current release and of those kept for a rollback.
     pub fn needed_images(&self) -> impl Iterator<Item = &str> {
-        self.image_pairs().map(|(_, id)| id).chain(self.images.kept())
+        let mounted = self.services().flat_map(|(_, past)| past.mounted_images());
+        self.image_pairs().chain(mounted).map(|(_, id)| id).chain(self.images.kept())
     }
 
     /// Lists the compose services that were not created as git declares, each with its origin.
@@ -265,6 +266,18 @@ mod tests {
         assert!(record.images.tags["registry.example/web:1"].awaited_since.is_some());
         assert!(record.images.from_registry.contains("sha256:aa"));
         assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
+    }
+
+    #[test]
+    fn an_image_that_was_made_here_is_not_pulled_by_its_id() {
+        let golden = include_str!("../../tests/golden/service-record-v1-made-here.json");
+        let mut record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
+        let mut web = record.projects["shop"].services["web"].clone();
+        web.image_digests = ["web@sha256:aa".to_owned()].into();
+        assert_eq!(record.images.pullable(&web), None);
+        record.images.from_registry.insert(web.image_id.clone());
+        assert_eq!(record.images.pullable(&web).unwrap(), "web@sha256:aa");
     }
 
     #[test]

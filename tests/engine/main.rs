@@ -77,7 +77,9 @@ mod hooks {
 mod images {
     pub mod aging_host;
     pub mod min_age;
+    pub mod mounted;
     pub mod updates;
+    pub mod way_back;
 }
 mod install {
     pub mod hardened_unit;

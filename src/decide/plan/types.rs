@@ -361,6 +361,8 @@ pub struct ImageFact {
     pub aliases: BTreeSet<String>,
     /// The registries' names of that image: `NAME@DIGEST`.
     pub digests: BTreeSet<String>,
+    /// The tags of that image, if it is in the containerd store.
+    pub containerd_tags: BTreeSet<String>,
     /// The result of the comparison with the registry.
     pub registry: Registry,
     /// The digest that the registry reported for the reference.

@@ -37,6 +37,7 @@ pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub(crate) use resources::ImageOrigin;
 pub(crate) use stats::usage;
 pub use subscription::{EngineSubscription, LiveEvent};
+pub(crate) use types::SECOND_TAGS;
 pub use types::{
     AddressPool, BoundVolume, Container, ContainerId, ContainerMount, Environment, HealthStatus,
     Healthcheck, Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected,

@@ -23,6 +23,10 @@ use crate::sys::http::{Method, escape, escape_path};
 pub(crate) enum ImageOrigin {
     Pulled,
     Built,
+    /// By `docker load`.
+    Loaded,
+    /// Unknown, and it may have parts that only a registry has, such as other platforms.
+    Partial,
 }
 
 /// A named volume.
@@ -107,16 +111,28 @@ impl Engine {
         Ok(here.chain(platform(&image, ["Os", "Architecture", "Variant"])).collect())
     }
 
-    /// Tells if the engine has pulled or built an image. Only API 1.53 and later know.
+    /// Tells how an image of the containerd store came here. Only API 1.53 and later know of pulls
+    /// and builds.
     ///
     /// # Errors
     /// See [`EngineError`].
     pub(crate) fn origin(&self, id: &ImageId) -> Result<Option<ImageOrigin>, EngineError> {
         let image = self.image_document(id.as_str())?;
         let has = |key: &str| image["Identity"][key].as_array().is_some_and(|all| !all.is_empty());
-        Ok(has("Pull")
-            .then_some(ImageOrigin::Pulled)
-            .or(has("Build").then_some(ImageOrigin::Built)))
+        let mut manifests = image["Manifests"].as_array().into_iter().flatten();
+        let signs = [
+            (has("Pull"), ImageOrigin::Pulled),
+            (has("Build"), ImageOrigin::Built),
+            (
+                image["Descriptor"]["annotations"]["io.containerd.image.name"].is_string(),
+                ImageOrigin::Loaded,
+            ),
+            (
+                image["Manifests"].is_null() || manifests.any(|it| it["Available"] == false),
+                ImageOrigin::Partial,
+            ),
+        ];
+        Ok(signs.into_iter().find_map(|(is_shown, origin)| is_shown.then_some(origin)))
     }
 
     /// The inspection of an image, or null.
@@ -163,7 +179,7 @@ impl Engine {
 
     /// All images of the repositories these references name. The filter takes repositories, not
     /// tags: a filter with a tag makes the engine leave the registry digests out.
-    fn list_images(&self, references: &[Reference]) -> Result<Vec<Image>, EngineError> {
+    pub(crate) fn list_images(&self, references: &[Reference]) -> Result<Vec<Image>, EngineError> {
         let names: BTreeSet<String> =
             references.iter().filter_map(Reference::named).map(Named::familiar_name).collect();
         if names.is_empty() {

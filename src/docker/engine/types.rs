@@ -408,3 +408,6 @@ impl Image {
         Digest::parse(self.id.as_str()).filter(|_| is_listed)
     }
 }
+
+/// The repository of the tags by which renew keeps images. No registry has it.
+pub(crate) const SECOND_TAGS: &str = "renew-kept";

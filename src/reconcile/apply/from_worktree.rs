@@ -16,9 +16,11 @@ use crate::reconcile::model::complete::complete;
 use crate::reconcile::model::mounts::writable;
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::{Model, variables};
+use crate::reconcile::observe::local_image::{is_here, local_id};
 use crate::reconcile::preflight::is_own;
 use crate::reconcile::resolve::spec::DEADLINE;
 use crate::reconcile::stack::Stack;
+use crate::state::ServiceRecord;
 use crate::sys::exec::Done;
 use crate::sys::fs::{Stamp, read_own, real};
 
@@ -38,6 +40,7 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
         if let Some(id) = image.and_then(|image| image.pinned_for(&work.key(name))) {
             model["services"][name]["image"] = id.into();
         }
+        pin_mounted_images(work.apply.clients, stack.model(), &mut model["services"][name])?;
     }
     if model == stack.resolved.model
         && let Some(scope) = worktree_scope(work.apply, stack, names)
@@ -45,6 +48,32 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
         return Ok(scope);
     }
     write_model(work, &model)
+}
+
+/// Lets a service mount the planned images by their ids where their names have moved, as in a rollback.
+fn pin_mounted_images(
+    clients: &Clients<'_>,
+    model: Model<'_>,
+    service: &mut Value,
+) -> Result<(), Problem> {
+    let planned = service.clone();
+    for (source, reference) in model.mounted_images(&planned) {
+        let image = match planned[ServiceRecord::MOUNTED_IMAGES][source].as_str() {
+            Some(id)
+                if local_id(clients, &reference)?.is_none_or(|named| named.0 != id)
+                    && is_here(clients, id)? =>
+            {
+                id
+            }
+            // Compose would ask a registry for a source that names a service.
+            Some(_) | None => &reference,
+        };
+        let mounts = service["volumes"].as_array_mut().into_iter().flatten();
+        for mount in mounts.filter(|it| it["type"] == "image" && it["source"] == source) {
+            mount["source"] = image.into();
+        }
+    }
+    Ok(())
 }
 
 /// Returns the planned model. If a network or volume that only other services need is missing or

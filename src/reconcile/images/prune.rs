@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::retain::remove_unneeded;
+use super::second_tags::SecondTags;
 use super::{UnavailableImages, images_to_pull};
 use crate::config::Service;
 use crate::decide::plan::Action;
@@ -63,6 +64,9 @@ pub fn supersede(
     let n_kept = if has_builds { n_archived } else { service.keep_releases.saturating_sub(1) };
     let has_changed = record.images.supersede(&before.projects, &record.projects, n_kept);
     remove_unneeded(cx, record, observation);
+    if !record.needed_images().eq(before.needed_images()) {
+        SecondTags::of(cx.clients, &cx.state, service.name.as_str()).update(service, record);
+    }
     if has_changed {
         prune(cx, service, record, observation);
     }

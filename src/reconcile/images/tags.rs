@@ -146,7 +146,8 @@ fn release(clients: &Clients<'_>, private: &str, wanted: &BTreeSet<&str>) -> Res
     untag(clients, private).map(|()| true)
 }
 
-fn untag(clients: &Clients<'_>, name: &str) -> Result<(), Problem> {
+/// Removes a name of an image, unless it is gone already.
+pub(super) fn untag(clients: &Clients<'_>, name: &str) -> Result<(), Problem> {
     match clients.engine()?.remove_image(name) {
         Err(EngineError::Refused { status: 404, .. }) => Ok(()),
         removed => Ok(removed?),

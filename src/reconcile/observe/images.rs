@@ -61,6 +61,9 @@ impl ImageSurvey<'_> {
                 fact.local_id = Some(image.id.0.clone());
                 fact.aliases = aliases(clients, image, users())?;
                 fact.digests = digests_of(image, record);
+                if image.unproven_digest().is_some() {
+                    fact.containerd_tags = image.repo_tags.iter().cloned().collect();
+                }
             }
             // The digest of a missing image matters only if it could be a quarantined one, or a base.
             let ask = is_due
@@ -155,10 +158,11 @@ fn compare_with_registry(
     record: &Record,
     fact: &mut ImageFact,
 ) {
-    let is_made_here = |image: &Image| {
-        image.repo_digests.is_empty() && !record.images.from_registry.contains(image.id.as_str())
-    };
-    if image.is_some_and(is_made_here) || clients.take_just_pulled(tag) {
+    if clients.take_just_pulled(tag) {
+        return;
+    }
+    if image.is_some_and(|image| origin::is_only_here(clients, (tag, image), &record.images)) {
+        fact.digests.clear();
         return;
     }
     let answer = clients.registry_digest(tag, fact.local_id.as_deref(), age_max);

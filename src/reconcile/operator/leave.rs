@@ -15,6 +15,7 @@ use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::images::retain;
+use crate::reconcile::images::second_tags::SecondTags;
 use crate::reconcile::model::Model;
 use crate::reconcile::pass::removed_services;
 use crate::reconcile::resolve::env_file::BYTES_MAX;
@@ -112,6 +113,7 @@ fn forget(
     for retainer in record.images.retained.values() {
         retain::remove(clients, retainer)?;
     }
+    SecondTags::of(clients, state, lock.service()).remove_all();
     for path in (0..STACKS_MAX).map(|index| state.model(lock.service(), index)) {
         if path.exists() && all.iter().all(|stack| stack.model.as_ref() != Some(&path)) {
             Files::OWN.remove(&path).map_err(|cause| {

@@ -12,6 +12,7 @@ use crate::reconcile::apply::networks;
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
 use crate::reconcile::images::retain;
+use crate::reconcile::images::second_tags::SecondTags;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::{FormerServices, Record, StateDir, known_services};
 
@@ -181,6 +182,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     for retainer in record.images.retained.values() {
         retain::remove(cx.clients, retainer)?;
     }
+    SecondTags::of(cx.clients, &cx.state, name).remove_all();
     known_services::forget(&cx.state, &lock)
 }
 

@@ -38,10 +38,15 @@ impl Building {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Building, Problem> {
-        let mut wanted: Vec<Action> = plan.actions.iter().filter(|a| a.builds()).cloned().collect();
+        let mut wanted: Vec<Action> = plan
+            .actions
+            .iter()
+            .filter(|a| !plan.builds_for(scope, a).is_empty())
+            .cloned()
+            .collect();
         let blocked = checks::bad_values(scope, plan, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
-        let references = wanted.iter().filter_map(|action| action.image.declared.as_ref());
+        let references = wanted.iter().flat_map(|action| plan.builds_for(scope, action));
         let in_backoff = backoff::skipped_images(scope, record, references.clone(), plan).all;
         let sources = Sources::of(&plan.target.stacks, scope.service);
         let ordered = sources.in_order(references.filter(|it| !in_backoff.contains_key(*it)));

@@ -8,7 +8,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{evidence, lease, overlap, release, ties};
+use super::{evidence, lease, overlap, release, ties, way_back};
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::apply::set_aside::restore_names;
@@ -79,6 +79,7 @@ impl Applying {
             let Todo { actions, turns, .. } = &self.todo;
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
+            report.notes.extend(way_back::notes(scope, plan, record, actions));
             // A snapshot has taken the outset before it stopped anything.
             if applied.stopped.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())

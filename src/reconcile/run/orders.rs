@@ -79,6 +79,10 @@ pub(super) fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Actio
                 Problem::engine(Cause::ImageNotFound, message, format!("`docker pull {image}`"));
             plan.unavailable.get(&image).cloned().or((!will_come).then_some(missing))
         });
+        let mut mounted = plan.builds_for(scope, action);
+        mounted.retain(|image| action.image.declared.as_ref() != Some(image));
+        let problem =
+            problem.or(mounted.into_iter().find_map(|it| plan.unavailable.get(it)).cloned());
         blocked.extend(problem.map(|problem| (action.key(), problem)));
     }
     blocked

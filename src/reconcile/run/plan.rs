@@ -16,6 +16,8 @@ use crate::reconcile::data::unattended::new_containers;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
+use crate::reconcile::stack::builds::Sources;
+use crate::reconcile::stack::declared;
 use crate::state::Record;
 
 /// The actions of a run, with the facts that they were decided from.
@@ -147,6 +149,28 @@ impl Plan {
     /// The reason why the image that an action has to pull or build is not available.
     pub fn image_problem(&self, action: &Action) -> Option<&Problem> {
         self.unavailable.get(action.image.declared.as_ref().filter(|_| action.pull)?)
+    }
+
+    /// The references of the images that renew has to build before an action: its own, and those that
+    /// its new containers mount.
+    pub fn builds_for<'p>(&'p self, scope: RunScope<'_>, action: &'p Action) -> Vec<&'p String> {
+        let mut due = Vec::from_iter(action.image.declared.as_ref().filter(|_| action.builds()));
+        let (stacks, key) = (&self.target.stacks, action.key());
+        if action.makes()
+            && self.target.follows_git(&key)
+            && let Some((stack, service)) = declared(&stacks.list, &key)
+        {
+            for mounted in stack.model().mounted_images(service).values() {
+                if let Some((reference, image)) =
+                    self.observation.observed.images.get_key_value(mounted)
+                    && image.build.as_ref().is_some_and(|build| build.is_due)
+                    && Sources::of(stacks, scope.service).get_own(reference).is_some()
+                {
+                    due.push(reference);
+                }
+            }
+        }
+        due
     }
 
     /// The first problem of an image for which an action has to wait.

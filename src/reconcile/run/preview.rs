@@ -10,7 +10,7 @@ use super::scripts::Scripts;
 use super::target::Target;
 use super::{
     backoff, handover, orders, overlap, pause, probation, skipped_updates, snapshot_need, summary,
-    todo,
+    todo, way_back,
 };
 use crate::config::Service;
 use crate::config::risks::MOUNT_LESS;
@@ -77,13 +77,19 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
 
     let for_partner = cx.previews_partner.get();
     let orders = orders::of(scope, &plan, &plan.actions);
-    let builds = plan.actions.iter().filter(|it| it.builds()).flat_map(|it| &it.image.declared);
+    let builds = plan.actions.iter().flat_map(|it| plan.builds_for(scope, it));
     let images = orders.iter().map(|order| &order.reference).chain(builds);
     let skipped = backoff::skipped_images(scope, &record, images, &plan);
     plan.unavailable = failing_pulls(cx, &orders, !for_partner);
     plan.unavailable.extend(skipped.all);
     plan.unavailable.extend(orders::clashing(scope, &plan, &orders));
     plan.not_requested = skipped.in_backoff;
+    let pulled = plan.actions.iter().filter(|it| it.pull && plan.image_problem(it).is_none());
+    let pulled = pulled.flat_map(|action| &action.image.declared).collect();
+    if plan.target.foresee_pulls(&pulled) {
+        plan.observe_again(scope, &record)?;
+        plan.actions = plan.decide(scope)?;
+    }
     skipped_updates::go_ahead(scope, &mut plan, &record, &[])?;
     checks::fall_back_where_down(scope, &mut plan, &record, &[], &mut report)?;
     plan.actions.retain(|action| for_partner || cx.shared_projects.is_first_to_remove(action));
@@ -106,7 +112,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
-    add_course(scope, &plan, &checks, &mut report)?;
+    add_course(scope, &plan, &record, &checks, &mut report)?;
     add_notes(scope, &plan, &checks, &mut report);
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
@@ -117,16 +123,19 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     Ok((report, plan.target.effective_stacks().list.clone()))
 }
 
-/// Adds notes on overlaps and snapshots. They stand below one table, so they name one of several services.
+/// Adds notes on overlaps, snapshots and the way back. They stand below one table, so they
+/// name one of several services.
 fn add_course(
     scope: RunScope<'_>,
     plan: &Plan,
+    record: &Record,
     checks: &Checks,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let first = report.notes.len();
     overlap::choose(scope, plan, (&plan.actions, &checks.turns), report)?;
     report.notes.extend(snapshot_need::notes(scope, plan));
+    report.notes.extend(way_back::notes(scope, plan, record, &plan.actions));
     if scope.cx.config.services.len() > 1 {
         report.notes[first..]
             .iter_mut()

@@ -70,10 +70,10 @@ impl Pulling {
         }
         skipped_updates::go_ahead(scope, plan, record, &applied.tried)?;
         // Such a build has become due since the build step.
-        for action in plan.actions.iter().filter(|action| action.builds()) {
-            let message = format!("the image of {} is not built yet", action.compose_service);
+        let due = plan.actions.iter().flat_map(|action| plan.builds_for(scope, action));
+        for image in due.cloned().collect::<Vec<String>>() {
+            let message = format!("the image {image} is not built yet");
             let problem = Problem::engine(Cause::NotReached, message, "the next run builds it");
-            let image = action.image.declared.clone().unwrap_or_default();
             plan.unavailable.entry(image).or_insert(problem);
         }
         checks::fall_back_where_down(scope, plan, record, &applied.tried, report)?;

@@ -3,6 +3,7 @@
 
 mod held_images;
 mod missing_file;
+mod mounted_images;
 mod suspended;
 mod unpulled;
 
@@ -44,6 +45,8 @@ pub struct Target {
     awaiting_tools: BTreeMap<ServiceKey, String>,
     /// The references whose moved tags could not be pulled, and that the run goes ahead without.
     pub(super) unpulled: BTreeSet<String>,
+    /// The references of the mounted images that a dry run would pull.
+    to_be_pulled: BTreeSet<String>,
     /// Mounts of renew's own directories.
     pub(super) exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
@@ -77,7 +80,8 @@ impl Target {
         let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients);
         let mut stacks = stacks.map_err(explain)?;
         stacks.fallen_back = stacks.fallen_back.map(explain);
-        let stacks = stacks.with_renamed(service, record, cx.clients, scope.top())?;
+        let mut stacks = stacks.with_renamed(service, record, cx.clients, scope.top())?;
+        mounted_images::enter(scope, &mut stacks, record, &BTreeMap::new(), &BTreeSet::new())?;
         let (changes, clock_problem) = match (stacks.deferred_until(), &stacks.fallen_back) {
             (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
             (Some(event), _) => (Changes::Deferred(event.to_owned()), None),
@@ -96,6 +100,7 @@ impl Target {
             unpulled: BTreeSet::new(),
             clock_problem,
             held: HeldFiles::default(),
+            to_be_pulled: BTreeSet::new(),
             deferred_until: None,
         };
         target.set_desired(scope, changes);
@@ -128,6 +133,13 @@ impl Target {
         let fallback = self.fallback.as_ref().map(|fallback| (&fallback.desired, &fallback.held));
         let held_before = self.held_images();
         let mut observation = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
+        let images = &observation.observed.images;
+        if mounted_images::enter(scope, &mut self.stacks, record, images, &self.to_be_pulled)? {
+            self.set_desired(scope, self.changes());
+            self.fallback = None;
+            self.choose_fallback(scope, record, None)?;
+            return self.observe(scope, record);
+        }
         unpulled::keep_images(scope, &self.desired, &self.unpulled, &mut observation)?;
         let has_undeclared = observation.containers.iter().any(|container| {
             let declared = self.desired.known_services.get(&container.project);
@@ -268,18 +280,21 @@ impl Target {
                     || record.images.tags.contains_key(&past.image)
                     || !scope.service.policy.planner.image_min_age.is_zero();
                 if wait.restores() || may_have_pulled {
-                    return recorded_image(scope.cx.clients, past);
+                    return recorded_image(scope.cx.clients, &record.images, past);
                 }
                 Ok(past.image.clone())
             })?;
             stacks.keep_secret(scope.top(), scope.top());
-            let changes = self.deferred_until.clone().map_or(Changes::Allowed, Changes::Deferred);
-            let mut desired = read_desired(&stacks, scope.service, scope.top(), &changes);
+            let mut desired = read_desired(&stacks, scope.service, scope.top(), &self.changes());
             desired.directories = scope.cx.directories();
             held_images::exempt(&held, &mut desired);
             self.fallback = Some(Fallback { stacks, desired, waits, held });
         }
         Ok(())
+    }
+
+    fn changes(&self) -> Changes {
+        self.deferred_until.clone().map_or(Changes::Allowed, Changes::Deferred)
     }
 
     fn held_images(&self) -> HeldImages {

@@ -11,14 +11,11 @@ use crate::decide::plan::{ServiceKey, Wait, Waits};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::model::NOT_DEFINITION;
 use crate::reconcile::model::mounts::clean;
 use crate::reconcile::model::variables::plain;
-use crate::state::{Record, ServiceRecord};
+use crate::reconcile::model::{NOT_DEFINITION, SECTIONS};
+use crate::state::{Images, Record, ServiceRecord};
 use crate::sys::fs::is_gone;
-
-/// The parts of a recorded definition beside the service itself.
-const SECTIONS: &[&str] = &["networks", "volumes", "configs", "secrets"];
 
 impl Stacks {
     /// Returns a copy in which waiting compose services have their recorded definitions. `image`
@@ -64,7 +61,12 @@ impl Stacks {
                     || differs(stack, name, past, &remembered.definition, &image);
                 if differs && placed.insert(key) {
                     let wanted = stack.model().service(name).map(|it| it["volumes"].clone());
+                    let is_built = stack.resolved.model["services"][name]["build"].is_object();
                     overlay(&mut stack.resolved.model, name, past, &image);
+                    if is_built && record.images.pullable(past).is_none() {
+                        // A registry may have a stranger's image under the name of one that was built here.
+                        stack.resolved.model["services"][name]["pull_policy"] = json!("never");
+                    }
                     if past.elsewhere.is_some() && !wait.restores() {
                         let service = &mut stack.resolved.model["services"][name];
                         mount_as_before(service, past, &wanted.unwrap_or_default());
@@ -88,7 +90,11 @@ impl Stacks {
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub fn recorded_image(clients: &Clients<'_>, past: &ServiceRecord) -> Result<String, Problem> {
+pub fn recorded_image(
+    clients: &Clients<'_>,
+    images: &Images,
+    past: &ServiceRecord,
+) -> Result<String, Problem> {
     let engine = clients.engine()?;
     let id_of = |text: &str| -> Result<Option<String>, Problem> {
         let Ok(reference) = Reference::parse(text) else { return Ok(None) };
@@ -97,7 +103,7 @@ pub fn recorded_image(clients: &Clients<'_>, past: &ServiceRecord) -> Result<Str
     if past.image_id.is_empty() || id_of(&past.image)?.as_ref() == Some(&past.image_id) {
         return Ok(past.image.clone());
     }
-    match (id_of(&past.image_id)?, past.image_digests.first()) {
+    match (id_of(&past.image_id)?, images.pullable(past)) {
         (None, Some(digest)) => Ok(digest.clone()),
         (Some(_), _) | (None, None) => Ok(past.image_id.clone()),
     }
@@ -125,9 +131,6 @@ fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str) {
     // A policy that forbids pulling also applies to the recorded image.
     if let Some(policy @ ("never" | "build")) = model["services"][name]["pull_policy"].as_str() {
         whole.insert("pull_policy".to_owned(), json!(policy));
-    } else if model["services"][name]["build"].is_object() && past.image_digests.is_empty() {
-        // A registry may have a stranger's image under the name of one that was built here.
-        whole.insert("pull_policy".to_owned(), json!("never"));
     }
     whole.insert("image".to_owned(), json!(image));
     whole.insert("scale".to_owned(), json!(past.replicas));

@@ -1,0 +1,121 @@
+//! Gives the images of a service's releases a second tag in the containerd store. That store drops an
+//! image when a build takes its only tag, even if containers use it.
+//!
+//! Nothing is stored: the tags of a service are known by their prefix.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::tags::{tag, untag};
+use crate::config::{Mode, Service};
+use crate::docker::engine::{ImageId, SECOND_TAGS};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::local_image::parse;
+use crate::reconcile::observe::origin::looks_made_here;
+use crate::state::{Record, StateDir};
+use crate::sys::sha256::sha256;
+
+/// The second tags of one service.
+pub struct SecondTags<'c> {
+    clients: &'c Clients<'c>,
+    prefix: String,
+}
+
+impl<'c> SecondTags<'c> {
+    /// Makes no request.
+    pub fn of(clients: &'c Clients<'c>, state: &StateDir, service: &str) -> SecondTags<'c> {
+        let owner = sha256(&format!("{} {service}", state.root().display()));
+        SecondTags { clients, prefix: format!("{SECOND_TAGS}:{owner:.8}-") }
+    }
+
+    /// Returns true if an observed image of the release lacks its tag, as after `docker image prune -a`.
+    pub fn are_incomplete(&self, record: &Record, observation: &Observation) -> bool {
+        observation.observed.images.values().any(|image| {
+            let id = image.local_id.as_deref().unwrap_or_default();
+            !image.containerd_tags.is_empty()
+                && !image.containerd_tags.contains(&self.name(id))
+                && record.needed_images().any(|needed| needed == id)
+        })
+    }
+
+    /// Tags the images that the `record` needs, and no others. The next run repeats what fails.
+    pub fn update(&self, service: &Service, record: &mut Record) {
+        let acts = |name: &str| service.for_compose_service(name).mode == Mode::Apply;
+        if (service.policy.mode == Mode::Apply || service.per_service.keys().any(|name| acts(name)))
+            && let Err(problem) = self.try_update(record)
+        {
+            log::warn!("{}: cannot keep its images for a rollback: {problem}", service.name);
+        }
+    }
+
+    /// Removes the tags of a service that renew gives up.
+    pub fn remove_all(&self) {
+        if let Err(problem) = self.try_update(&mut Record::default()) {
+            log::debug!("{problem}");
+        }
+    }
+
+    fn try_update(&self, record: &mut Record) -> Result<(), Problem> {
+        if !self.clients.info().is_some_and(|info| info.containerd_store()) {
+            return Ok(());
+        }
+        let mut present = self.list()?;
+        let needed = record.needed_images().filter(|id| !id.is_empty()).map(str::to_owned);
+        for id in needed.collect::<BTreeSet<String>>() {
+            if present.remove(&self.name(&id)).is_none_or(|tagged| tagged.0 != id) {
+                self.add(&id, record)?;
+            }
+        }
+        for (name, id) in &present {
+            if let Err(problem) = self.remove(name, id) {
+                log::debug!("{name} stays: {problem}");
+            }
+        }
+        Ok(())
+    }
+
+    /// Tags an image unless it is gone, and notes its origin while that can be seen.
+    fn add(&self, id: &str, record: &mut Record) -> Result<(), Problem> {
+        let Some(image) = self.clients.engine()?.image(&parse(id)?)? else { return Ok(()) };
+        tag(self.clients, id, &self.name(id))?;
+        // A later time of tagging would pass for a build by hand that gave the same image.
+        for built in record.images.built.values_mut().flatten().filter(|built| built.id == id) {
+            built.at = self.clients.clock.now();
+        }
+        let reference = record.image_pairs().find(|pair| pair.1 == id).map(|pair| parse(pair.0));
+        if let Some(Ok(reference)) = reference
+            && reference.is_moving()
+            && reference.named().is_some_and(|tag| looks_made_here(self.clients, (tag, &image)))
+        {
+            record.images.made_here.insert(id.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Removes a tag, but not its image, which is for `prune_images` to decide. The engine deletes an
+    /// image with its last tag, and keeps it if that tag moves to another image first.
+    fn remove(&self, name: &str, id: &ImageId) -> Result<(), Problem> {
+        let engine = self.clients.engine()?;
+        if engine.image(&parse(id.as_str())?)?.is_some_and(|image| image.repo_tags.len() == 1)
+            && let Some(other) = self.list()?.into_values().find(|other| other != id)
+        {
+            tag(self.clients, other.as_str(), name)?;
+        }
+        untag(self.clients, name)
+    }
+
+    /// Lists the tags with their images.
+    fn list(&self) -> Result<BTreeMap<String, ImageId>, Problem> {
+        let mut tags = BTreeMap::new();
+        for image in self.clients.engine()?.list_images(&[parse(SECOND_TAGS)?])? {
+            let own = image.repo_tags.into_iter().filter(|name| name.starts_with(&self.prefix));
+            tags.extend(own.map(|name| (name, image.id.clone())));
+        }
+        Ok(tags)
+    }
+
+    fn name(&self, id: &str) -> String {
+        format!("{}{}", self.prefix, ImageId(id.to_owned()).short())
+    }
+}
