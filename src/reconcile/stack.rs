@@ -8,6 +8,7 @@ pub mod policy;
 pub mod providers;
 pub mod recorded;
 pub mod renamed_projects;
+pub mod respell;
 pub mod secrets;
 pub mod upgrade;
 pub mod working_tree;

@@ -92,6 +92,7 @@ mod no_harm {
 mod parity {
     pub mod all_keys;
     pub mod checkout;
+    pub mod newer_compose;
 }
 mod push {
     pub mod main_path;

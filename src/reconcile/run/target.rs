@@ -26,6 +26,7 @@ use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::recorded::recorded_image;
+use crate::reconcile::stack::respell::respell;
 use crate::reconcile::stack::upgrade::upgrade_record;
 use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
@@ -111,6 +112,7 @@ impl Target {
             takeover::take_over(cx, service, &target.stacks, &target.desired, record)?;
             takeover::hand_built::note(cx, service, &target.stacks, record)?;
         }
+        respell(cx.clients, record, &target.stacks, &target.desired)?;
         target.held = shared_files::review(scope, &target.stacks, &target.desired, record)?;
         for (key, wait) in others_wait {
             target.held.waits.entry(key).or_insert(wait);

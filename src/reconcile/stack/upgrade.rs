@@ -37,7 +37,8 @@ pub fn upgrade_record(record: &mut Record, stacks: &Stacks, desired: &Desired, t
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
         for (name, value) in stack.model().services() {
             let Some(declared) = declared.services.get(name) else { continue };
-            let mut all = incomplete_entries(record, stack.project(), name).peekable();
+            let mut all =
+                entries(record, stack.project(), name).filter(|entry| !entry.whole).peekable();
             if all.peek().is_none() {
                 continue;
             }
@@ -54,8 +55,8 @@ pub fn upgrade_record(record: &mut Record, stacks: &Stacks, desired: &Desired, t
     }
 }
 
-/// Returns the current, attempted and quarantined entries of a compose service that are incomplete.
-fn incomplete_entries<'r>(
+/// Returns the current, attempted and quarantined entries of a compose service.
+pub(super) fn entries<'r>(
     record: &'r mut Record,
     project: &str,
     name: &str,
@@ -64,8 +65,7 @@ fn incomplete_entries<'r>(
     let begun = record.attempts.get_mut(project).and_then(|all| all.get_mut(name));
     let failed = record.quarantine.get_mut(project).and_then(|all| all.get_mut(name));
     let all = current.into_iter().chain(begun.map(|attempt| &mut attempt.goal));
-    let all = all.chain(failed.into_iter().flatten().map(|failed| &mut failed.target));
-    all.filter(|entry| !entry.whole)
+    all.chain(failed.into_iter().flatten().map(|failed| &mut failed.target))
 }
 
 /// Fills the gaps in an old entry from the present description of the same compose service.
