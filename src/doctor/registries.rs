@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::finding::Finding;
 use crate::docker::reference::{HUB, Named, Reference};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{Asker, Clients};
+use crate::reconcile::{Asker, Clients, is_only_here};
+use crate::state::Images;
 
 /// Warns of each registry that answers for none of its `images`.
 pub fn check(clients: &Clients<'_>, images: BTreeSet<String>) -> impl Iterator<Item = Finding> {
@@ -13,8 +14,9 @@ pub fn check(clients: &Clients<'_>, images: BTreeSet<String>) -> impl Iterator<I
     for reference in images.into_iter().filter_map(|image| Reference::parse(&image).ok()) {
         // The check of the engine has reported if it does not answer.
         let Ok(local) = clients.observed_image(&reference) else { break };
-        let is_made_here = local.is_some_and(|image| image.repo_digests.is_empty());
-        if let Some(named) = reference.named().filter(|_| !is_made_here) {
+        if let Some(named) = reference.named()
+            && !local.is_some_and(|it| is_only_here(clients, (named, &it), &Images::default()))
+        {
             by_registry.entry(named.registry().to_owned()).or_default().push(named.clone());
         }
     }

@@ -55,7 +55,7 @@ pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
 pub(crate) use model::overlap::StopsFirst;
 pub use observe::incidents::{Incident, IncidentKind, find_incidents};
-pub(crate) use observe::origin::is_made_here;
+pub(crate) use observe::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};
 pub use operator::by_hand::ByHand;
 pub(crate) use operator::data::{discard, rollback_with_data};

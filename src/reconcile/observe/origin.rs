@@ -50,11 +50,7 @@ pub(super) fn of(
 }
 
 /// Returns true if it is certain that no registry has an image under its tag, so that none is asked.
-pub(super) fn is_only_here(
-    clients: &Clients<'_>,
-    (tag, image): (&Named, &Image),
-    known: &Images,
-) -> bool {
+pub fn is_only_here(clients: &Clients<'_>, (tag, image): (&Named, &Image), known: &Images) -> bool {
     let id = image.id.as_str();
     if image.unproven_digest().is_none() {
         return image.repo_digests.is_empty() && !known.from_registry.contains(id);

@@ -89,7 +89,9 @@ impl World {
             let names = ["RepoTags", "RepoDigests"].map(|key| image[key].as_array());
             let names = names.into_iter().flatten().flatten().filter_map(Value::as_str);
             let mut names = names.filter(|name| !name.starts_with("<none>")).peekable();
-            if names.peek().is_none() || names.any(|name| !name.starts_with(&ours)) {
+            let is_expected =
+                |name: &str| name.starts_with(&ours) || name.starts_with("renew-kept");
+            if names.peek().is_none() || !names.all(is_expected) {
                 return Err(format!("an image was left: {image}"));
             }
         }
