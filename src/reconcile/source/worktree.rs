@@ -252,6 +252,9 @@ impl<'a> Worktree<'a> {
             let saved =
                 repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
             self.report_saved_work(&lock, saved, Some(used));
+            // Without the lock, git could fail on a file that another run is just replacing.
+            // An error comes again when the differences are needed.
+            let _ = self.differences();
         }
         if !large.is_empty() {
             repository.with_repair(&lock, |git| git::lfs::fill_pointers(git, large))?;
@@ -289,7 +292,9 @@ impl<'a> Worktree<'a> {
             ));
         };
         self.recover_checkout()?;
-        let changes = git::differences::list(self.git, &target)?;
+        let list = || git::differences::list(self.git, &target);
+        // Another run may just have replaced a file.
+        let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
         let ownership = self.ownership.borrow();
         let mut moving = Vec::new();
         for change in &changes {
