@@ -11,6 +11,9 @@ use super::plan::ServiceKey;
 /// `docker restart` and docker's first restart delay of 100 ms (moby `restartmanager`).
 pub const QUIET: Duration = Duration::from_millis(400);
 
+/// The same after `docker rm -f` of a running container. A tool that replaces one stops it first.
+const QUIET_AFTER_FORCED_REMOVAL: Duration = Duration::from_millis(50);
+
 /// The longest time for which further events put off a fault.
 const BURST_MAX: Duration = Duration::from_secs(10);
 
@@ -47,6 +50,8 @@ pub enum Lifecycle {
     Unhealthy,
     /// It left a network while running.
     Disconnected,
+    /// Somebody sent it KILL through the engine.
+    Killed,
 }
 
 /// The origin of a fault, which decides how often it may wake a run.
@@ -65,6 +70,8 @@ pub struct SuspectedFault<T> {
     /// The caller's details of the latest event.
     pub details: T,
     origin: Origin,
+    /// The first signal before it exited.
+    signal: Option<Lifecycle>,
     since: Duration,
     /// The time from which it may join another fault of its project.
     ready: Duration,
@@ -81,7 +88,8 @@ struct Wakeups {
 #[derive(Debug)]
 pub struct Debounce<T> {
     faults: BTreeMap<ReplicaKey, SuspectedFault<T>>,
-    signalled: BTreeMap<ReplicaKey, Duration>,
+    /// The first signal to each container that has not exited, and the time of the last.
+    signalled: BTreeMap<ReplicaKey, (Lifecycle, Duration)>,
     wakeups: BTreeMap<(ReplicaKey, Origin), Wakeups>,
 }
 
@@ -94,22 +102,23 @@ impl<T> Default for Debounce<T> {
 impl<T> Debounce<T> {
     /// Takes in one event.
     pub fn note(&mut self, replica: ReplicaKey, change: Lifecycle, details: T, now: Duration) {
-        self.signalled.retain(|_, at| now < *at + FORGET_AFTER);
+        self.signalled.retain(|_, (_, at)| now < *at + FORGET_AFTER);
         self.wakeups.retain(|_, wakeups| now < wakeups.last + FORGET_AFTER);
         for fault in self.faults.values_mut() {
             if fault.replica.key.project == replica.key.project {
                 fault.due = fault.due.max((now + QUIET).min(fault.since + BURST_MAX));
             }
         }
+        let signal = self.signalled.get(&replica).map(|(first, _)| *first);
         let origin = match change {
             Lifecycle::Started => {
                 self.signalled.remove(&replica);
                 self.faults.remove(&replica);
                 return;
             }
-            Lifecycle::Signalled => {
+            Lifecycle::Signalled | Lifecycle::Killed => {
                 if self.signalled.len() < ENTRIES_MAX {
-                    self.signalled.insert(replica, now);
+                    self.signalled.insert(replica, (signal.unwrap_or(change), now));
                 }
                 return;
             }
@@ -118,13 +127,20 @@ impl<T> Debounce<T> {
             Lifecycle::Unhealthy => Origin::Health,
             Lifecycle::Removed | Lifecycle::Disconnected => Origin::Outside,
         };
-        let since = self.faults.remove(&replica).map_or(now, |earlier| earlier.since);
-        let due = (now + QUIET).max(self.earliest(&replica, origin, now));
+        let earlier = self.faults.remove(&replica);
+        let (since, signal) = earlier.map_or((now, signal), |it| (it.since, signal.or(it.signal)));
+        let is_alone = self.faults.keys().all(|other| other.key.project != replica.key.project);
+        let quiet = match (signal, change) {
+            (Some(Lifecycle::Killed), Lifecycle::Removed) if is_alone => QUIET_AFTER_FORCED_REMOVAL,
+            _ => QUIET,
+        };
+        let due = (now + quiet).max(self.earliest(&replica, origin, now));
         if self.faults.len() < ENTRIES_MAX {
             let fault = SuspectedFault {
                 replica: replica.clone(),
                 details,
                 origin,
+                signal,
                 since,
                 ready: due,
                 due,
@@ -195,7 +211,7 @@ impl<T> Debounce<T> {
 mod tests {
     use std::time::Duration;
 
-    use super::Lifecycle::{self, Died, Removed, Signalled, Started};
+    use super::Lifecycle::{self, Died, Killed, Removed, Signalled, Started};
     use super::{BURST_MAX, Debounce, FORGET_AFTER, QUIET, ReplicaKey, ServiceKey};
 
     fn note(all: &mut Debounce<()>, number: u64, changes: &[Lifecycle], now: Duration) {
@@ -240,6 +256,21 @@ mod tests {
             all.put_off(fault, s(60));
         }
         assert_eq!(all.take_due(s(61)).len(), 2);
+    }
+
+    #[test]
+    fn only_a_lone_forced_removal_is_due_at_once() {
+        for (changes, count, expected_ms) in [
+            (&[Killed, Died, Removed][..], 1, 50),
+            (&[Killed, Died, Removed], 2, 400),
+            (&[Signalled, Killed, Died, Removed], 1, 400),
+            (&[Killed, Died], 1, 400),
+            (&[Died, Removed], 1, 400),
+        ] {
+            let mut all = Debounce::default();
+            (0..count).for_each(|number| note(&mut all, number, changes, Duration::ZERO));
+            assert_eq!(all.next_due(), Some(Duration::from_millis(expected_ms)), "{changes:?}");
+        }
     }
 
     #[test]

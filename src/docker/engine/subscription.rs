@@ -72,6 +72,7 @@ impl<'e> EngineSubscription<'e> {
         let wire::Actor { id, attributes } = raw.actor;
         let change = match raw.action.as_str() {
             "start" => Lifecycle::Started,
+            "kill" if attributes.get("signal").is_some_and(|it| it == "9") => Lifecycle::Killed,
             "kill" => Lifecycle::Signalled,
             "die" => Lifecycle::Died,
             "destroy" | "remove" => Lifecycle::Removed,
