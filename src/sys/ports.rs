@@ -72,6 +72,13 @@ impl Port {
         (first != 0 && first <= last).then(|| (first..=last).take(RANGE_MAX))
     }
 
+    /// Returns true if the `published` ports have this one on each of its addresses.
+    pub(crate) fn is_among(&self, published: &[Port]) -> bool {
+        let alike = published.iter().filter(|other| other.protocol == self.protocol);
+        let taken: Vec<SocketAddr> = alike.flat_map(Port::bound).collect();
+        self.bound().iter().all(|address| taken.contains(address))
+    }
+
     /// Returns true if the two ports cannot be bound at the same time.
     pub fn overlaps(&self, other: &Port) -> bool {
         let meet = match (self.address, other.address) {

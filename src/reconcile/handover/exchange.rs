@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::decide::handover::{HandOver, Side};
 use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::docker::engine::{Container, ContainerId};
+use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::{Blocked, Claim, keeps, needed};
+use crate::reconcile::preflight::{Blocked, Claim, claims_of, keeps, needed};
 use crate::reconcile::stack::{Stack, declared};
 
 /// The predicted run of a service in this pass.
@@ -36,6 +36,21 @@ impl PredictedRun {
         let made = self.actions.iter().any(|action| action.makes() && action.belongs_to(wanted));
         made && declared(&self.made, wanted)
             .is_some_and(|(s, value)| needed(s.model(), value).contains(claim))
+    }
+
+    /// Returns true if the run releases nothing that its `containers` have, and needs nothing else.
+    pub fn keeps_its_claims(&self, containers: &[Container]) -> bool {
+        let releases =
+            |old: &Container| claims_of(old).iter().any(|claim| self.gives_up(old, claim));
+        let needs_more = |key: ServiceKey| {
+            let running =
+                containers.iter().filter(|it| it.belongs_to(&key) && it.state == State::Running);
+            let is_new = |claim: &Claim| !running.clone().any(|own| claim.is_exactly_of(own));
+            declared(&self.made, &key)
+                .is_none_or(|(s, value)| needed(s.model(), value).iter().any(is_new))
+        };
+        let changing = self.actions.iter().filter(|action| action.step != Step::Nothing);
+        !containers.iter().any(releases) && !changing.map(Action::key).any(needs_more)
     }
 
     /// Returns true if a compose service is still to be created, now or later. False if it is

@@ -41,6 +41,14 @@ impl Claim {
         }
     }
 
+    /// Like [`Claim::is_of`], but a port has to be its own on every address. Nobody else has it then.
+    pub fn is_exactly_of(&self, container: &Container) -> bool {
+        match self {
+            Claim::Port(port) => port.is_among(&container.ports),
+            Claim::Name(_) | Claim::Address(..) | Claim::Data(_) => self.is_of(container),
+        }
+    }
+
     /// Returns true if this is data that one of the containers writes.
     pub fn is_shared_by<'c>(&self, mut containers: impl Iterator<Item = &'c Container>) -> bool {
         self.is_data() && containers.any(|container| self.is_of(container))

@@ -4,7 +4,7 @@
 use super::claims::Claim;
 use super::lookup::{Candidate, Preflight, describe_container};
 use crate::decide::plan::Step;
-use crate::docker::engine::Container;
+use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::ports::wanted;
 use crate::sys;
@@ -53,6 +53,14 @@ fn find_holder(
     candidate: &Candidate<'_>,
     port: &Port,
 ) -> Result<Option<String>, Problem> {
+    let mut own = preflight.observation.containers_of(&candidate.key);
+    if own.any(|own| {
+        own.state == State::Running
+            && Claim::Port(*port).is_exactly_of(own)
+            && will_free(preflight, candidate, own, port)
+    }) {
+        return Ok(None);
+    }
     let mut gives_way = false;
     for other in preflight.running()? {
         if !other.ports.iter().any(|published| published.overlaps(port)) {
