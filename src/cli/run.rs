@@ -15,12 +15,12 @@ use super::sync::{self, SyncArgs};
 use super::{diagnostics, load, logging, output, self_update, starter};
 use crate::config::value::duration;
 use crate::config::{self, Config, ConfigFile, Loaded};
-use crate::daemon::{self, JobResult, ParkedRun, RunJob, Setup, Succession};
+use crate::daemon::{self, JobResult, Message, ParkedRun, RunJob, Setup, Succession};
 use crate::decide::scheduler::{Trigger, WaitReason, Wakeup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{
-    self, Clients, CurrentRound, Pass, PassRequest, ProcessCache, Report, Round, Synced,
+    self, Clients, CurrentRound, Pass, PassRequest, ProcessCache, Report, Round, Sharing, Synced,
 };
 use crate::state::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
@@ -141,8 +141,12 @@ fn start_daemon(
     // A panic in a run is logged like any other error.
     std::panic::set_hook(Box::new(|fault| log::error!("a bug in renew: {fault}")));
     let cache = Arc::new(ProcessCache::default());
-    let round = CurrentRound::default();
     let inbox = Setup::inbox();
+    let sender = inbox.0.clone();
+    // The inbox is closed once the daemon has stopped.
+    let round = CurrentRound::reporting_to(Arc::new(move |touched| {
+        drop(sender.send(Message::Touched(touched)))
+    }));
     Signals::forward(inbox.0.clone());
     let passes = Box::new(PushedSync { file: file.clone(), clock: *CLOCK });
     let setup = Setup {
@@ -254,6 +258,10 @@ impl ServicePass {
         let mut clients = clients(&CLOCK, &job.config, job.stop.clone());
         clients.run.clone_from(&job.run);
         (clients.doorbell, clients.fault) = (Some(job.doorbell.clone()), Arc::clone(&job.fault));
+        // An order has changed the state since its request.
+        if let (Some(request), None, Some(_)) = (&job.request, job.order, &round) {
+            clients.round = Sharing::for_request(request, CLOCK.monotonic());
+        }
         let clients = clients.triggered_by(trigger.name()).sharing(cache);
         ServicePass { clients, round, pass: Pass::default() }
     }

@@ -261,7 +261,8 @@ impl Daemon<'_> {
         let Now { wall, monotonic } = self.now();
         let tick = self.scheduler.wake_at().map(|at| (at - wall).to_std().unwrap_or_default());
         let deadline = self.stopping.map(|shutdown| shutdown.deadline.saturating_sub(monotonic));
-        let resume = self.scheduler.resume_at().map(|at| at.saturating_sub(monotonic));
+        let resume = [self.scheduler.resume_at(), self.scheduler.head_start_until()];
+        let resume = resume.into_iter().flatten().min().map(|at| at.saturating_sub(monotonic));
         let times = [tick, resume, deadline, self.systemd.ping_due_in(monotonic)];
         times.into_iter().flatten().fold(self.reloader.poll_interval(), Duration::min)
     }
@@ -284,6 +285,7 @@ impl Daemon<'_> {
                 }
                 self.on(SchedulerEvent::Fault(service));
             }
+            Message::Touched(services) => self.on(SchedulerEvent::Touched(services)),
             Message::Reload => drop(self.reload()),
             Message::Stop => {
                 self.succession = None;
@@ -356,6 +358,7 @@ impl Daemon<'_> {
             stop,
             doorbell,
             fault,
+            request: self.scheduler.request(&service).cloned(),
         });
         if trigger != Trigger::Engine {
             self.run_newcomers_with(&service);

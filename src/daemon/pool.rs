@@ -10,7 +10,7 @@ use std::thread;
 
 use crate::config::Config;
 use crate::control::ServiceOrder;
-use crate::decide::scheduler::{Trigger, Wakeup};
+use crate::decide::scheduler::{Request, Trigger, Wakeup};
 use crate::reconcile::{Report, Restart};
 use crate::sys::doorbell::Doorbell;
 use crate::sys::mutex::locked;
@@ -39,6 +39,8 @@ pub struct RunJob {
     pub doorbell: Doorbell,
     /// Set when the engine reports a fault of the service, before the run or during it.
     pub fault: Arc<AtomicBool>,
+    /// The request that the run serves.
+    pub request: Option<Request>,
 }
 
 /// A run that waits without a thread. It keeps its lock until it ends or is dropped.

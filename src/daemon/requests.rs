@@ -42,6 +42,8 @@ pub enum Message {
     Wanted(Vec<String>),
     /// Stop for another version of renew, once nothing is being applied.
     MakeRoom(Succession),
+    /// A fetch has changed files of these services.
+    Touched(Vec<String>),
 }
 
 impl From<Ended> for Message {

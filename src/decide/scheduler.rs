@@ -20,6 +20,18 @@ pub const PARKED_MAX: usize = 128;
 /// The room beyond [`PARKED_MAX`] for runs that heal.
 const HEALING_MAX: usize = 32;
 
+/// The longest time for which requested runs leave the host to those that a commit has touched.
+const HEAD_START: Duration = Duration::from_secs(3);
+
+/// The request that a run serves.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Request {
+    /// Its monotonic time; that of the latest, if the run serves several.
+    pub at: Duration,
+    /// The services that were queued earlier, and have let this one go first.
+    pub overtaken: Vec<String>,
+}
+
 /// The time at which a parked run continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wakeup {
@@ -99,6 +111,8 @@ pub enum SchedulerEvent {
     Fault(String),
     /// No run is to begin any more.
     Stop,
+    /// A fetch has changed files of these services.
+    Touched(Vec<String>),
 }
 
 /// The reason for a run, in ascending priority.
@@ -165,6 +179,7 @@ struct Running {
     parked_until: Duration,
     /// True if it was to be woken while it still had its worker.
     is_ready: bool,
+    request: Option<Request>,
 }
 
 /// The state of all services. Each has at most one active run and one place in the queue, so the
@@ -181,6 +196,13 @@ pub struct Scheduler<Z> {
     queue: VecDeque<(String, Trigger)>,
     /// The services with a fault that no run has begun to heal. They lead the queue.
     faulty: BTreeSet<String>,
+    /// The requests that no run has begun to serve.
+    requests: BTreeMap<String, Request>,
+    /// The requested services whose files a fetch has changed, until they have started their
+    /// containers. They follow the faulty ones.
+    touched: BTreeSet<String>,
+    /// The monotonic time until which other requested runs wait for them.
+    head_start_until: Option<Duration>,
     running: BTreeMap<String, Running>,
     /// The running services that have no worker, by their monotonic wake-up time.
     parked: BTreeSet<(Duration, String)>,
@@ -201,6 +223,9 @@ impl<Z: TimeZone> Scheduler<Z> {
             splayed: Agenda::default(),
             queue: VecDeque::new(),
             faulty: BTreeSet::new(),
+            requests: BTreeMap::new(),
+            touched: BTreeSet::new(),
+            head_start_until: None,
             running: BTreeMap::new(),
             parked: BTreeSet::new(),
             workers: 1,
@@ -230,19 +255,26 @@ impl<Z: TimeZone> Scheduler<Z> {
             }
             SchedulerEvent::Parked(service, wakeup) => {
                 if let Some(running) = self.running.get_mut(&service) {
-                    running.keeps_ticks |=
-                        matches!(wakeup.reason, WaitReason::Watch | WaitReason::Build);
+                    if matches!(wakeup.reason, WaitReason::Watch | WaitReason::Build) {
+                        running.keeps_ticks = true;
+                        self.touched.remove(&service);
+                    }
                     let is_ready = std::mem::take(&mut running.is_ready);
                     running.parked_until = if is_ready { now.monotonic } else { wakeup.at };
                     self.parked.insert((running.parked_until, service));
                 }
             }
             SchedulerEvent::Ended(service) => {
+                self.touched.remove(&service);
                 if let Some(trigger) = self.running.remove(&service).and_then(|run| run.again) {
                     self.want(&service, trigger);
                 }
             }
-            SchedulerEvent::Wanted(service) => self.want(&service, Trigger::Wanted),
+            SchedulerEvent::Wanted(service) => {
+                self.want(&service, Trigger::Wanted);
+                self.requests.entry(service).or_default().at = now.monotonic;
+            }
+            SchedulerEvent::Touched(services) => self.put_first(now, services),
             SchedulerEvent::Ready(service) => self.wake(now, service),
             SchedulerEvent::Fault(service) => {
                 self.faulty.insert(service.clone());
@@ -271,6 +303,16 @@ impl<Z: TimeZone> Scheduler<Z> {
     /// The monotonic time at which a parked run continues; `None` if no worker is free for one.
     pub fn resume_at(&self) -> Option<Duration> {
         self.parked.first().map(|(at, _)| *at).filter(|_| self.has_free_worker())
+    }
+
+    /// The monotonic time at which requested runs stop waiting for the touched ones.
+    pub(crate) fn head_start_until(&self) -> Option<Duration> {
+        self.head_start_until
+    }
+
+    /// The request that the present run of a service serves.
+    pub(crate) fn request(&self, service: &str) -> Option<&Request> {
+        self.running.get(service)?.request.as_ref()
     }
 
     /// The next scheduled run of a service that asks the remote.
@@ -358,6 +400,8 @@ impl<Z: TimeZone> Scheduler<Z> {
         }
         self.queue.retain(|(service, _)| self.tasks.contains_key(service));
         self.faulty.retain(|service| self.tasks.contains_key(service));
+        self.touched.retain(|service| self.tasks.contains_key(service));
+        self.requests.retain(|service, _| self.tasks.contains_key(service));
         for service in order {
             let known = before.get(&service);
             if known != self.tasks.get(&service) {
@@ -385,6 +429,16 @@ impl<Z: TimeZone> Scheduler<Z> {
         }
     }
 
+    /// Gives a head start to those of `services` that were requested. Ticks keep their order.
+    fn put_first(&mut self, now: Now, mut services: Vec<String>) {
+        services.retain(|service| match self.running.get(service) {
+            Some(running) => running.request.is_some() && !running.keeps_ticks,
+            None => self.requests.contains_key(service),
+        });
+        self.touched.extend(services);
+        self.head_start_until.get_or_insert(now.monotonic + HEAD_START);
+    }
+
     /// Makes a parked run due. A run that is about to be parked gets another turn at once.
     fn wake(&mut self, now: Now, service: String) {
         let Some(running) = self.running.get_mut(&service) else { return };
@@ -405,7 +459,19 @@ impl<Z: TimeZone> Scheduler<Z> {
         {
             return self.queue.remove(at);
         }
-        if self.parked.len() < PARKED_MAX { self.queue.pop_front() } else { None }
+        if self.parked.len() >= PARKED_MAX {
+            return None;
+        }
+        if !self.touched.is_empty()
+            && let Some(at) = self.queue.iter().position(|(name, _)| self.touched.contains(name))
+            && let Some(request) = self.requests.get_mut(&self.queue[at].0)
+        {
+            request.overtaken = self.queue.range(..at).map(|(name, _)| name.clone()).collect();
+            return self.queue.remove(at);
+        }
+        let may_begin = |trigger| trigger != Trigger::Wanted || self.head_start_until.is_none();
+        let at = self.queue.iter().position(|(_, trigger)| may_begin(*trigger))?;
+        self.queue.remove(at)
     }
 
     fn has_free_worker(&self) -> bool {
@@ -414,6 +480,7 @@ impl<Z: TimeZone> Scheduler<Z> {
 
     /// Hands out the free workers. Parked runs that are due go first: one may have to roll back.
     fn begin(&mut self, now: Now, actions: &mut Vec<SchedulerAction>) {
+        self.head_start_until.take_if(|until| *until <= now.monotonic || self.touched.is_empty());
         while self.resume_at().is_some_and(|at| at <= now.monotonic)
             && let Some((_, service)) = self.parked.pop_first()
         {
@@ -423,8 +490,9 @@ impl<Z: TimeZone> Scheduler<Z> {
             && let Some((service, trigger)) = self.pop_queue()
         {
             let (keeps_ticks, heals) = (trigger == Trigger::Engine, self.faulty.remove(&service));
-            self.running
-                .insert(service.clone(), Running { keeps_ticks, heals, ..Running::default() });
+            let request = self.requests.remove(&service);
+            let running = Running { keeps_ticks, heals, request, ..Running::default() };
+            self.running.insert(service.clone(), running);
             actions.push(SchedulerAction::Run { service, trigger });
         }
     }

@@ -48,6 +48,7 @@ mod verify;
 mod wait;
 
 pub(crate) use clients::Asker;
+pub(crate) use clients::freshness::Sharing;
 pub use clients::process_cache::ProcessCache;
 pub use clients::{Clients, DockerPlace, EngineAddress, Urgency};
 pub(crate) use data::places::unmounted_entries;

@@ -35,6 +35,7 @@ mod contained {
 mod daemon {
     pub mod control_socket;
     pub mod webhook;
+    pub mod webhook_round;
 }
 mod data {
     pub mod databases;

@@ -21,14 +21,13 @@ use crate::sys::mutex::locked;
 pub struct LatestEngineSnapshot(Mutex<Option<Arc<EngineSnapshot>>>);
 
 impl LatestEngineSnapshot {
-    /// Returns the snapshot, or begins a new one if it is older than `age_max` or a request has
-    /// failed.
-    pub fn get(&self, age_max: Duration, clock: &dyn Clock) -> Arc<EngineSnapshot> {
+    /// Returns the snapshot, or begins a new one if it began before the monotonic time `oldest` or a
+    /// request has failed.
+    pub fn since(&self, oldest: Duration, clock: &dyn Clock) -> Arc<EngineSnapshot> {
         let mut latest = locked(&self.0);
         let began = clock.monotonic();
-        latest.take_if(|snapshot| {
-            snapshot.began + age_max < began || snapshot.failed.load(Ordering::SeqCst)
-        });
+        latest
+            .take_if(|snapshot| snapshot.began < oldest || snapshot.failed.load(Ordering::SeqCst));
         let begin = || EngineSnapshot { began, began_at: clock.now(), ..EngineSnapshot::default() };
         Arc::clone(latest.get_or_insert_with(|| Arc::new(begin())))
     }

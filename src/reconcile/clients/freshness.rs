@@ -8,11 +8,15 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_snapshot::{EngineSnapshot, LatestEngineSnapshot};
+use crate::decide::scheduler::Request;
 use crate::sys::clock::Clock;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 
 /// The longest time for which the services of one `renew sync` share a snapshot of the engine.
 const IN_PASS_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The age beyond which a requested run takes no fact from another, however long it was queued.
+const REQUESTED_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The time by which a file may be newer than its timestamp says.
 const FILE_TIME_LAG: TimeDelta = TimeDelta::seconds(1);
@@ -39,6 +43,12 @@ pub struct Sharing {
     pub age_max: Cell<Duration>,
     /// Stands in for git and compose in a [`Freshness::Shared`] pass.
     pub no_programs: NoPrograms,
+    /// Set once the round has shown that files of its service differ from the target.
+    pub(crate) is_touched: Cell<bool>,
+    /// The services that were queued before its service, and have let it go first.
+    pub(crate) overtaken: Vec<String>,
+    /// For a requested pass, the monotonic time since which the facts of others are as good as its own.
+    requested_at: Option<Duration>,
     needed: Cell<Option<Freshness>>,
     latest: RefCell<Option<Arc<LatestEngineSnapshot>>>,
     current: RefCell<Option<Arc<EngineSnapshot>>>,
@@ -46,6 +56,22 @@ pub struct Sharing {
 }
 
 impl Sharing {
+    /// The part of a pass that serves a request. It shares only facts that are newer than that.
+    pub(crate) fn for_request(request: &Request, now: Duration) -> Sharing {
+        let requested_at = Some(request.at.max(now.saturating_sub(REQUESTED_AGE_MAX)));
+        Sharing { requested_at, overtaken: request.overtaken.clone(), ..Sharing::default() }
+    }
+
+    /// The monotonic time before which a requested pass accepts no fact.
+    pub(crate) fn requested_at(&self) -> Option<Duration> {
+        self.requested_at
+    }
+
+    /// The monotonic time of the oldest snapshot that the pass uses `now`.
+    pub(crate) fn oldest(&self, now: Duration) -> Duration {
+        self.requested_at.unwrap_or(now.saturating_sub(self.age_max.get()))
+    }
+
     /// Shares snapshots of the engine with the other passes of a daemon.
     pub fn join(&self, latest: &Arc<LatestEngineSnapshot>, age_max: Duration) {
         self.latest.replace(Some(Arc::clone(latest)));
@@ -62,7 +88,8 @@ impl Sharing {
     /// snapshot that is older would take back what a later run has found.
     pub fn begin_run(&self, written: Option<DateTime<Utc>>, clock: &dyn Clock) {
         let latest = self.latest.borrow();
-        let mut snapshot = latest.as_ref().map(|latest| latest.get(self.age_max.get(), clock));
+        let oldest = self.oldest(clock.monotonic());
+        let mut snapshot = latest.as_ref().map(|latest| latest.since(oldest, clock));
         snapshot
             .take_if(|snapshot| written.is_none_or(|at| at >= snapshot.began_at - FILE_TIME_LAG));
         self.current.replace(snapshot);

@@ -12,7 +12,7 @@ use crate::config::{Config, Service};
 use crate::decide::schedule::Schedule;
 use crate::decide::scheduler::Trigger;
 use crate::docker::compose::Compose;
-use crate::git::Git;
+use crate::git::{FetchOutcome, Git};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::engine_snapshot::LatestEngineSnapshot;
@@ -39,18 +39,30 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 /// The longest wait for another settled run, which takes a millisecond unless it asks a registry.
 const TURN_MAX: Duration = Duration::from_millis(10);
 
+/// Receives the services whose files a fetch has changed.
+type OnTouched = Arc<dyn Fn(Vec<String>) + Send + Sync>;
+
 /// The round of the configuration in use.
 #[derive(Default)]
-pub struct CurrentRound(Mutex<Option<(Arc<Config>, Arc<Round>)>>);
+pub struct CurrentRound {
+    current: Mutex<Option<(Arc<Config>, Arc<Round>)>>,
+    on_touched: Option<OnTouched>,
+}
 
 impl CurrentRound {
+    /// Has every round report the services whose files a fetch has changed.
+    pub(crate) fn reporting_to(on_touched: OnTouched) -> CurrentRound {
+        CurrentRound { on_touched: Some(on_touched), ..CurrentRound::default() }
+    }
+
     /// Returns the round of a configuration; `None` if it has only one service. Snapshots do not
     /// outlast a reload, which may name another repository or engine, or other rules.
     pub fn of(&self, config: &Arc<Config>) -> Option<Arc<Round>> {
-        let mut current = locked(&self.0);
+        let mut current = locked(&self.current);
         current.take_if(|(known, _)| !Arc::ptr_eq(known, config));
         config.here().nth(1)?;
-        let (_, round) = current.get_or_insert_with(|| (Arc::clone(config), Arc::default()));
+        let begin = || Round { on_touched: self.on_touched.clone(), ..Round::default() };
+        let (_, round) = current.get_or_insert_with(|| (Arc::clone(config), Arc::new(begin())));
         Some(Arc::clone(round))
     }
 }
@@ -61,6 +73,9 @@ pub struct Round {
     repository: Mutex<Latest>,
     published: Condvar,
     engine: Arc<LatestEngineSnapshot>,
+    /// That of requested runs. They also ask the registries that ticks leave alone after a timeout.
+    requested_engine: Arc<LatestEngineSnapshot>,
+    on_touched: Option<OnTouched>,
     /// Runs on shared snapshots only compute. Side by side they would contend for the allocator's
     /// one lock, which costs a quarter more processor time.
     turnstile: Turnstile,
@@ -77,6 +92,8 @@ struct Latest {
 struct RepositorySnapshot {
     /// The monotonic time at which the remote answered, or failed to.
     answered: Duration,
+    /// The monotonic time before which nothing in it was read.
+    began: Duration,
     fetch_error: Option<Problem>,
     /// The stored target. A push or a `renew sync` that chooses another one outdates this snapshot.
     stored_head: Option<(String, String)>,
@@ -87,6 +104,14 @@ struct RepositorySnapshot {
     directories: Arc<BTreeSet<String>>,
     /// The footprints of the cached models that hold for the target.
     unchanged: Arc<BTreeSet<String>>,
+}
+
+impl RepositorySnapshot {
+    /// Returns true if a file of the service differs from the target.
+    fn touches(&self, service: &str) -> bool {
+        let mut changes = self.choice.differences.iter().flat_map(|all| all.iter());
+        changes.any(|change| self.ownership.uses(service, &change.path))
+    }
 }
 
 impl Round {
@@ -101,16 +126,27 @@ impl Round {
         let (name, state) = (service.name.as_str(), StateDir::at(&config.state_dir));
         let is_routine =
             [Trigger::Schedule, Trigger::Start].map(Trigger::name).contains(&clients.trigger);
-        if !is_routine || service.is_leaving() || state.check().is_err() || !state.has_record(name)
-        {
+        if service.is_leaving() || state.check().is_err() || !state.has_record(name) {
             return None;
         }
         let sharing = &clients.round;
-        sharing.join(&self.engine, age_max(&service.schedule, clients.clock.now()));
+        match sharing.requested_at() {
+            Some(_) => sharing.join(&self.requested_engine, Duration::ZERO),
+            None if is_routine => {
+                sharing.join(&self.engine, age_max(&service.schedule, clients.clock.now()))
+            }
+            None => return None,
+        }
         sharing.freshness.set(Freshness::Local);
         let snapshot = self
             .recent_snapshot(clients)
             .filter(|snapshot| snapshot.stored_head == commits::head(&state))?;
+        if sharing.requested_at().is_some() && snapshot.touches(name) {
+            // It most likely has work, and need not wait for a list of all containers to find that.
+            sharing.is_touched.set(true);
+            sharing.expect_change();
+            return None;
+        }
         sharing.freshness.set(Freshness::Shared);
 
         let _turn = self.turnstile.enter(TURN_MAX);
@@ -132,10 +168,11 @@ impl Round {
     /// `None`, other passes wait for the snapshot of the caller.
     fn recent_snapshot(&self, clients: &Clients<'_>) -> Option<Arc<RepositorySnapshot>> {
         let now = clients.clock.monotonic();
-        let oldest = now.saturating_sub(clients.round.age_max.get());
-        let recent = |latest: &Latest| {
-            latest.snapshot.clone().filter(|snapshot| snapshot.answered >= oldest)
+        let is_recent = |snapshot: &Arc<RepositorySnapshot>| match clients.round.requested_at() {
+            Some(requested_at) => snapshot.began >= requested_at,
+            None => snapshot.answered >= clients.round.oldest(now),
         };
+        let recent = |latest: &Latest| latest.snapshot.clone().filter(is_recent);
         let latest = locked(&self.repository);
         let patience = latest.expected_until.saturating_sub(now);
         let waited = self.published.wait_timeout_while(latest, patience, |latest| {
@@ -150,11 +187,18 @@ impl Round {
     }
 
     /// Shares the snapshot of a pass. The caller holds the repository lock, which keeps snapshots
-    /// in order.
-    pub(super) fn publish(&self, cx: &Context<'_>, compose: &Compose<'_>, fetched: &Fetched) {
+    /// in order, since the monotonic time `locked_at`.
+    pub(super) fn publish(
+        &self,
+        cx: &Context<'_>,
+        compose: &Compose<'_>,
+        fetched: &Fetched,
+        locked_at: Duration,
+    ) {
         let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
-        self.replace(Some(RepositorySnapshot {
+        let snapshot = RepositorySnapshot {
             answered: fetched.answered,
+            began: fetched.asked.min(locked_at),
             fetch_error: fetched.outcome.clone().err(),
             stored_head: commits::head(&cx.state),
             git: cx.git.with_exec(NoPrograms::unobserved()),
@@ -163,7 +207,12 @@ impl Round {
             ownership: cx.worktree.ownership().clone(),
             directories: cx.directories(),
             unchanged: reuse::unchanged(&cx.resolver, None),
-        }));
+        };
+        if let (Some(report), Ok(FetchOutcome::Fetched)) = (&self.on_touched, &fetched.outcome) {
+            let names = cx.config.here().map(|service| service.name.to_string());
+            report(names.filter(|name| snapshot.touches(name)).collect());
+        }
+        self.replace(Some(snapshot));
     }
 
     /// Frees the workers that wait for a snapshot, because the pass that takes it is parked.

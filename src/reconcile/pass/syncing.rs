@@ -188,6 +188,7 @@ impl Pass {
             }
             taken => taken?,
         };
+        let locked_at = clients.clock.monotonic();
         let mut barred = match self.is_overtaken(config, &state) {
             true => removed_services::postpone_renames(config, &state),
             false => removed_services::carry_over(config, &state),
@@ -218,7 +219,7 @@ impl Pass {
         cx.resolver.memory.newer_folders = newer.unwrap_or_default().folders;
         match &request.round {
             Some(round) if config_moved || !has_folders || !barred.is_empty() => round.withdraw(),
-            Some(round) => round.publish(&cx, &compose, &fetched),
+            Some(round) => round.publish(&cx, &compose, &fetched, locked_at),
             None => {}
         }
         drop(lock);

@@ -47,15 +47,17 @@ pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), 
     Err(postpone(scope))
 }
 
-/// Returns true for a service of the same `discover` entry that this pass of a daemon can still
-/// run. It has the same ticks, and nobody has chosen its place in the order.
+/// Returns true for a service that this pass of a daemon can still run, and whose turn it is too: this
+/// one has overtaken it, or they are of one `discover` entry, in which nobody has chosen the order.
 fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
     let RunScope { cx, service, .. } = scope;
     let entry = |service: &Service| cx.config.entry_of_service(service);
+    let is_of_entry =
+        entry(service).is_some_and(|own| cx.config.service(other).and_then(entry) == Some(own));
     cx.clients.doorbell.is_some()
         && !cx.queue.has_run(other)
         && !cx.queue.is_deadlocked(scope.name())
-        && entry(service).is_some_and(|own| cx.config.service(other).and_then(entry) == Some(own))
+        && (is_of_entry || cx.clients.round.overtaken.iter().any(|name| name == other))
 }
 
 /// Waits while another pass works on a service that creates something which this plan lacks. Only
@@ -175,6 +177,9 @@ fn exchange(
         actions: actions.to_vec(),
         made: plan.target.effective_stacks().list.clone(),
     };
+    if own.keeps_its_claims(&plan.observation.containers) {
+        return Ok(Exchange::default());
+    }
     partners::exchange(
         cx,
         name,

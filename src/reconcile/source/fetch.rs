@@ -12,6 +12,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::freshness::Freshness;
 use crate::reconcile::clients::remote::RemoteAnswer;
 use crate::reconcile::wait::{Halt, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
+use crate::state::{StateDir, commits};
 use crate::sys::lock::Lock;
 
 /// The result of [`fetch`].
@@ -20,6 +21,8 @@ pub struct Fetched {
     pub outcome: Result<FetchOutcome, Problem>,
     /// The monotonic time at which the remote answered, or failed to.
     pub answered: Duration,
+    /// The monotonic time up to which no push to the remote can have been missed.
+    pub asked: Duration,
 }
 
 /// Has a pass of the daemon wait for the request that is under way, if it lacks an answer.
@@ -76,6 +79,7 @@ pub fn fetch(
         return Fetched {
             outcome: error.map_or(Ok(FetchOutcome::Unchanged), Err),
             answered: began,
+            asked: Duration::ZERO,
         };
     }
     let (answer, freshness) = usable_answer(clients, repo).unzip();
@@ -86,8 +90,13 @@ pub fn fetch(
                 .with_repair(lock, |git| git::fetch::remote_branch(git, remote, branch))
                 .map(|()| FetchOutcome::Fetched)
         }
-        Some(RemoteAnswer { tip, ended, .. }) => {
-            return Fetched { outcome: tip.map(|_| FetchOutcome::Unchanged), answered: ended };
+        Some(RemoteAnswer { tip, began, ended }) => {
+            let asked = if tip.is_ok() { began } else { ended };
+            return Fetched {
+                outcome: tip.map(|_| FetchOutcome::Unchanged),
+                answered: ended,
+                asked,
+            };
         }
         None => {
             repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known))
@@ -97,13 +106,20 @@ pub fn fetch(
     if let (Some((requests, _)), Err(problem)) = (clients.remote(), &outcome) {
         requests.note(repo, RemoteAnswer { began: ended, ended, tip: Err(problem.clone()) });
     }
-    Fetched { outcome, answered: ended }
+    Fetched { outcome, answered: ended, asked: began }
 }
 
 /// The result for a pass that follows no remote. It cannot miss any news.
 pub fn without_remote(clients: &Clients<'_>) -> Fetched {
     clients.round.freshness.set(Freshness::Own);
-    Fetched { outcome: Ok(FetchOutcome::Unchanged), answered: clients.clock.monotonic() }
+    let now = clients.clock.monotonic();
+    Fetched { outcome: Ok(FetchOutcome::Unchanged), answered: now, asked: now }
+}
+
+/// Returns true if the daemon has learned that the remote's branch is not at the stored target.
+pub(super) fn has_news(clients: &Clients<'_>, repo: &Repo, state: &StateDir) -> bool {
+    let tip = usable_answer(clients, repo).and_then(|(answer, _)| answer.tip.ok());
+    tip.is_some_and(|tip| commits::head(state).is_some_and(|(head, _)| head != tip))
 }
 
 fn lacks_answer(clients: &Clients<'_>, repo: &Repo) -> bool {
@@ -113,6 +129,7 @@ fn lacks_answer(clients: &Clients<'_>, repo: &Repo) -> bool {
 /// Returns the last answer if this pass may use it, and the freshness that it gives the pass.
 fn usable_answer(clients: &Clients<'_>, repo: &Repo) -> Option<(RemoteAnswer, Freshness)> {
     let (requests, began) = clients.remote()?;
+    let began = clients.round.requested_at().unwrap_or(began);
     let last =
         requests.last(repo).filter(|last| last.ended + clients.round.age_max.get() >= began)?;
     // A request that began earlier may have missed the push for which this pass was requested.

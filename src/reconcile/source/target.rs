@@ -74,7 +74,10 @@ pub fn fetch_and_choose(
     let (remote, branch) = (&repo.remote, &repo.branch);
     let read_position =
         || repository.with_repair(lock, |git| git::position::read(git, remote, branch));
-    let settled = clean_tree::position(config, state, repository.git);
+    // Proving a tree clean may take a walk over it, and one that has to move is walked anyway.
+    let has_to_move = clients.round.is_touched.get() || fetch::has_news(clients, repo, state);
+    let settled =
+        if has_to_move { None } else { clean_tree::position(config, state, repository.git) };
     let was_settled = settled.is_some();
     let mut position = settled.map_or_else(read_position, Ok)?;
     let fetches = clients.trigger != PUSH_TRIGGER

@@ -229,6 +229,7 @@ impl Life {
     fn expect(&mut self, event: &SchedulerEvent) {
         match event {
             SchedulerEvent::Woken => {}
+            SchedulerEvent::Touched(_) => unreachable!("it has a test of its own"),
             SchedulerEvent::Wanted(service) => self.ask(service),
             SchedulerEvent::Ready(service) => self.wake(service),
             SchedulerEvent::Fault(service) => {
@@ -335,4 +336,59 @@ fn a_gap_of_days_is_one_run() {
     assert_eq!(scheduler.on(at(10_000), SchedulerEvent::Ended("a".to_owned())), [run("b")]);
     assert_eq!(scheduler.on(at(10_000), SchedulerEvent::Ended("b".to_owned())), []);
     assert_eq!(scheduler.on(at(10_000), SchedulerEvent::Stop), [SchedulerAction::Stopped]);
+}
+
+#[test]
+fn touched_services_have_a_head_start_on_other_requests() {
+    // `a` and `b` have both workers, and `c`, `d` and `e` are requested. The events that follow, and
+    // the runs that each of them begins.
+    for (events, expected) in [
+        ("ended a, ended b", "c d"),
+        ("touched e, ended a, ended b, ended e", "- e - cd"),
+        ("touched e, ended a, ended b, pulls e, watches e", "- e - - cd"),
+        ("touched e, ended a, ended b, after 2, after 3", "- e - - c"),
+        ("touched e, touched d, ended a, ended b, ended e, ended d", "- - d e - c"),
+        ("touched e, after 9, ended a, ended b", "- - e c"),
+        ("touched b, ended a, watches b", "- - cd"),
+        ("touched e, fault d, ended a, ended b", "- - d e"),
+        ("touched f, ended a", "- c"),
+        ("watches a, touched a, ended b", "c - d"),
+    ] {
+        let mut scheduler = Scheduler::new(Berlin);
+        let mut now = Now { wall: DateTime::UNIX_EPOCH, monotonic: Duration::ZERO };
+        let schedule = Schedule::parse("@hourly").expect("a valid value");
+        let task = |name: &str| Task {
+            service: name.into(),
+            schedule: schedule.clone(),
+            anchor: now.wall,
+        };
+        let tasks = NAMES.map(task).to_vec();
+        scheduler
+            .on(now, SchedulerEvent::Configured { tasks, workers: 2, first: First::Scheduled });
+        for name in &NAMES[..5] {
+            scheduler.on(now, SchedulerEvent::Wanted((*name).to_owned()));
+        }
+        let mut begun = Vec::new();
+        for (verb, word) in events.split(", ").filter_map(|event| event.split_once(' ')) {
+            let parked =
+                |reason| SchedulerEvent::Parked(word.into(), Wakeup { at: Duration::MAX, reason });
+            let event = match verb {
+                "touched" => SchedulerEvent::Touched(vec![word.into()]),
+                "ended" => SchedulerEvent::Ended(word.into()),
+                "fault" => SchedulerEvent::Fault(word.into()),
+                "pulls" => parked(WaitReason::Pull),
+                "watches" => parked(WaitReason::Watch),
+                _ => {
+                    now.monotonic = Duration::from_secs(word.parse().expect("seconds"));
+                    SchedulerEvent::Woken
+                }
+            };
+            let names = scheduler.on(now, event).into_iter().map(|action| match action {
+                SchedulerAction::Run { service, .. } => service,
+                other => panic!("{other:?}"),
+            });
+            begun.push(format!("{:-<1}", names.collect::<String>()));
+        }
+        assert_eq!(begun.join(" "), expected, "{events}");
+    }
 }

@@ -1,0 +1,101 @@
+//! A webhook for all services of a host: what their runs share, and in which order they go.
+
+use std::fs;
+use std::net::SocketAddrV4;
+
+use serde_json::{Value, json};
+
+use crate::support::http::{ask, signature};
+use crate::support::{Running, Sandbox, wait_for};
+
+const STACKS: usize = 6;
+const LAST: usize = STACKS - 1;
+const ALONE: &str = "network_mode: none";
+
+/// A settled host whose daemon runs only when it is asked to.
+struct Host {
+    _daemon: Running,
+    address: SocketAddrV4,
+    sandbox: Sandbox,
+}
+
+fn push(sandbox: &Sandbox, n: usize, rest: &str) {
+    let text = format!("services:\n  web{n}:\n    image: IMAGES/web:1\n    {rest}\n");
+    sandbox.commit(&[(&format!("SANDBOX-{n}/compose.yaml"), &text)], "A version");
+}
+
+impl Host {
+    fn settled(workers: usize) -> Option<Host> {
+        let sandbox = Sandbox::open()?;
+        sandbox.publish("web:1");
+        let service = |n| {
+            push(&sandbox, n, ALONE);
+            json!({ "name": format!("s{n}"), "compose_files": [format!("{}-{n}/compose.yaml", sandbox.id)] })
+        };
+        sandbox.config((0..STACKS).map(service).collect());
+        sandbox.amend_config(|config| config["workers"] = json!(workers));
+        sandbox.renew(["sync"]).expect(0);
+        sandbox.records_git_calls();
+        let (_daemon, address) = sandbox.start_listening();
+        Some(Host { _daemon, address, sandbox })
+    }
+
+    /// Sends a webhook. Returns the results of its runs as `NAME RESULT`, in the order of their start.
+    fn deliver(&self, body: &str) -> Vec<String> {
+        let before = self.sandbox.last_runs().expect("a status");
+        assert_eq!(ask(self.address, "POST /hook", &signature(body), body).status, 202);
+        wait_for("a run of every service", 300, || {
+            self.sandbox
+                .last_runs()
+                .filter(|now| now.iter().zip(&before).all(|(new, old)| new != old))
+        });
+        let status = self.sandbox.control("GET /status", "").json();
+        let mut services = status["daemon"]["services"].as_array().expect("services").clone();
+        let number =
+            |it: &Value| it["last"]["run"].as_str()?.rsplit('-').next()?.parse::<u32>().ok();
+        services.sort_by_key(number);
+        let line = |it: &Value| format!("{} {}", it["name"], it["last"]["result"]).replace('"', "");
+        services.iter().map(line).collect()
+    }
+}
+
+#[test]
+fn services_share_one_fetch_and_one_look_that_are_newer_than_the_request() {
+    let Some(host) = Host::settled(2) else { return };
+    let (sandbox, log) = (&host.sandbox, host.sandbox.root().join("git.log"));
+    let count = |verb: &str| fs::read_to_string(&log).expect("a log").matches(verb).count();
+    sandbox.commit(&[("README", "Other words")], "Nothing that a stack reads");
+    fs::write(&log, "").expect("an empty log");
+    host.deliver("1");
+    assert_eq!([" ls-remote ", " fetch ", " ls-tree ", " status "].map(count), [1, 1, 1, 0]);
+
+    // All that the first request has seen is seconds old, and none of it holds any more.
+    push(sandbox, LAST, "network_mode: bridge");
+    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-3-web3-1")]);
+    host.deliver("2");
+    assert_eq!(sandbox.container("web5")["HostConfig"]["NetworkMode"], "bridge");
+    sandbox.runs(&["web3"]);
+
+    let file = sandbox.host.join(sandbox.fill("SANDBOX-4/compose.yaml"));
+    fs::remove_file(&file).expect("a local edit");
+    host.deliver("3");
+    assert!(file.exists());
+}
+
+#[test]
+fn a_touched_service_goes_first_but_after_one_whose_network_it_lacks() {
+    let Some(host) = Host::settled(1) else { return };
+    let sandbox = &host.sandbox;
+    push(sandbox, 3, "networks: [default]");
+    assert_eq!(host.deliver("1")[..3], ["s0 ok", "s3 changed", "s1 ok"]);
+
+    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-3-web3-1")]);
+    sandbox.docker(["network", "rm", &sandbox.fill("SANDBOX-3_default")]);
+    push(
+        sandbox,
+        LAST,
+        "networks: [it]\nnetworks:\n  it: {name: SANDBOX-3_default, external: true}",
+    );
+    assert_eq!(host.deliver("2")[1], "s5 changed");
+    sandbox.runs(&["web3", "web5"]);
+}
