@@ -21,6 +21,8 @@ mod control;
 mod cpu;
 #[path = "renew_bench/heal.rs"]
 mod heal;
+#[path = "renew_bench/hook.rs"]
+mod hook;
 #[path = "renew_bench/host.rs"]
 mod host;
 #[path = "renew_bench/idle.rs"]
@@ -53,7 +55,7 @@ use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 14] = [
+const SECTIONS: [Section; 16] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("control", control::measure),
@@ -65,6 +67,8 @@ const SECTIONS: [Section; 14] = [
     ("commit", commit::measure),
     ("start", start::measure),
     ("heal", heal::measure),
+    ("hook", hook::measure),
+    ("hook-growth", hook::growth),
     ("growth", round::growth),
     ("push", push::measure),
     ("snapshot", snapshot::measure),

@@ -15,7 +15,7 @@ use crate::table::{Table, middle};
 const ROUNDS: usize = 9;
 const BY_HAND: &str = "git pull && docker compose up -d";
 const BUILT_BY_HAND: &str = "git pull && docker compose up -d --build";
-const STACK: &str = r#"services:
+pub const STACK: &str = r#"services:
   web:
     image: IMAGES/web:VERSION
     ports: ["ADDRESS:80"]
@@ -91,7 +91,7 @@ fn compare(
 }
 
 /// The time until `version` answers: from now, and from the last answer of the one before.
-fn until_answered(address: SocketAddr, version: usize) -> (Duration, Duration) {
+pub fn until_answered(address: SocketAddr, version: usize) -> (Duration, Duration) {
     let began = Instant::now();
     let mut last = began;
     loop {

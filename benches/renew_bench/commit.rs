@@ -73,7 +73,7 @@ fn costs(table: &mut Table, stacks: usize) -> Option<Costs> {
 }
 
 /// A settled host. Each stack has an env file, mounted files, and files that nothing reads.
-fn running(stacks: usize) -> Option<Host> {
+pub fn running(stacks: usize) -> Option<Host> {
     let host = Host::open(stacks, 1)?;
     let mut files = Vec::new();
     for n in 0..stacks {
