@@ -99,6 +99,7 @@ mod heal {
     pub mod stopped_on_purpose;
 }
 mod hooks {
+    pub mod killed;
     #[allow(dead_code, reason = "as above")]
     pub mod stack;
 }
