@@ -19,7 +19,7 @@ pub struct EffectivePolicy {
     pub mode: Mode,
     /// The source for the digest behind a tag.
     pub image_check: ImageCheck,
-    /// The reaction to a failed change; `None` if it is not configured.
+    /// The reaction to a failed change; `None` for `auto`.
     pub on_failure: Option<OnFailure>,
     /// The order in which its replicas are replaced.
     pub update_order: UpdateOrder,
@@ -78,7 +78,10 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
     EffectivePolicy {
         mode: reader.optional("mode", Mode::parse).unwrap_or(base.mode),
         image_check: reader.optional("image_check", ImageCheck::parse).unwrap_or(base.image_check),
-        on_failure: reader.optional("on_failure", OnFailure::parse).or(base.on_failure),
+        on_failure: reader
+            .optional("on_failure", OnFailure::parse)
+            .or(base.on_failure)
+            .filter(|choice| *choice != OnFailure::Auto),
         update_order: reader
             .optional("update_order", UpdateOrder::parse)
             .unwrap_or(base.update_order),
@@ -159,11 +162,15 @@ mod tests {
                 entry[key] = field.kind.preset_json(text);
             }
         }
-        let on_failure = Some(OnFailure::Rollback);
-        assert_eq!(
-            service(entry).policy,
-            EffectivePolicy { on_failure, ..EffectivePolicy::default() }
-        );
+        assert_eq!(service(entry).policy, EffectivePolicy::default());
+    }
+
+    #[test]
+    fn auto_overrides_an_inherited_reaction() {
+        let db = json!({"on_failure": "auto"});
+        let service = service(json!({"on_failure": "rollback", "per_service": {"db": db}}));
+        let found = ["db", "web"].map(|name| service.for_compose_service(name).on_failure);
+        assert_eq!(found, [None, Some(OnFailure::Rollback)]);
     }
 
     #[test]

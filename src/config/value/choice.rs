@@ -125,11 +125,13 @@ choices! {
 choices! {
     /// The reaction to a failed change.
     OnFailure {
-        /// Go back to the previous release.
+        /// Go back to the previous release, whatever may have migrated data.
         #[default]
         Rollback = "rollback",
         /// It stays: roll forward only.
         Keep = "keep",
+        /// Go back unless that could harm data. A policy has `None` for it.
+        Auto = "auto",
     }
 }
 

@@ -30,7 +30,7 @@ pub(super) fn hindrance(
             "it is unknown how the old version was made".to_owned()
         }
         (_, None, Some(ran)) => format!("{} ran, and may have migrated data", ran.service),
-        (_, Some(OnFailure::Rollback) | None, _) => return None,
+        (_, Some(OnFailure::Rollback | OnFailure::Auto) | None, _) => return None,
     })
 }
 
