@@ -16,7 +16,7 @@ use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
-use neighbours::Neighbours;
+use neighbours::{FirstReadiness, Neighbours};
 use subject::Subject;
 use track::{STEADY, Track};
 
@@ -56,6 +56,7 @@ struct Inspector {
     overdue: Vec<ContainerId>,
     /// True once a container with a health check was inspected.
     has_health_checks: bool,
+    readiness: FirstReadiness,
 }
 
 impl Watch {
@@ -188,11 +189,12 @@ impl Inspector {
         }
         let track = self.tracks.entry(seen.id.clone());
         let track = track.or_insert_with(|| Track::new(clients, subject, seen, period));
+        let run = track.start_of_judged_run(seen)..clients.clock.now();
         let (sign, time) = track.look(clients, subject, seen)?;
         let neighbours =
             sign.may_be_excused(time).then(|| Neighbours::of(clients, seen, &subject.setting));
-        let neighbours = neighbours.transpose()?;
-        let (excuse, by) = neighbours.as_ref().and_then(|n| n.excuse(clients.clock.now())).unzip();
+        let neighbours = neighbours.transpose()?.map(|it| it.recall(&mut self.readiness));
+        let (excuse, by) = neighbours.as_ref().and_then(|n| n.excuse(run)).unzip();
         Ok(match (judge(period, sign, excuse, time), sign) {
             (Ruling::Good, _) => Some(Verdict::Good),
             (Ruling::Wait, _) => None,

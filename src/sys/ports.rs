@@ -132,6 +132,16 @@ pub fn holder(port: &Port) -> Option<Holder> {
     Some(Holder { process: suspects.iter().find_map(|entry| process_of(entry.inode)) })
 }
 
+/// Returns true if a TCP port that others can reach is open in the network of a container. False too
+/// if renew cannot see its first process, which has this `pid`.
+pub(crate) fn listens(container: &str, pid: i32) -> bool {
+    let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
+    let tables = Protocol::Tcp.tables().map(|table| read(&format!("net/{table}")));
+    let mut open = tables.iter().flat_map(|table| entries(table, Protocol::Tcp));
+    read("cgroup").contains(container)
+        && open.any(|entry| entry.port.address.is_none_or(|it| !it.to_canonical().is_loopback()))
+}
+
 fn is_in_use(port: &Port) -> bool {
     let fails = |address: SocketAddr| match port.protocol {
         Protocol::Tcp => TcpListener::bind(address).err(),

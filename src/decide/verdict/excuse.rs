@@ -1,6 +1,11 @@
 //! Decides if a neighbouring container explains the failure of a changed one.
 
+use std::ops::Range;
+
 use chrono::{DateTime, TimeDelta, Utc};
+
+/// The time that a bystander without a health check or a port gets to come up.
+const PORTLESS_START: TimeDelta = TimeDelta::seconds(10);
 
 /// The ways in which a neighbour explains a failure, the weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +27,21 @@ pub(crate) struct Neighbour {
     pub state: NeighbourState,
     /// True if it has writable data, as a database does.
     pub holds_data: bool,
+    /// The evidence that it has come up since its last start.
+    pub readiness: Readiness,
+}
+
+/// The evidence that a running neighbour has come up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Readiness {
+    /// There is none.
+    Unknown,
+    /// Its health check had passed by this time.
+    Healthy(DateTime<Utc>),
+    /// It has no health check, and listened by this time.
+    Listening(DateTime<Utc>),
+    /// It has neither a health check nor a port.
+    Portless,
 }
 
 /// The relation of a neighbour to the failing container.
@@ -35,6 +55,9 @@ pub(crate) enum Relation {
     ChangedToo,
     /// No dependency is declared. Many stacks omit them, so there may be one all the same.
     Other,
+    /// The failing container neither needs nor names it. It belongs to another stack, or was only
+    /// restarted.
+    Bystander,
 }
 
 /// The state of a neighbour.
@@ -70,14 +93,21 @@ pub(crate) struct ChangeTimes {
     pub timeout: TimeDelta,
 }
 
-/// Returns the excuse that a neighbour gives for a failure `at` that time.
-pub(crate) fn excuse(of: &Neighbour, times: &ChangeTimes, at: DateTime<Utc>) -> Option<Excuse> {
+/// Returns the excuse that a neighbour gives for a `run` of a container, from its start to its failure.
+pub(crate) fn excuse(
+    of: &Neighbour,
+    times: &ChangeTimes,
+    run: &Range<DateTime<Utc>>,
+) -> Option<Excuse> {
+    let at = run.end;
     match of.state {
         _ if of.relation == Relation::Dependent => None,
         NeighbourState::Completed | NeighbourState::Looping => None,
         // A version that came up beside it has shown that it is ready.
         NeighbourState::Running { since, begun, .. }
-            if times.well_since.is_none_or(|well| begun > well) && at - since <= times.timeout =>
+            if times.well_since.is_none_or(|well| begun > well)
+                && at - since <= times.timeout
+                && ready_at(of, since).is_none_or(|ready| run.start < ready) =>
         {
             Some(Excuse::Unready)
         }
@@ -97,6 +127,16 @@ pub(crate) fn excuse(of: &Neighbour, times: &ChangeTimes, at: DateTime<Utc>) -> 
             Some(Excuse::NeededAndStopped)
         }
         NeighbourState::Stopped(since) => is_recent(since, times, at).then_some(Excuse::Stopped),
+    }
+}
+
+/// The time by which a neighbour that `started` then had come up. An open port proves that only for a
+/// bystander: a database may listen long before it answers.
+fn ready_at(of: &Neighbour, started: DateTime<Utc>) -> Option<DateTime<Utc>> {
+    match (of.readiness, of.relation) {
+        (Readiness::Healthy(at), _) | (Readiness::Listening(at), Relation::Bystander) => Some(at),
+        (Readiness::Portless, Relation::Bystander) => Some(started + PORTLESS_START),
+        (Readiness::Unknown | Readiness::Listening(_) | Readiness::Portless, _) => None,
     }
 }
 

@@ -9,7 +9,7 @@ use super::Ruling::{Fail, Forgive, Good, LastTry, Leave, Wait};
 use super::Time::{Left, Up};
 use super::activity::{WorkCounters, is_at_work};
 use super::excuse::Excuse::{NeededAndStopped, Stopped, Unready};
-use super::excuse::{ChangeTimes, Neighbour, NeighbourState, Relation, excuse};
+use super::excuse::{ChangeTimes, Neighbour, NeighbourState, Readiness, Relation, excuse};
 use super::{Sign, judge};
 
 fn restarted(times: u64, unexcused: u64) -> Sign {
@@ -108,9 +108,42 @@ fn only_a_neighbour_that_the_old_version_needed_excuses_a_failure() {
         (Other, stopped(1005), true, well, 5000, Some(NeededAndStopped)),
         (Dependency, stopped(1005), false, well, 5000, Some(NeededAndStopped)),
     ] {
-        let neighbour = Neighbour { relation, state, holds_data };
+        let neighbour = Neighbour { relation, state, holds_data, readiness: Readiness::Unknown };
         let times = ChangeTimes { changed: at(1000), well_since, timeout: TimeDelta::seconds(120) };
-        assert_eq!(excuse(&neighbour, &times, at(failed)), expected, "{neighbour:?} at {failed}");
+        assert_eq!(
+            excuse(&neighbour, &times, &(at(failed)..at(failed))),
+            expected,
+            "{neighbour:?} at {failed}"
+        );
+    }
+}
+
+/// The neighbour started at 1,001, and the container fails at 1,050.
+#[test]
+fn a_neighbour_excuses_only_starts_from_before_it_came_up() {
+    use Readiness::{Healthy, Listening, Portless, Unknown};
+    use Relation::{Bystander, Dependency, Other};
+    for (relation, readiness, started, expected) in [
+        (Dependency, Healthy(at(1005)), 1004, Some(Unready)),
+        (Dependency, Healthy(at(1005)), 1006, None),
+        (Bystander, Healthy(at(1005)), 1006, None),
+        (Bystander, Unknown, 1049, Some(Unready)),
+        (Bystander, Listening(at(1005)), 1004, Some(Unready)),
+        (Bystander, Listening(at(1005)), 1006, None),
+        (Other, Listening(at(1005)), 1006, Some(Unready)),
+        (Bystander, Portless, 1010, Some(Unready)),
+        (Bystander, Portless, 1012, None),
+        (Dependency, Portless, 1012, Some(Unready)),
+    ] {
+        let neighbour =
+            Neighbour { relation, state: running(1001, 1001), holds_data: false, readiness };
+        let times =
+            ChangeTimes { changed: at(1000), well_since: None, timeout: TimeDelta::seconds(120) };
+        assert_eq!(
+            excuse(&neighbour, &times, &(at(started)..at(1050))),
+            expected,
+            "{neighbour:?} {started}"
+        );
     }
 }
 

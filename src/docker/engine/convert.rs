@@ -107,7 +107,17 @@ fn own_name(names: &[String]) -> String {
 impl From<Inspected> for types::Inspected {
     fn from(raw: Inspected) -> types::Inspected {
         let probes = raw.state.health.iter().flat_map(|health| &health.log);
+        let aliases = raw.network_settings.networks.values().flat_map(|end| end.aliases.clone());
+        let tcp_port = |port: &String| port.strip_suffix("/tcp")?.parse().ok();
         types::Inspected {
+            aliases: aliases.chain([raw.config.hostname]).collect(),
+            exposed_ports: raw.config.exposed_ports.keys().filter_map(tcp_port).collect(),
+            arguments: types::Environment(raw.args),
+            passes: probes
+                .clone()
+                .filter(|probe| probe.exit_code == 0)
+                .filter_map(|probe| time(&probe.end))
+                .collect(),
             failed_probes: raw.state.health.as_ref().map_or(0, |health| health.failing_streak),
             has_passed_probe: probes.clone().any(|probe| probe.exit_code == 0),
             probes: probes.filter_map(|one| Some(time(&one.start)?..time(&one.end)?)).collect(),

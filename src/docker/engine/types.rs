@@ -307,6 +307,14 @@ pub struct Inspected {
     pub pid_mode: String,
     /// The containers whose volumes it mounts, as `<id or name>` or `<id or name>:ro`.
     pub volumes_from: Vec<String>,
+    /// Its further names in its networks.
+    pub aliases: Vec<String>,
+    /// The TCP ports that it or its image declares, published or not.
+    pub exposed_ports: Vec<u16>,
+    /// The arguments of its program. Like variables, they may hold secrets.
+    pub arguments: Environment,
+    /// The times at which those of its last health checks ended that passed.
+    pub passes: Vec<DateTime<Utc>>,
 }
 
 impl Inspected {

@@ -121,6 +121,7 @@ wire!(Endpoint {
     #[serde(rename = "GlobalIPv6Address")]
     global_ipv6_address: String,
     mac_address: String,
+    aliases: Vec<String>,
     #[serde(rename = "IPAMConfig")]
     ipam_config: Chosen,
 });
@@ -137,6 +138,7 @@ wire!(Inspected {
     name: String,
     image: String,
     created: String,
+    args: Vec<String>,
     restart_count: u64,
     state: State,
     config: Config,
@@ -162,6 +164,8 @@ wire!(Probe { start: String, end: String, exit_code: i64 });
 
 wire!(Config {
     image: String,
+    hostname: String,
+    exposed_ports: BTreeMap<String, serde_json::Value>,
     env: Vec<String>,
     labels: BTreeMap<String, String>,
     healthcheck: Healthcheck,

@@ -132,7 +132,10 @@ impl Review<'_> {
         let neighbours = self.neighbours(&key, seen)?;
         let (name, started) = (&key.service, seen.started_at.unwrap_or(now));
         let (sign, cause, message) = if let Some(exits) = exits.filter(|_| !is_unhealthy) {
-            let excused = exits.iter().filter(|at| neighbours.excuse(**at).is_some()).count();
+            // Each run began after the exit before it.
+            let runs = [&self.times.changed].into_iter().chain(&exits).zip(&exits);
+            let excused =
+                runs.filter(|(from, to)| neighbours.excuse(**from..**to).is_some()).count();
             let sign = Sign::Restarted { times, unexcused: times.saturating_sub(excused as u64) };
             (sign, Cause::Restarting, format!("{name} restarted {times} times after its change"))
         } else if is_unhealthy {
@@ -145,7 +148,7 @@ impl Review<'_> {
             (Sign::Exited, Cause::Exited, message)
         };
         let failed_at = seen.finished_at.filter(|_| !is_unhealthy).unwrap_or(now);
-        let (excuse, by) = neighbours.excuse(failed_at).unzip();
+        let (excuse, by) = neighbours.excuse(started.min(failed_at)..failed_at).unzip();
         if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
             return Ok(Some((cause, message)));
         }

@@ -2,12 +2,14 @@
 //! or has just started. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::decide::plan::ServiceKey;
+use crate::decide::rollback::mentions;
 use crate::decide::verdict::excuse::{
-    ChangeTimes, Excuse, Neighbour, NeighbourState, Relation, excuse,
+    ChangeTimes, Excuse, Neighbour, NeighbourState, Readiness, Relation, excuse,
 };
 use crate::docker::engine::{Container, Inspected, State, signal_times};
 use crate::problem::Problem;
@@ -15,6 +17,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::written_by;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::crash_loop::crashes;
+use crate::sys::ports::listens;
 
 /// The place of a changed compose service among the others, and the times of its change.
 #[derive(Debug, Clone)]
@@ -55,6 +58,9 @@ impl Setting {
     }
 }
 
+/// The first evidence that a neighbour has come up, by its name and the time of its start.
+pub(super) type FirstReadiness = BTreeMap<(String, DateTime<Utc>), Readiness>;
+
 /// The neighbours of a failing container, each with its name.
 pub struct Neighbours {
     list: Vec<(String, Neighbour)>,
@@ -77,16 +83,36 @@ impl Neighbours {
         for container in around(clients, failing, &setting.key)? {
             let Some(inspected) = engine.inspect(&container.id)? else { continue };
             let signal = signalled.get(&container.id).copied();
-            if let Some(mut state) = state_of(clients, &container, &inspected, signal)? {
-                if let NeighbourState::Running { begun, .. } = &mut state
-                    && setting.unproven.contains(&container.key())
-                {
-                    *begun = now;
+            let Some(mut state) = state_of(clients, &container, &inspected, signal)? else {
+                continue;
+            };
+            let was_own_stop = clients.own_stops.borrow().contains(&container.id.0);
+            let mut readiness = Readiness::Unknown;
+            match &mut state {
+                NeighbourState::Running { since, begun, .. } => {
+                    readiness = readiness_of(&inspected, *since, now);
+                    if setting.unproven.contains(&container.key()) {
+                        *begun = now;
+                    }
                 }
-                let relation = setting.relation(&container.key());
-                let holds_data = !written_by(&container).is_empty();
-                list.push((container.name, Neighbour { relation, state, holds_data }));
+                // renew keeps it down for the sake of a snapshot, so waiting is of no use.
+                _ if was_own_stop && inspected.state == State::Exited => continue,
+                _ => {}
             }
+            let mut relation = setting.relation(&container.key());
+            if matches!(
+                (relation, state),
+                (
+                    Relation::Other | Relation::ChangedToo,
+                    NeighbourState::Running { sick_since: None, .. }
+                )
+            ) && (was_own_stop || container.project != setting.key.project)
+                && !names(failing, &inspected)
+            {
+                relation = Relation::Bystander;
+            }
+            let holds_data = !written_by(&container).is_empty();
+            list.push((container.name, Neighbour { relation, state, holds_data, readiness }));
         }
         Ok(Neighbours { list, times: setting.times })
     }
@@ -94,7 +120,25 @@ impl Neighbours {
     /// Adds a compose service that the failing one needs, and whose containers were removed.
     pub fn add_missing(&mut self, name: &str, now: DateTime<Utc>) {
         let (relation, state) = (Relation::Dependency, NeighbourState::Stopped(now));
-        self.list.push((name.to_owned(), Neighbour { relation, state, holds_data: false }));
+        self.list.push((
+            name.to_owned(),
+            Neighbour { relation, state, holds_data: false, readiness: Readiness::Unknown },
+        ));
+    }
+
+    /// Takes the evidence of earlier looks, and adds that of this one. The engine remembers only five
+    /// health checks, and nobody the time at which a port was opened.
+    pub(super) fn recall(mut self, first: &mut FirstReadiness) -> Neighbours {
+        for (name, one) in &mut self.list {
+            if let (
+                NeighbourState::Running { since, .. },
+                Readiness::Healthy(_) | Readiness::Listening(_),
+            ) = (one.state, one.readiness)
+            {
+                one.readiness = *first.entry((name.clone(), since)).or_insert(one.readiness);
+            }
+        }
+        self
     }
 
     /// Names a neighbour that somebody has stopped since the change, whatever its relation.
@@ -105,10 +149,10 @@ impl Neighbours {
         found.map(|(name, _)| name.as_str())
     }
 
-    /// The best excuse for a failure `at` that time, with the name of the neighbour that gives it.
-    pub fn excuse(&self, at: DateTime<Utc>) -> Option<(Excuse, &str)> {
+    /// The best excuse for a `run` that ended in a failure, with the name of the neighbour that gives it.
+    pub fn excuse(&self, run: Range<DateTime<Utc>>) -> Option<(Excuse, &str)> {
         let all = self.list.iter();
-        all.filter_map(|(name, one)| Some((excuse(one, &self.times, at)?, name.as_str()))).max()
+        all.filter_map(|(name, one)| Some((excuse(one, &self.times, &run)?, name.as_str()))).max()
     }
 }
 
@@ -134,6 +178,29 @@ pub fn around(
         !other.belongs_to(key) && (other.project == key.project || is_on_network)
     });
     Ok(all)
+}
+
+/// Returns true if a variable or an argument of `container` has a name or an address of `other`.
+fn names(container: &Inspected, other: &Inspected) -> bool {
+    let values = container.env.0.iter().filter_map(|variable| Some(variable.split_once('=')?.1));
+    let texts: Vec<&str> = values.chain(container.arguments.0.iter().map(String::as_str)).collect();
+    let addresses = other.networks.iter().flat_map(|it| &it.chosen).map(ToString::to_string);
+    let mut hosts = other.aliases.iter().chain([&other.name]).cloned().chain(addresses);
+    hosts.any(|host| texts.iter().any(|text| mentions(text, &host)))
+}
+
+/// The evidence that a container which runs `since` that time has come up.
+fn readiness_of(seen: &Inspected, since: DateTime<Utc>, now: DateTime<Utc>) -> Readiness {
+    if seen.health.is_some() {
+        let first = seen.passes.iter().find(|at| **at > since).filter(|_| seen.is_healthy());
+        first.map_or(Readiness::Unknown, |at| Readiness::Healthy(*at))
+    } else if seen.network_mode != "host" && listens(seen.id.as_str(), seen.pid) {
+        Readiness::Listening(now)
+    } else if seen.exposed_ports.is_empty() {
+        Readiness::Portless
+    } else {
+        Readiness::Unknown
+    }
 }
 
 /// The state of a neighbour that was last `signalled` at that time; `None` if it tells nothing.

@@ -67,6 +67,19 @@ impl Track {
         }
     }
 
+    /// The start of the run that the next look is about. If the container has crashed and runs again,
+    /// that is the one before.
+    pub fn start_of_judged_run(&self, seen: &Inspected) -> DateTime<Utc> {
+        let started = match seen.restart_count.saturating_sub(self.restarts) {
+            0 => seen.started_at,
+            1 if !seen.has_process() => seen.started_at,
+            // The first look knows no earlier start.
+            _ if self.started_at == seen.started_at => seen.created,
+            _ => self.started_at,
+        };
+        started.unwrap_or_default()
+    }
+
     /// Reads a look.
     ///
     /// # Errors
