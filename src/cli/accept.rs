@@ -37,6 +37,9 @@ nothing itself. It covers exactly what is refused now, until that change is made
 or git declares something else. Volumes are never removed: a changed one is kept
 as it is.
 
+After a restore of data, a branch that has moved back waits for it too.
+Accepting that lets all services follow the branch.
+
 A writable mount of the git directory or the state directory (such as .:/app)
 lets that container take over this host. Once accepted, it stays accepted for
 as long as the compose service has such a mount.

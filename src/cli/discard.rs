@@ -2,30 +2,35 @@
 
 use serde::Serialize;
 
+use super::clients::clients;
 use super::command::{Args, Command, JSON, Operands, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
+use super::restore::COPY;
 use super::{audit, verb};
 use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::reconcile::{self, bytes};
 use crate::status::DataPart;
+use crate::sys::clock::SystemClock;
+use crate::sys::stop::Stop;
 
 /// The `discard` command.
 pub(super) const COMMAND: Command = Command {
     name: "discard",
     summary: "delete the data that a rollback has set aside",
     help: HELP,
-    options: &[JSON],
+    options: &[COPY, JSON],
     operands: Operands::Service,
     run,
 };
 
-const HELP: &str = "Usage: renew [--config PATH] discard NAME [--json]
+const HELP: &str = "Usage: renew [--config PATH] discard NAME [--copy ID] [--json]
 
 When data goes back to its snapshot, the data that it replaces is set aside,
 with all that was written since. This deletes all such data of service NAME, for
-good. `renew status` lists it. The data in use and the snapshots stay.
+good. `renew status` lists it. The data in use and the snapshots stay. A copy
+that a running container uses is refused.
 
 {options}
 
@@ -43,13 +48,19 @@ struct Discarded {
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let name = args.service()?;
-    let discarded = change_pauses(file, |usable| Ok(vec![discard(usable, name)?]));
+    let discarded =
+        change_pauses(file, |usable| Ok(vec![discard(usable, name, args.value(COPY).as_deref())?]));
     Ok(verb::answer(args, discarded, |all| all.iter().flat_map(describe).collect()))
 }
 
-fn discard(usable: &UsableConfig, name: &str) -> Result<Discarded, Problem> {
-    usable.config.service_here(name)?;
-    let deleted = reconcile::discard(&usable.config, name)?;
+fn discard(usable: &UsableConfig, name: &str, copy: Option<&str>) -> Result<Discarded, Problem> {
+    // A service that is gone keeps its record for as long as it has copies.
+    if !usable.state()?.recorded().iter().any(|known| known == name) {
+        usable.config.service_here(name)?;
+    }
+    let clock = SystemClock::default();
+    let clients = clients(&clock, &usable.config, Stop::default());
+    let deleted = reconcile::discard(&clients, &usable.config, name, copy)?;
     for copy in &deleted {
         audit::record(&usable.config, "discard", name, &copy.path.display().to_string());
     }

@@ -5,7 +5,7 @@ use super::command::{Args, Command, JSON, Operands, Usage};
 use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
 use crate::reconcile;
-use crate::state::StateDir;
+use crate::state::{OrderStage, StateDir};
 
 /// The `follow` command.
 pub(super) const COMMAND: Command = Command {
@@ -21,7 +21,8 @@ const HELP: &str = "Usage: renew [--config PATH] follow NAME [--json]
 
 Ends the hold that `renew rollback` put on service NAME, says what it will
 deploy, and syncs the service. A change that renew saw fail stays quarantined
-and is not tried again; `renew retry` does that.
+and is not tried again; `renew retry` does that. A rollback or restore that has
+not begun is called off.
 
 {options}
 
@@ -33,10 +34,14 @@ Example:
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     record_and_sync(file, args, Direction::Forward, |config, name| {
+        let order = StateDir::at(&config.state_dir).record(name)?.order;
         let Some(hold) = reconcile::follow(config, name)? else {
             return Ok("was not held".to_owned());
         };
         audit::record(config, "follow", name, "");
+        if let Some(order) = order.filter(|order| order.stage == OrderStage::Open) {
+            return Ok(format!("{} is called off; follows git again", order.describe()));
+        }
         let mut text = format!("no longer held on release {}; follows git again", hold.release);
         if !StateDir::at(&config.state_dir).record(name)?.quarantine.is_empty() {
             text += ", but stays on that release where git has a change that failed before";

@@ -35,6 +35,7 @@ mod quiet;
 mod releases;
 mod reload;
 mod render;
+mod restore;
 mod resume;
 mod retry;
 mod rollback;
@@ -79,6 +80,7 @@ const COMMANDS: &[Command] = &[
     follow::COMMAND,
     retry::COMMAND,
     accept::COMMAND,
+    restore::COMMAND,
     discard::COMMAND,
     unlock::COMMAND,
     validate::COMMAND,

@@ -14,14 +14,21 @@ pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> 
         return vec![format!("{name} is on release {current}; there is no other to go back to.")];
     }
     let mut lines = vec![format!("{name} is on release {current}, and can go back to:")];
-    for KeptRelease { id, at, commit, other_images } in releases.iter().rev() {
+    for KeptRelease { id, at, commit, other_images, snapshot } in releases.iter().rev() {
         let when = at.map(|at| format!(" of {}", minute(at))).unwrap_or_default();
         lines.push(format!("  release {id}{when}, commit {}", short(commit)));
         for KeptImage { compose_service, declared, image_id } in other_images {
             let declared = declared.as_deref().unwrap_or("another image");
             lines.push(format!("    {compose_service}: {declared} ({})", short_id(image_id)));
         }
-        lines.push(format!("    -> `renew rollback {name} --to {id}`"));
+        let command = format!("renew rollback {name} --to {id}");
+        match snapshot.map(minute) {
+            Some(taken) => lines.extend([
+                format!("    -> `{command} --with-data` also restores the data of {taken}"),
+                format!("    -> `{command}` keeps the present data, which it may refuse"),
+            ]),
+            None => lines.push(format!("    -> `{command}`")),
+        }
     }
     lines
 }

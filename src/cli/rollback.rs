@@ -41,6 +41,9 @@ mounts and mounted files. renew keeps that release running, whatever is pushed,
 until `renew follow NAME`. Data is not touched without `--with-data`. A service
 that has gone back already needs one of the two options.
 
+Nothing changes unless that release can be created. If it then fails, the
+version that ran before the command runs again.
+
 {options}
 
 `keep_releases` in renew.json sets how many releases are kept.

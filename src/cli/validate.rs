@@ -169,9 +169,8 @@ where
     let asked = privileges::check(&loaded, path);
     warnings.extend(asked.warnings);
     warnings.extend(overlaps::check(&loaded, path));
-    let (mut errors, with_peers) = snapshots::check(&loaded, path);
-    warnings.extend(with_peers);
-    errors.extend(checked.errors);
+    warnings.extend(snapshots::check(&loaded, path));
+    let errors = checked.errors;
     warnings.retain(|Diagnostic { service, reason, .. }| {
         !reason.as_ref().is_some_and(|key| loaded.config.acknowledges_key(service.as_deref(), key))
     });

@@ -270,6 +270,8 @@ static TABLE: &[ConfigField] = &[
         "with `start_first`: time for a proxy to drop the old container before it stops").overridable(),
     field("services[].per_service.*.share_data", FieldType::Bool, Is("false"),
         "with `start_first`: the old and the new version may write to the same named volumes and binds"),
+    field("services[].per_service.*.snapshot", FieldType::Bool, Is("true"),
+        "`false`: its new image takes no snapshot, and its failure takes no data back"),
     field("services[].snapshot", FieldType::List(&FieldType::Text), NONE_YET,
         "named volumes, and folders as the compose file writes them, that are copied before an image changes and go back if it fails"),
     field("services[].snapshot_max_bytes", FieldType::Size, Is("5GiB"),

@@ -27,6 +27,8 @@ pub struct EffectivePolicy {
     pub drain: Drain,
     /// The right of two versions to write the same data.
     pub data: DataSharing,
+    /// True if its new image takes no snapshot, and its failure takes no data back.
+    pub is_exempt_from_snapshots: bool,
     /// The settings that the planner reads. A run fills in the fields that are not configured.
     pub planner: Policy,
 }
@@ -90,6 +92,7 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
             time: reader.optional("drain", duration::parse).unwrap_or(base.drain.time),
         },
         data: base.data,
+        is_exempt_from_snapshots: base.is_exempt_from_snapshots,
         planner,
     }
 }
@@ -116,6 +119,9 @@ pub fn read_per_service(
                 Some(false) => DataSharing::Exclusive,
                 None => policy.data,
             };
+            if let Some(takes_snapshots) = inner.flag("snapshot") {
+                policy.is_exempt_from_snapshots = !takes_snapshots;
+            }
             if let Some(name) = name {
                 all.insert(name, policy);
             }

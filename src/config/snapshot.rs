@@ -10,11 +10,15 @@ pub struct Snapshot {
     pub data: Vec<String>,
     /// The most that is copied without reflinks.
     pub max_bytes: u64,
+    /// True if the list is that of `defaults`, and so meant for other stacks too.
+    pub is_inherited: bool,
 }
 
 pub(super) fn read(reader: &mut Reader) -> Snapshot {
     let data = reader.set("snapshot", parse_entry).unwrap_or_default();
-    Snapshot { data, max_bytes: reader.size("snapshot_max_bytes") }
+    let is_inherited =
+        reader.find("snapshot").is_some_and(|it| !it.path.starts_with(reader.path()));
+    Snapshot { data, is_inherited, max_bytes: reader.size("snapshot_max_bytes") }
 }
 
 fn parse_entry(text: &str) -> Result<String, ValueError> {

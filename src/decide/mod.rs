@@ -2,8 +2,10 @@
 //! clock, so every decision can be replayed in a test.
 
 pub mod backoff;
+pub(crate) mod data;
 pub mod debounce;
 pub mod duration;
+pub(crate) mod failure;
 pub mod gate;
 pub mod handover;
 pub(crate) mod named;

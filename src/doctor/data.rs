@@ -1,17 +1,19 @@
-//! Shows the space that copies of data take, and checks the program that makes them.
+//! Shows the space that copies of data take.
 
-use super::finding::{Finding, Host, output_of};
-use crate::problem::{Cause, Problem};
+use std::collections::BTreeSet;
+
+use super::finding::{Finding, Host};
 use crate::state::StateDir;
 use crate::text::size::bytes;
 
-/// One finding for each service that has `snapshot`, or copies from before.
-pub(super) fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {
+/// One finding for each service that has `snapshot`, or copies from before. It may be gone.
+pub(super) fn check(Host { config, .. }: Host<'_>) -> Vec<Finding> {
     let (state, mut findings) = (StateDir::at(&config.state_dir), Vec::new());
-    for service in config.here() {
-        let name = service.name.as_str();
+    let listing = config.here().filter(|it| !it.snapshot.data.is_empty());
+    let listing: BTreeSet<String> = listing.map(|it| it.name.to_string()).collect();
+    for name in &(&listing | &state.recorded().into_iter().collect()) {
         let data = state.record(name).unwrap_or_default().data;
-        if service.snapshot.data.is_empty() && data.listed().next().is_none() {
+        if !listing.contains(name) && data.listed().next().is_none() {
             continue;
         }
         let (set_aside, snapshots): (Vec<_>, Vec<_>) =
@@ -26,16 +28,6 @@ pub(super) fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {
         let message =
             format!("snapshots take {snapshots}, and data that was set aside {set_aside}{advice}");
         findings.push(Finding::ok("data", message).about(name));
-    }
-    let has_cp =
-        || output_of(clients, "cp", &["--version"]).is_some_and(|it| it.contains("coreutils"));
-    if config.here().any(|service| !service.snapshot.data.is_empty()) && !has_cp() {
-        let problem = Problem::setup(
-            Cause::SnapshotImpossible,
-            "snapshots need the cp of coreutils",
-            "install coreutils",
-        );
-        findings.push(Finding::fail("data", problem));
     }
     findings
 }

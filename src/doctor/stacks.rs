@@ -42,6 +42,7 @@ fn of_service(host: Host<'_>, facts: &ServiceFacts, running: &[Container]) -> Ve
         let unlisted = unlisted_files(host, stack, running).into_iter();
         findings.extend(unlisted.map(|problem| Finding::warn("overrides", problem)));
     }
+    findings.extend(facts.snapshot_obstacles.iter().map(|it| Finding::fail("data", it.clone())));
     for warning in &facts.exposures {
         let problem = Problem::setup(Cause::ExposesRepository, warning, MOUNT_LESS);
         findings.push(Finding::warn("mounts", problem));

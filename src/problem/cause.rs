@@ -178,7 +178,9 @@ causes! {
     (Owner::Host, Blame::None, Retry::Later) {
         SnapshotImpossible = "snapshot_impossible", SnapshotTooLarge = "snapshot_too_large",
         SnapshotFailed = "snapshot_failed", RestoreFailed = "restore_failed",
-        NoSnapshot = "no_snapshot",
+        NoSnapshot = "no_snapshot", CopyInUse = "copy_in_use", CopyInContext = "copy_in_context",
+        StopKilled = "stop_killed", BranchMovedBack = "branch_moved_back",
+        CopyLeft = "copy_left", RollbackOpen = "rollback_open",
     }
     (Owner::Host, Blame::None, Retry::NextStart) {
         PortTaken = "port_taken", AddressTaken = "address_taken",

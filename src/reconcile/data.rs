@@ -1,11 +1,14 @@
 //! Snapshots of users' data, and their restore: the only code that writes to such data. It deletes
 //! nothing but its own unused copies, unless a person asks.
 //!
-//! `places` finds the folders behind `snapshot`, and `users` the containers that mount them; `survey`
-//! checks that they can be copied; `copy` takes the snapshot; `unattended` judges a change that a kill
-//! has left alone; `restore` exchanges the folders.
+//! `places` finds the folders behind `snapshot`, `users` the containers that mount them, and `members`
+//! the ties between those; `survey` checks that they can be copied; `copy` takes the snapshot;
+//! `unattended` judges a change that a kill has left alone; `restore` exchanges the folders; `moves`
+//! follows data that a person has moved.
 
 pub mod copy;
+pub mod members;
+pub mod moves;
 pub mod places;
 pub mod restore;
 pub mod survey;
@@ -44,4 +47,26 @@ pub fn impossible(why: impl std::fmt::Display, resolution: impl Into<String>) ->
         format!("no snapshot is possible: {why}"),
         resolution,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CopyStage, DataRecord, delete_unused};
+    use crate::state::data::tests::snapshot;
+    use crate::sys::files::Files;
+    use crate::sys::folders::exchange;
+
+    #[test]
+    fn an_unused_copy_is_deleted_unless_other_data_has_taken_its_folder() {
+        let dir = tempfile::tempdir().unwrap();
+        let [live, own, other] =
+            ["live", "own", "other"].map(|it| dir.path().canonicalize().unwrap().join(it));
+        [&live, &own, &other].into_iter().for_each(|it| Files::OWN.create_dirs(it).unwrap());
+        let copies = vec![snapshot(&live, &own), snapshot(&live, &other)];
+        let mut data = DataRecord { copies, ..DataRecord::default() };
+        data.advance(CopyStage::Kept, CopyStage::Unused);
+        exchange(&live, &other).unwrap();
+        assert!(delete_unused(&mut data));
+        assert_eq!([own.exists(), other.exists()], [false, true]);
+    }
 }

@@ -59,7 +59,7 @@ pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub(crate) use observe::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};
 pub use operator::by_hand::ByHand;
-pub(crate) use operator::data::{discard, rollback_with_data};
+pub(crate) use operator::data::{discard, restore, rollback_with_data};
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
 pub use operator::leave::{Handback, leave};
 pub use operator::push::PushIntake;

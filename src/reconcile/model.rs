@@ -7,6 +7,7 @@ pub mod build;
 pub mod complete;
 pub mod data;
 pub mod hooks;
+pub mod hosts;
 pub mod mounts;
 pub mod overlap;
 pub mod ports;

@@ -9,19 +9,16 @@ pub mod leave;
 pub mod push;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
-use crate::config::value::choice::FilesAction;
-use crate::config::{Config, tree_top};
+use crate::config::Config;
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::removed_services::carry_over;
-use crate::reconcile::stack::upgrade::{PresentService, complete};
 use crate::state::{
-    Attempt, DelayKey, Delays, History, Hold, Projects, Quarantine, Record, Release, ServiceLock,
-    ServiceRecord, StateDir, releases,
+    Attempt, CopyStage, DataCopy, Delays, Hold, OrderStage, Record, Release, RollbackOrder,
+    ServiceLock, ServiceRecord, StateDir, releases,
 };
 
 /// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
@@ -36,23 +33,43 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
     reopen_attempts(&mut record);
     record.quarantine.clear();
     record.delays = Delays::default();
-    record.hold = None;
+    end_hold(&mut record);
     state.store(&lock, &record)?;
     Ok(record != before)
 }
 
-/// Ends the hold of a service and returns it. Quarantined targets stay so.
+/// Ends the hold of a service, or the order for one, and returns it. Quarantined targets stay so.
 ///
 /// # Errors
 /// Fails if another run works on the service, or the state cannot be read or written.
 pub fn follow(config: &Config, service: &str) -> Result<Option<Hold>, Problem> {
     let (state, lock) = lock_service(config, service)?;
     let mut record = state.record(service)?;
-    let hold = record.hold.take();
+    let hold = end_hold(&mut record);
     if hold.is_some() {
         state.store(&lock, &record)?;
     }
     Ok(hold)
+}
+
+/// Ends the hold and the order of a record. Returns that hold, or else the one that was ordered.
+fn end_hold(record: &mut Record) -> Option<Hold> {
+    // An earlier renew stored its order as a hold with copies that were about to be restored.
+    if record.order.is_none()
+        && record.hold.is_some()
+        && !record.data.at(CopyStage::Restoring).any(DataCopy::is_back)
+    {
+        let unbegun = record
+            .data
+            .copies
+            .iter_mut()
+            .filter(|it| it.stage == CopyStage::Restoring && it.writers.is_empty());
+        if unbegun.map(|copy| copy.stage = CopyStage::Kept).count() > 0 {
+            record.data.removed.clear();
+        }
+    }
+    let ordered = record.order.take().map(|it| Hold { release: it.release, since: it.since });
+    record.hold.take().or(ordered)
 }
 
 /// Opens the state directory and locks a service, after moving the state of its former name.
@@ -103,7 +120,8 @@ fn reopen_attempts(record: &mut Record) {
     begun.for_each(Attempt::begin_anew);
 }
 
-/// Holds a service on the release `to`, by default the previous one. Returns that release.
+/// Orders a service to go back to the release `to`, by default the previous one, and to stay there.
+/// Returns that release.
 ///
 /// # Errors
 /// Fails if there is no such release, another run has the lock, or the state cannot be written.
@@ -114,8 +132,9 @@ pub fn rollback(
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
     let (state, lock) = lock_service(config, service)?;
-    let (release, rolled_back) = roll_back_locked(config, (&state, &lock), to, now)?;
-    state.store(&lock, &rolled_back)?;
+    let record = state.record(service)?;
+    let release = find_release(&state, service, &record, to)?;
+    store_order((&state, &lock), record, order_for(&release, now))?;
     Ok(release)
 }
 
@@ -124,58 +143,50 @@ fn has_gone_back(record: &Record) -> bool {
     record.went_back && !has_unreleased_attempt(record) || record.hold.is_some()
 }
 
-/// Returns the release to go back to, and the record that is held on it. Archives the current one.
-fn roll_back_locked(
-    config: &Config,
-    (state, lock): (&StateDir, &ServiceLock),
+/// Finds the release `to`, or else the one that a service goes back to by default.
+fn find_release(
+    state: &StateDir,
+    service: &str,
+    record: &Record,
     to: Option<u64>,
-    now: DateTime<Utc>,
-) -> Result<(Release, Record), Problem> {
-    let service = lock.service();
-    let mut record = state.record(service)?;
+) -> Result<Release, Problem> {
     let releases = releases::load(state, service);
-    if to.is_none() && has_gone_back(&record) {
-        return Err(back_already(service, &record, &releases));
+    if to.is_none() && has_gone_back(record) {
+        return Err(back_already(service, record, &releases));
     }
     // If the last change failed and was left running, the release to return to is the current one.
     // It was saved when that change began, unless the rest of the change became a new release.
     let is_kept = releases.iter().any(|release| release.id == record.release);
-    let to = to.or_else(|| (is_kept && has_unreleased_attempt(&record)).then_some(record.release));
-    let current = match to == Some(record.release) && !record.projects.is_empty() {
-        true => {
-            releases::add(state, lock, &record, releases.len() + 1)?;
-            releases::load(state, service).into_iter().find(|release| release.id == record.release)
-        }
-        false => None,
-    };
-    let Some(release) = current.as_ref().or(choose(&releases, &record, to)) else {
-        return Err(no_release(service, to, &releases));
-    };
-    if !is_kept {
-        releases::add(state, lock, &record, releases.len().max(1) + 1)?;
+    let to = to.or_else(|| (is_kept && has_unreleased_attempt(record)).then_some(record.release));
+    if to == Some(record.release) && !record.projects.is_empty() {
+        return Ok(Release::of(record));
     }
-    let signals = |name: &str| {
-        let action =
-            config.service(service).map(|known| known.for_compose_service(name).planner.files);
-        matches!(action, Some(FilesAction::Signal(_)))
-    };
-    quarantine_kept_failures(&mut record, &History::read(state, service)?);
-    let top = tree_top(&config.repo.dir);
-    let rolled_back = Record {
-        projects: restored_projects(&record.projects, &release.projects, &top, signals),
-        commit: release.commit.clone(),
-        behind: false,
-        at: Some(now),
+    choose(&releases, record, to).cloned().ok_or_else(|| no_release(service, to, &releases))
+}
+
+/// The order to go to a release without its data, and to stay there.
+fn order_for(release: &Release, since: DateTime<Utc>) -> RollbackOrder {
+    let hold = Some(Hold { release: release.id, since });
+    RollbackOrder {
         release: release.id,
-        newest_release: record.newest_release.max(record.release),
-        hold: Some(Hold { release: release.id, since: now }),
-        probation: None,
-        attempts: BTreeMap::new(),
-        delays: Delays::default(),
-        went_back: false,
-        ..record
-    };
-    Ok((release.clone(), rolled_back))
+        since,
+        hold,
+        copies: BTreeMap::new(),
+        stage: OrderStage::Open,
+    }
+}
+
+/// Stores an order in place of an earlier one. Archives the current release, so that it can come back.
+fn store_order(
+    (state, lock): (&StateDir, &ServiceLock),
+    record: Record,
+    order: RollbackOrder,
+) -> Result<(), Problem> {
+    let is_kept = releases::load(state, lock.service()).iter().any(|it| it.id == record.release);
+    if !is_kept && !record.projects.is_empty() {
+        releases::add(state, lock, &record, usize::MAX)?;
+    }
+    state.store(lock, &Record { order: Some(order), ..record })
 }
 
 fn no_release(service: &str, to: Option<u64>, releases: &[Release]) -> Problem {
@@ -243,72 +254,11 @@ fn back_already(service: &str, record: &Record, releases: &[Release]) -> Problem
     )
 }
 
-/// Returns the projects to record for a return to the release `earlier`.
-///
-/// A compose service that is the same in both releases keeps its containers. A container that has
-/// reloaded other files after a signal no longer counts as part of the earlier release.
-fn restored_projects(
-    current: &Projects,
-    earlier: &Projects,
-    top: &Path,
-    signals: impl Fn(&str) -> bool,
-) -> Projects {
-    let mut restored = earlier.clone();
-    for (project, past) in &mut restored {
-        for (name, service) in &mut past.services {
-            let now = current.get(project).and_then(|now| now.services.get(name));
-            if let Some(now) = now.filter(|now| now.whole) {
-                let ServiceRecord { definition, files, .. } = now;
-                complete(service, PresentService { definition, files, top });
-            }
-            if let Some(now) =
-                now.filter(|now| now.runs_as(service) && now.replicas == service.replicas)
-            {
-                service.clone_from(now);
-            } else if signals(name) && now.is_some_and(|now| now.files != service.files) {
-                service.containers.clear();
-            }
-        }
-    }
-    restored
-}
-
 fn choose<'r>(releases: &'r [Release], record: &Record, to: Option<u64>) -> Option<&'r Release> {
     match to {
         Some(id) => releases.iter().find(|release| release.id == id),
         None => releases.iter().rev().find(|release| release.id < record.release),
     }
-}
-
-/// Quarantines the goal of each attempt whose containers ran, failed and were left in place
-/// (`on_failure: keep`). Otherwise `renew follow` would deploy them again after a rollback.
-fn quarantine_kept_failures(record: &mut Record, history: &History) {
-    for (project, attempts) in record.attempts.clone() {
-        for (name, attempt) in attempts {
-            let key = ServiceKey::new(&project, &name);
-            if attempt.ended
-                && let Some(entry) = kept_failure(record, history, &key, attempt.goal)
-            {
-                record.quarantine(&key, entry);
-            }
-        }
-    }
-}
-
-fn kept_failure(
-    record: &Record,
-    history: &History,
-    key: &ServiceKey,
-    goal: ServiceRecord,
-) -> Option<Quarantine> {
-    let problem = &record.delays.find(DelayKey::Service(key))?.failure;
-    // An attempt is stored before its container exists, so only the history has the image.
-    let (run, action) = *history.actions_on(&key.project, &key.service).first()?;
-    let target = ServiceRecord { image_id: action.image.now.clone()?, ..goal };
-    let is_change = record.service(key).is_none_or(|known| !target.runs_as(known));
-    let cause = Cause::from_key(&problem.reason);
-    (is_change && cause.speaks_against_target())
-        .then(|| Quarantine::new(target, &run.commit, run.at, &cause, &problem.message))
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@ mod forward;
 mod handover;
 mod lease;
 mod meanwhile;
+mod ordered;
 mod orders;
 mod outcome;
 mod overlap;
@@ -31,6 +32,8 @@ mod probation;
 mod progress;
 mod pull;
 mod release;
+mod restore;
+mod revival;
 mod rollback;
 mod running_hooks;
 pub mod scope;
@@ -88,6 +91,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
     let Some(Progress { stage, plan, checks, applied, report }) = run else {
         // 1. Review probation
         data_record::resume(scope, record)?;
+        ordered::rehearse(scope, record)?;
         let withheld = probation::review(scope, record)?;
         // 2. Resolve
         let mut target = Target::resolve(scope, record)?;
@@ -128,8 +132,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             let impossible = locks.negotiate(scope, plan, &applied.tried)?;
             *checks = Checks::new(scope, plan, record, &applied.tried, impossible, report);
             // 8. Ask pre_script
-            todo::ask_pre_script(scope, plan, checks, applied)?;
-            Stage::Snapshot(Box::default())
+            Stage::go_back_or_ahead(scope, plan, record, (checks, applied), report)?
         }
         // 9. Take a snapshot
         Stage::Snapshot(snapshotting) => {
@@ -140,8 +143,8 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             Stage::apply_or_give_up(scope, plan, record, todo, applied)?
         }
         // 11. Apply
-        Stage::Apply(applying) => {
-            applying.advance(scope, plan, record, applied, report)?;
+        Stage::Apply(phases) => {
+            revival::apply(phases, scope, plan, record, applied, report)?;
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
         // 12. Verify
@@ -155,15 +158,18 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             Stage::CleanUp(Ok(turn.conclude(restored, record, applied, report)))
         }
         // 14. Record
-        Stage::Record => {
-            snapshot::start_unreached(scope, plan, record, applied)?;
+        Stage::Record(owed) => {
+            revival::apply(owed, scope, plan, record, applied, report)?;
+            revival::start_unreached(scope, plan, record, applied)?;
             outcome::find_error(scope, plan, record, checks, applied, report)?;
             release::store(scope, plan, record, applied, report);
             Stage::CleanUp(Ok(outcome::result(plan, record, checks, applied, report)))
         }
         // 15. Clean up
         Stage::CleanUp(end) => {
-            data_record::report(scope, record, end, report);
+            revival::follow_addresses(scope, plan, applied);
+            ordered::report(scope, record, end, report);
+            data_record::report(scope, record, applied, report);
             Stage::Done(summary::finish(scope, plan, applied, end, report))
         }
         Stage::Done(_) => return Ok(()),

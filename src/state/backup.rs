@@ -117,9 +117,9 @@ impl<'a> StateBackup<'a> {
         let name = format!("services/{service}.json");
         let [before, now] = [self.copy(&name), self.original(&name)].map(|path| {
             let text = file::read(&path).ok()?.filter(|text| !Record::is_broken(text))?;
-            Some(Record::parse(&text, &path).ok()?.hold)
+            Record::parse(&text, &path).ok().map(|it| (it.hold, it.order.map(|it| it.since)))
         });
-        now.is_some_and(|now| now != before.flatten())
+        now.is_some_and(|now| now != before.unwrap_or_default())
     }
 
     fn is_unreadable(&self, name: &str) -> bool {

@@ -1,5 +1,5 @@
 //! Commits of the repository that renew remembers: the first head, the last head with its tree id,
-//! and the last commit that passed the configured rules. Holds nothing about services.
+//! and the last commit that passed the configured rules.
 
 use std::path::Path;
 
@@ -14,6 +14,7 @@ use crate::sys::lock::Lock;
 const HEAD: &str = "cache/head";
 const FIRST_HEAD: &str = "first-head";
 const ACCEPTED: &str = "accepted";
+const RESTORED: &str = "restored";
 
 /// Returns the commit that was last checked out, and its tree id. The pair may be lost, but is
 /// never wrong.
@@ -70,6 +71,30 @@ pub fn save_accepted(state: &StateDir, _repository: &Lock, commit: &str) -> Resu
         return Ok(());
     }
     file::write(&state.root().join(ACCEPTED), format!("{commit}\n").as_bytes())
+}
+
+/// Returns the tip of the branch at the last restore of data, and the service of that data. The
+/// repository itself may have been part of it.
+pub(crate) fn restored(state: &StateDir) -> Option<(String, String)> {
+    let line = read_line(&state.root().join(RESTORED))?;
+    line.split_once(' ').map(|(commit, service)| (commit.to_owned(), service.to_owned()))
+}
+
+/// Stores the tip of the branch before a restore. An earlier one stays: the branch has not passed it.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub(crate) fn note_restore(state: &StateDir, tip: &str, service: &str) -> Result<(), Problem> {
+    let tip = restored(state).map_or(tip.to_owned(), |(earlier, _)| earlier);
+    file::write(&state.root().join(RESTORED), format!("{tip} {service}\n").as_bytes())
+}
+
+/// Lets the branch move back again.
+///
+/// # Errors
+/// Fails if the file cannot be removed.
+pub(crate) fn forget_restore(state: &StateDir) -> Result<(), Problem> {
+    file::remove(&state.root().join(RESTORED))
 }
 
 fn read_line(path: &Path) -> Option<String> {

@@ -1,15 +1,26 @@
 //! The part of a record about copies of users' data. Each step is stored before it is taken.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::ServiceRecord;
+use super::file::is_zero;
+use super::{Record, Release, ServiceRecord};
 use crate::decide::plan::ServiceKey;
 use crate::sys::folders;
 use crate::text::size::bytes;
+
+/// The time for which the newest snapshot outlasts `keep_releases`.
+const REGRET: TimeDelta = TimeDelta::days(7);
+
+/// Copies by their paths, each with the inode that it has to have: an exchange gives a path other data.
+pub(crate) type ChosenCopies = BTreeMap<PathBuf, u64>;
+
+/// Compose services, each with the id of its image; empty for one that did not exist.
+pub(crate) type Writers = BTreeSet<(ServiceKey, String)>;
 
 /// The copies of a service's data, and the compose services that are down for their sake.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -24,6 +35,25 @@ pub struct DataRecord {
     /// The compose services whose containers are removed for a restore, until they run again.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub removed: BTreeSet<ServiceKey>,
+    /// Those of the stopped ones that stay down while the data may go back.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub held: BTreeSet<ServiceKey>,
+    /// The copies that are restored once the way back has passed its checks.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub due: ChosenCopies,
+    /// The copies that are restored only if the old version fails on the present data.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub last_resort: ChosenCopies,
+    /// The sources of mounts whose data a person has moved, each with its new place. A volume goes by
+    /// its name.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub moves: BTreeMap<String, String>,
+    /// The new sources of mounts that began without the old data.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub fresh_starts: BTreeSet<String>,
+    /// Build contexts, each with a folder of copies that lies in it.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub contexts: BTreeSet<(PathBuf, PathBuf)>,
 }
 
 /// A folder beside the data: its snapshot, or after a restore the data that was replaced.
@@ -48,6 +78,12 @@ pub struct DataCopy {
     pub taken: DateTime<Utc>,
     /// Its purpose.
     pub stage: CopyStage,
+    /// The owners and clients that last used its content. Empty for a copy of an earlier renew.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub writers: Writers,
+    /// True if it has outlasted `keep_releases`, and gives way when the disk gets full.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub is_spare: bool,
 }
 
 /// The purpose of a copy.
@@ -82,40 +118,91 @@ impl DataRecord {
         self.copies.iter_mut().filter(|copy| copy.stage == from).for_each(|copy| copy.stage = to);
     }
 
-    /// The parts of the newest snapshot of a release, if possible of data that it has run on.
-    pub(crate) fn snapshot_of(&self, release: u64) -> Vec<&DataCopy> {
-        let own = self.copies.iter().filter(|copy| copy.release == release && copy.is_snapshot());
-        let newest = own.clone().max_by_key(|copy| !copy.after_failure).map(|copy| copy.taken);
-        own.filter(|copy| Some(copy.taken) == newest).collect()
+    /// The snapshots of data that a release has written, each with all its parts: the best for each place.
+    /// A later release with the same images counts too.
+    pub(crate) fn snapshots_of(&self, release: &Release) -> Vec<Vec<&DataCopy>> {
+        let suits = |copy: &&DataCopy| match copy.release == release.id {
+            true => !copy.after_failure || copy.is_written_by(release),
+            false => {
+                copy.release > release.id && !copy.writers.is_empty() && copy.is_written_by(release)
+            }
+        };
+        let mut all: Vec<_> =
+            self.copies.iter().filter(|it| it.is_snapshot()).filter(suits).collect();
+        all.sort_by_key(|copy| (copy.after_failure, copy.release, Reverse(copy.taken)));
+        let mut places = BTreeSet::new();
+        let snapshots = all.chunk_by(|one, other| one.taken == other.taken);
+        snapshots
+            .filter(|parts| parts.iter().all(|it| places.insert(&it.place)))
+            .map(<[_]>::to_vec)
+            .collect()
     }
 
-    /// Orders a restore of the copies at these `paths`, for which the containers of `removed` go.
-    /// Those that were `resting` are left to `heal` afterwards.
-    pub(crate) fn restore(
-        &mut self,
-        paths: &BTreeSet<PathBuf>,
-        removed: &BTreeSet<ServiceKey>,
-        resting: &BTreeSet<ServiceKey>,
-    ) {
-        self.advance(CopyStage::Fresh, CopyStage::Kept);
-        for copy in self.copies.iter_mut().filter(|copy| paths.contains(&copy.path)) {
-            copy.stage = CopyStage::Restoring;
+    /// The copies that go back with a service from its `current` record to a release: those that are
+    /// tied to a compose service which changes, or else those of the change that it has left already.
+    pub(crate) fn going_back(&self, current: &Record, release: &Release) -> Vec<&DataCopy> {
+        let changes = |key: &ServiceKey| match (current.service(key), release.service(key)) {
+            (Some(now), Some(then)) => !now.runs_as(then) || current.attempt(key).is_some(),
+            (now, then) => now.or(then).is_some(),
+        };
+        let is_tied = |copy: &&DataCopy| {
+            copy.writers.is_empty() || copy.writers.iter().any(|(key, _)| changes(key))
+        };
+        let has_failed = |copy: &&DataCopy| {
+            let mut entries =
+                copy.writers.iter().filter_map(|(key, _)| current.last_quarantine(key));
+            entries.any(|entry| entry.since > copy.taken)
+        };
+        let snapshots = self.snapshots_of(release).into_iter();
+        let (tied, mut others): (Vec<_>, Vec<_>) =
+            snapshots.partition(|parts| parts.iter().any(is_tied));
+        if !tied.is_empty() {
+            return tied.concat();
         }
-        self.removed.extend(removed.iter().cloned());
-        self.stopped.extend(removed - resting);
+        others.retain(|parts| current.release == release.id || parts.iter().any(has_failed));
+        others.dedup_by_key(|parts| parts[0].release);
+        others.concat()
     }
 
-    /// Gives up the snapshots whose release is not among the `kept`. Of several for one release and
-    /// place the first stays, which no later version has touched, and the last.
-    pub(crate) fn expire(&mut self, kept: impl Fn(u64) -> bool) {
-        let all: Vec<DataCopy> = self.at(CopyStage::Kept).cloned().collect();
+    /// The parts of the listed copy with this id, or that has a part at this path.
+    pub(crate) fn named(&self, name: &str) -> Vec<&DataCopy> {
+        let found = self.listed().find(|copy| copy.id() == name || copy.path == Path::new(name));
+        self.listed().filter(|copy| found.is_some_and(|it| it.is_beside(copy))).collect()
+    }
+
+    /// Gives up the snapshots that `is_kept` does not keep, except the newest of each place for a week,
+    /// while its disk `has_room`. Of several for one release and place the first stays, which no later
+    /// version has touched, and the last. Returns those that it gave up.
+    pub(crate) fn expire(
+        &mut self,
+        is_kept: impl Fn(&DataCopy) -> bool,
+        has_room: impl Fn(&DataCopy) -> bool,
+        now: DateTime<Utc>,
+    ) -> Vec<DataCopy> {
+        let (all, mut expired) = (Vec::from_iter(self.at(CopyStage::Kept).cloned()), Vec::new());
         for copy in self.copies.iter_mut().filter(|copy| copy.stage == CopyStage::Kept) {
-            let kind = |it: &DataCopy| (it.release, it.place.clone(), it.after_failure);
-            let alike = || all.iter().filter(|it| kind(it) == kind(copy));
-            if !kept(copy.release) || ![alike().next(), alike().next_back()].contains(&Some(copy)) {
+            let of_place = || all.iter().filter(|it| it.place == copy.place);
+            let alike = || {
+                of_place().filter(|it| {
+                    (it.release, it.after_failure) == (copy.release, copy.after_failure)
+                })
+            };
+            let is_between = ![alike().next(), alike().next_back()].contains(&Some(copy));
+            let is_recent = of_place()
+                .next_back()
+                .is_some_and(|it| it.release == copy.release && now - it.taken < REGRET);
+            copy.is_spare = !is_kept(copy);
+            if is_between || copy.is_spare && !(is_recent && has_room(copy)) {
                 copy.stage = CopyStage::Unused;
+                expired.push(copy.clone());
             }
         }
+        expired
+    }
+
+    /// Returns true if a release has a snapshot.
+    pub(crate) fn has_snapshot(&self, release: u64) -> bool {
+        self.copies.iter().any(|copy| copy.release == release && copy.is_snapshot())
     }
 
     /// The copies that are of use to a person, and that nobody has deleted.
@@ -125,6 +212,37 @@ impl DataRecord {
 }
 
 impl DataCopy {
+    /// Its name for commands: the end of the name of its folder.
+    pub(crate) fn id(&self) -> &str {
+        let name = self.path.to_str().unwrap_or_default();
+        name.rmatch_indices('.').nth(1).map_or(name, |(at, _)| &name[at + 1..])
+    }
+
+    /// Returns true if both are parts of the data of one moment.
+    pub(crate) fn is_beside(&self, other: &DataCopy) -> bool {
+        (self.taken, self.stage) == (other.taken, other.stage)
+    }
+
+    /// Returns true if a release has all the images that are known to have written it.
+    pub(crate) fn is_written_by(&self, release: &Release) -> bool {
+        self.writers
+            .iter()
+            .all(|(key, id)| release.service(key).map_or("", |it| &it.image_id) == id)
+    }
+
+    /// Its entry among chosen copies; `None` unless its folder is in place, and can be exchanged.
+    pub(crate) fn choice(&self) -> Option<(PathBuf, u64)> {
+        let inode =
+            folders::inode(&self.path).filter(|_| folders::is_beside(&self.path, &self.place))?;
+        (self.inode == Some(inode) || self.set_aside_at().is_some())
+            .then(|| (self.path.clone(), inode))
+    }
+
+    /// Returns true if it has taken the place of the data.
+    pub(crate) fn is_back(&self) -> bool {
+        self.inode.is_some() && folders::inode(&self.place) == self.inode
+    }
+
     fn is_snapshot(&self) -> bool {
         matches!(self.stage, CopyStage::Fresh | CopyStage::Kept)
     }
@@ -132,13 +250,6 @@ impl DataCopy {
     /// Returns true if its folder no longer exists, as after `docker volume rm`.
     pub(crate) fn is_gone(&self) -> bool {
         folders::is_missing(&self.path)
-    }
-
-    /// Returns true if the snapshot lies in its own folder, and there is data to exchange it with.
-    pub(crate) fn is_restorable(&self) -> bool {
-        self.inode.is_some()
-            && folders::inode(&self.path) == self.inode
-            && folders::inode(&self.place).is_some()
     }
 
     /// The time until which it was the data in use, if it was.
@@ -153,7 +264,9 @@ impl DataCopy {
         match self.set_aside_at().map(second) {
             Some(until) => format!(
                 "{of} went back to {taken}; the data with the writes from then until {until} is set \
-                 aside in {path} ({size}) until `renew discard {service}`"
+                 aside in {path} ({size}); `renew restore {service} --copy {0}` brings it back, \
+                 and `renew discard {service} --copy {0}` deletes it",
+                self.id()
             ),
             None => {
                 format!("{of} has a snapshot of {taken} for release {release} in {path} ({size})")
@@ -167,41 +280,4 @@ fn second(at: DateTime<Utc>) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use chrono::DateTime;
-
-    use super::{CopyStage, DataCopy, DataRecord};
-
-    #[test]
-    fn only_snapshots_expire_and_never_the_first_or_the_last_of_a_kept_release() {
-        let aside = CopyStage::SetAside(DateTime::UNIX_EPOCH);
-        let table = [
-            (1, "/a", CopyStage::Kept, CopyStage::Unused),
-            (1, "/a", aside, aside),
-            (1, "/b", CopyStage::Restoring, CopyStage::Restoring),
-            (2, "/a", CopyStage::Kept, CopyStage::Kept),
-            (2, "/a", CopyStage::Kept, CopyStage::Unused),
-            (2, "/b", CopyStage::Kept, CopyStage::Kept),
-            (2, "/a", CopyStage::Kept, CopyStage::Kept),
-        ];
-        let copies = table.iter().zip(0..).map(|(&(release, place, stage, _), second)| DataCopy {
-            of: String::new(),
-            place: place.into(),
-            path: format!("/{second}").into(),
-            inode: Some(1),
-            bytes: 0,
-            release,
-            after_failure: false,
-            taken: DateTime::from_timestamp(second, 0).unwrap(),
-            stage,
-        });
-        let mut data = DataRecord { copies: copies.collect(), ..DataRecord::default() };
-        data.expire(|release| release == 2);
-        let stages: Vec<CopyStage> = data.copies.iter().map(|copy| copy.stage).collect();
-        assert_eq!(stages, table.map(|(.., after)| after));
-        assert_eq!(data.snapshot_of(2), [&data.copies[6]]);
-        assert!(data.snapshot_of(1).is_empty());
-        data.copies[6].after_failure = true;
-        assert_eq!(data.snapshot_of(2), [&data.copies[5]]);
-    }
-}
+pub(crate) mod tests;

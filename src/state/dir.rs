@@ -32,6 +32,7 @@ const FILES: &[&str] = &[
     "folders.json",
     "left-running.json",
     "accepted",
+    "restored",
     "first-head",
 ];
 

@@ -46,6 +46,9 @@ pub struct Images {
     /// The tags that `image_min_age` applies to, by reference.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, SeenTag>,
+    /// The ids of the images of releases that are kept for the sake of their snapshots.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub for_snapshots: BTreeSet<String>,
 }
 
 /// A pull that delays the next one: `pull_policy` sets a period, or the pull did not bring the
@@ -169,7 +172,12 @@ impl Images {
 
     /// The images that ran before and are kept.
     pub fn kept(&self) -> impl Iterator<Item = &str> {
-        self.previous.values().flat_map(BTreeMap::values).flatten().map(String::as_str)
+        self.previous
+            .values()
+            .flat_map(BTreeMap::values)
+            .flatten()
+            .chain(&self.for_snapshots)
+            .map(String::as_str)
     }
 }
 

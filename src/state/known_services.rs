@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::dir::{STACKS_MAX, StateDir};
 use super::file::{self, StateFile};
 use super::locks::ServiceLock;
+use super::{CopyStage, Record};
 use crate::problem::Problem;
 use crate::sys::fs::Stamp;
 
@@ -114,6 +115,23 @@ pub fn rename(state: &StateDir, old: &ServiceLock, new: &ServiceLock) -> Result<
 /// Fails if a file cannot be removed.
 pub fn forget(state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
     files_of(state, lock.service()).iter().try_for_each(|path| file::remove(path))
+}
+
+/// Like [`forget`], but leaves a record with nothing but the service's copies of data, if it has any.
+///
+/// # Errors
+/// Fails if a file cannot be removed or replaced.
+pub(crate) fn forget_all_but_copies(state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
+    let old = state.record(lock.service())?;
+    let mut rest = Record { newest_release: old.newest_release, ..Record::default() };
+    rest.data.copies = old.data.listed().cloned().collect();
+    if rest.data.copies.is_empty() {
+        return forget(state, lock);
+    }
+    rest.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    let (files, record) = (files_of(state, lock.service()), state.record_path(lock.service()));
+    files.iter().filter(|path| **path != record).try_for_each(|path| file::remove(path))?;
+    state.store(lock, &rest)
 }
 
 /// Sets the history of a service aside, so that it outlasts [`forget`].

@@ -14,6 +14,7 @@ use super::delays::Delays;
 use super::file::{self, FileFormat, is_zero};
 use super::images::Images;
 use super::left_down::LeftDown;
+use super::order::RollbackOrder;
 use super::projects::{Projects, ServiceRecord};
 use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
 use super::secrets::RecordSecrets;
@@ -90,6 +91,9 @@ pub struct Record {
     /// An operator's order to stay on this release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<Hold>,
+    /// An operator's order to go back, until a run has carried it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub order: Option<RollbackOrder>,
     /// Snapshots, and data that a restore has set aside.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub data: DataRecord,
@@ -228,7 +232,7 @@ mod tests {
     fn copies_of_data_are_part_of_the_first_format() {
         let golden = include_str!("../../tests/golden/service-record-v1-data.json");
         let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
-        assert_eq!((record.data.copies.len(), record.data.snapshot_of(3).len()), (5, 1));
+        assert_eq!((record.data.copies.len(), record.data.has_snapshot(3)), (5, true));
         assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
     }
 

@@ -29,6 +29,16 @@ pub struct Release {
 }
 
 impl Release {
+    /// The current release of a record.
+    pub(crate) fn of(record: &Record) -> Release {
+        Release {
+            id: record.release,
+            commit: record.commit.clone(),
+            at: record.at,
+            projects: record.projects.clone(),
+        }
+    }
+
     /// Finds one of its compose services.
     pub(crate) fn service(&self, key: &ServiceKey) -> Option<&ServiceRecord> {
         self.projects.get(&key.project)?.services.get(&key.service)
@@ -62,7 +72,7 @@ pub fn load(state: &StateDir, service: &str) -> Vec<Release> {
     if file.format <= File::FORMAT { file.releases } else { Vec::new() }
 }
 
-/// Adds the current release before it is replaced, and keeps the `n_kept` newest.
+/// Adds the current release before it is replaced, and keeps as many as [`trim`].
 ///
 /// # Errors
 /// Fails if the file cannot be replaced.
@@ -74,16 +84,11 @@ pub fn add(
 ) -> Result<(), Problem> {
     let mut releases = load(state, lock.service());
     releases.retain(|known| known.id != record.release);
-    releases.push(Release {
-        id: record.release,
-        commit: record.commit.clone(),
-        at: record.at,
-        projects: record.projects.clone(),
-    });
+    releases.push(Release::of(record));
     save(state, lock, releases, n_kept)
 }
 
-/// Forgets all but the `n_kept` newest earlier releases.
+/// Forgets all but the `n_kept` newest earlier releases, and those that have a snapshot.
 ///
 /// # Errors
 /// Fails if the file cannot be replaced.
@@ -102,7 +107,8 @@ fn save(
     n_kept: usize,
 ) -> Result<(), Problem> {
     let excess = releases.len().saturating_sub(n_kept);
-    releases.drain(..excess);
+    let data = state.record(lock.service()).unwrap_or_default().data;
+    releases.extract_if(..excess, |release| !data.has_snapshot(release.id)).for_each(drop);
     let path = state.file_of("releases", lock.service());
     let text =
         serde_json::to_vec_pretty(&File { format: File::FORMAT, releases }).unwrap_or_default();

@@ -1,9 +1,34 @@
 //! Returns a record to an earlier release, as a whole or in part. Reads no file.
 
-use super::{Quarantine, Record, Release, ServiceRecord};
+use super::{OrderStage, Quarantine, Record, Release, ServiceRecord};
 use crate::decide::plan::ServiceKey;
 
 impl Record {
+    /// The progress of its order.
+    pub(crate) fn order_stage(&self) -> Option<&OrderStage> {
+        self.order.as_ref().map(|order| &order.stage)
+    }
+
+    /// Returns true while a run checks the way back of an order.
+    pub(crate) fn is_rehearsal(&self) -> bool {
+        matches!(self.order_stage(), Some(OrderStage::Rehearsed(_)))
+    }
+
+    /// Returns true if nothing may start before the way back has been checked.
+    pub(crate) fn awaits_way_back(&self) -> bool {
+        self.is_rehearsal() || !self.data.due.is_empty()
+    }
+
+    /// The record as it was before its order, whose stage is then `stage`.
+    pub(crate) fn before_order(&self, stage: OrderStage) -> Record {
+        let mut record = self.clone();
+        let old = record.order.as_mut().map(|order| std::mem::replace(&mut order.stage, stage));
+        if let Some(OrderStage::Rehearsed(mut before) | OrderStage::Begun(mut before)) = old {
+            before.swap(&mut record);
+        }
+        record
+    }
+
     /// Quarantines the current version of a compose service, and puts the `earlier` in its place.
     pub(crate) fn set_back(
         &mut self,

@@ -6,7 +6,7 @@ use super::cache::Resolved;
 use super::dir::{STACKS_MAX, StateDir};
 use super::locks::ServiceLock;
 use super::record::Record;
-use super::{checksum, file};
+use super::{OrderStage, checksum, file};
 use crate::problem::Problem;
 use crate::sys::fs::Stamp;
 
@@ -52,6 +52,9 @@ impl StateDir {
     /// # Errors
     /// Fails if the stored file is too new or cannot be replaced; it then stays in place.
     pub fn store(&self, lock: &ServiceLock, record: &Record) -> Result<(), Problem> {
+        if record.is_rehearsal() {
+            return self.store(lock, &record.before_order(OrderStage::Open));
+        }
         let path = self.record_path(lock.service());
         debug_assert!(lock.path().starts_with(self.root()), "a lock of another state");
         if let Ok(Some(text)) = file::read_cached(&path) {

@@ -8,9 +8,9 @@ use super::service::ServiceStatus;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Parts, Problem};
-use crate::state::Record;
 use crate::state::StoredKey::Known;
 use crate::state::history::{ProblemSince, RunStatus, Sighting, UncheckedImage};
+use crate::state::{OrderStage, Record};
 
 /// A condition that an operator should look at.
 #[derive(Debug, Serialize)]
@@ -113,6 +113,20 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
         let resolution = format!("`renew follow {name}` lets it follow git again");
         let part = Attention::new(Some(name), "held", message, resolution);
         parts.push(Attention { since: Some(hold.since), ..part });
+    }
+    if let Some(order) = &status.record.order {
+        let (state, advice) = match order.stage {
+            OrderStage::Open => {
+                ("has not begun", format!(", unless `renew follow {name}` calls it off"))
+            }
+            _ => ("is unfinished", String::new()),
+        };
+        let (message, resolution) = (
+            format!("{} is ordered, and {state}", order.describe()),
+            format!("the next run goes on with it{advice}"),
+        );
+        let part = Attention::new(Some(name), Cause::RollbackOpen.key(), message, resolution);
+        parts.push(Attention { since: Some(order.since), ..part });
     }
     if let Some(pause) = &status.paused {
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();

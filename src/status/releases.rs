@@ -17,6 +17,9 @@ pub struct KeptRelease {
     pub commit: String,
     /// Its images that differ from those of the current release.
     pub other_images: Vec<KeptImage>,
+    /// The time of the snapshot that `--with-data` would restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<DateTime<Utc>>,
 }
 
 /// An image of a kept release.
@@ -40,6 +43,8 @@ impl KeptRelease {
     ) -> Vec<KeptRelease> {
         let mut kept = Vec::new();
         for release in releases::load(state, name) {
+            let copies = record.data.going_back(record, &release);
+            let snapshot = copies.iter().find(|copy| !copy.is_gone()).map(|copy| copy.taken);
             let mut other_images = Vec::new();
             for (project, past) in release.projects {
                 for (compose_service, known) in past.services {
@@ -52,7 +57,13 @@ impl KeptRelease {
                 }
             }
             let at = history.released.get(&release.id).copied().or(release.at);
-            kept.push(KeptRelease { id: release.id, at, commit: release.commit, other_images });
+            kept.push(KeptRelease {
+                id: release.id,
+                at,
+                commit: release.commit,
+                other_images,
+                snapshot,
+            });
         }
         kept.retain(|release| release.id != record.release);
         kept.sort_by_key(|release| release.id);

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
-use super::data::DataPart;
+use super::data::{DataPart, OrderPart};
 use crate::config::Service;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
@@ -55,6 +55,7 @@ pub struct ServicePart<'s> {
     last_change: Option<ChangePart<'s>>,
     last_failure: Option<FailurePart<'s>>,
     held: Option<&'s Hold>,
+    order: Option<OrderPart>,
     paused: Option<PausePart<'s>>,
     schedule: &'s str,
     next: Option<String>,
@@ -252,6 +253,7 @@ impl ServiceStatus {
             }),
             last_failure: self.history.last_failure.as_ref().map(FailurePart::new),
             held: self.record.hold.as_ref(),
+            order: self.record.order.as_ref().map(OrderPart::from),
             paused: self.paused.as_ref().map(PausePart::from),
             schedule: &self.schedule,
             next: next

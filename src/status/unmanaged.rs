@@ -1,9 +1,10 @@
-//! The stacks that no service has: those that were left running, and new ones in git.
+//! What lies outside renew's care: stacks that were left running, new ones in git, and copies of data
+//! that have no service or that a build would take in.
 
 use std::path::Path;
 
-use super::HostStatus;
 use super::needs_human::Attention;
+use super::{HostStatus, ServiceStatus, data};
 use crate::config::Config;
 use crate::config::discover::unclaimed;
 use crate::problem::Cause;
@@ -16,6 +17,13 @@ impl HostStatus {
             let reason = Cause::ServiceRemoved;
             let part = Attention::new(Some(&name), reason.key(), left.message, left.resolution);
             self.warnings.push(Attention { since: Some(left.since), ..part });
+        }
+        for ServiceStatus { name, record, .. } in &self.services {
+            self.warnings.extend(data::in_contexts(name, &record.data));
+        }
+        for name in state.recorded().iter().filter(|name| config.service(name).is_none()) {
+            let rest = state.record(name).ok().filter(|record| record.projects.is_empty());
+            self.warnings.extend(data::of_removed(name, &rest.unwrap_or_default().data));
         }
         let is_used = |file: &Path| {
             let mut paths = self.services.iter().flat_map(|service| &service.record.paths);

@@ -5,11 +5,15 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rustix::fs::{CWD, Mode, OFlags, RenameFlags, ioctl_ficlone, open, renameat_with};
+use rustix::fs::{
+    CWD, IFlags, Mode, OFlags, RenameFlags, ioctl_ficlone, ioctl_getflags, ioctl_setflags, open,
+    renameat_with,
+};
 use rustix::process::{getegid, geteuid};
 
 use super::env;
@@ -19,11 +23,41 @@ use super::files::Files;
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 
+/// The largest file whose reflink is tried. The writers of a file wait meanwhile.
+const TRIAL_BYTES_MAX: u64 = 64 << 20;
+
 /// The space that the files of a folder take: without holes, and each hard link once.
 ///
 /// # Errors
 /// Fails if a part cannot be read, or has an owner that this user could not give to a copy.
 pub(crate) fn size(folder: &Path) -> io::Result<u64> {
+    sum(folder, |_, _| true)
+}
+
+/// The part of [`size`] that a copy takes on a file system with reflinks. btrfs makes none between
+/// files that differ in `chattr +C`, and ZFS none of blocks that were just written.
+///
+/// # Errors
+/// As [`size`].
+pub(crate) fn size_without_reflinks(folder: &Path) -> io::Result<u64> {
+    let shares = |path: &Path, bytes: u64| -> rustix::io::Result<bool> {
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let (from, to) = (open(path, flags, Mode::empty())?, unnamed_in(folder)?);
+        Ok(is_nocow(&from) == is_nocow(&to)
+            && (bytes > TRIAL_BYTES_MAX || ioctl_ficlone(to, from).is_ok()))
+    };
+    sum(folder, |path, meta| meta.is_file() && shares(path, meta.len()) != Ok(true))
+}
+
+fn is_nocow(file: impl AsFd) -> bool {
+    ioctl_getflags(file).is_ok_and(|flags| flags.contains(IFlags::NOCOW))
+}
+
+fn unnamed_in(folder: &Path) -> rustix::io::Result<OwnedFd> {
+    open(folder, OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR)
+}
+
+fn sum(folder: &Path, counts: impl Fn(&Path, &fs::Metadata) -> bool) -> io::Result<u64> {
     let (mut bytes, mut linked, mut open) = (0, BTreeSet::new(), vec![folder.to_path_buf()]);
     let own = Some((geteuid().as_raw(), getegid().as_raw())).filter(|_| !geteuid().is_root());
     while let Some(path) = open.pop() {
@@ -40,7 +74,9 @@ pub(crate) fn size(folder: &Path) -> io::Result<u64> {
         } else if meta.nlink() > 1 && !linked.insert(meta.ino()) {
             continue;
         }
-        bytes += meta.blocks() * BLOCK_BYTES;
+        if counts(&path, &meta) {
+            bytes += meta.blocks() * BLOCK_BYTES;
+        }
     }
     Ok(bytes)
 }
@@ -63,9 +99,18 @@ pub(crate) fn inode(folder: &Path) -> Option<u64> {
     (super::fs::real(folder) == folder).then(|| meta.ino())
 }
 
+/// Returns true if `folder` exists without a link on its way, on the file system of `other`.
+pub(crate) fn is_beside(other: &Path, folder: &Path) -> bool {
+    inode(folder).is_some() && device(folder) == device(other)
+}
+
+/// The file system of a path.
+pub(crate) fn device(path: &Path) -> Option<u64> {
+    path.metadata().map(|meta| meta.dev()).ok()
+}
+
 /// Finds a mount point or a subvolume at a folder, or a mount point below it.
 pub(crate) fn mount_point_in(folder: &Path) -> Option<PathBuf> {
-    let device = |path: &Path| path.metadata().map(|meta| meta.dev()).ok();
     if folder.parent().is_none_or(|parent| device(parent) != device(folder)) {
         return Some(folder.to_path_buf());
     }
@@ -81,9 +126,7 @@ pub(crate) fn mount_point_in(folder: &Path) -> Option<PathBuf> {
 /// # Errors
 /// Fails if the folder cannot be written.
 pub(crate) fn has_reflinks(folder: &Path) -> io::Result<bool> {
-    let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
-    let unnamed = || open(folder, flags, Mode::RUSR | Mode::WUSR);
-    match unnamed().and_then(|from| Ok((from, unnamed()?))) {
+    match unnamed_in(folder).and_then(|from| Ok((from, unnamed_in(folder)?))) {
         Ok((from, to)) => Ok(ioctl_ficlone(to, from).is_ok()),
         Err(rustix::io::Errno::OPNOTSUPP) => Ok(false),
         Err(cause) => Err(cause.into()),
@@ -107,6 +150,26 @@ pub(crate) fn make_place_for(copy: &Path) -> io::Result<()> {
         io::Error::other(format!("its file system cannot exchange two folders: {cause}"))
     })?;
     trial.iter().try_for_each(fs::remove_dir)
+}
+
+/// Gives the empty folder `copy` the `chattr +C` of `folder`, which `cp` does not carry over.
+pub(crate) fn inherit_nocow(folder: &Path, copy: &Path) -> io::Result<()> {
+    let (wanted, copy) = (is_nocow(fs::File::open(folder)?), fs::File::open(copy)?);
+    if is_nocow(&copy) != wanted {
+        ioctl_setflags(&copy, ioctl_getflags(&copy)? ^ IFlags::NOCOW)?;
+    }
+    Ok(())
+}
+
+/// The same jobs as for a copy, on a file in the empty folder `trial`.
+pub(crate) fn trial_jobs(trial: &Path, deadline: Duration) -> io::Result<[Job; 2]> {
+    let [from, to] = ["from", "to"].map(|name| trial.join(name));
+    [&from, &to].into_iter().try_for_each(fs::create_dir)?;
+    fs::write(from.join("file"), b"trial")?;
+    // A real file system may take long to write.
+    let ([fill, _], [_, sync]) =
+        (copy_jobs(&from, &to, deadline), copy_jobs(&from, "/proc".as_ref(), deadline));
+    Ok([fill, sync])
 }
 
 /// The jobs that fill the empty folder `copy`, and then write it to the disk.

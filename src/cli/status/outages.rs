@@ -50,8 +50,9 @@ fn recorded_stops(record: &Record) -> impl Iterator<Item = Incident> {
     record.services().filter_map(|(key, known)| {
         let at = known.containers.iter().find_map(|id| record.stopped.get(id).copied())?;
         let by_tool = record.left_down.iter().any(|entry| entry.compose_service == key.service);
-        let (compose_service, what) = (key.service, IncidentKind::Stopped);
-        (!by_tool).then_some(Incident { compose_service, what, at: Some(at) })
+        let is_own = record.data.stopped.contains(&key);
+        let what = if is_own { IncidentKind::StoppedForData } else { IncidentKind::Stopped };
+        (!by_tool).then_some(Incident { compose_service: key.service, what, at: Some(at) })
     })
 }
 
@@ -112,6 +113,7 @@ fn report(status: &mut HostStatus, name: &str, incident: &Incident) {
         | IncidentKind::Suspended(_) => return,
         IncidentKind::Stopped | IncidentKind::Paused => true,
         IncidentKind::Exited { .. } | IncidentKind::Gone => status.timer.is_some(),
+        IncidentKind::StoppedForData => status.timer.is_some() || status.live.is_some(),
     };
     for part in status.needs_human.iter_mut().filter(|part| part.service.as_deref() == Some(name)) {
         part.meanwhile = None;

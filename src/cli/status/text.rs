@@ -10,11 +10,12 @@ use crate::cli::untrusted_text::{self, one_line};
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::{DetailKind, Reason};
 use crate::reconcile::{pause_in_words, short};
-use crate::state::SavedWorkEntry;
 use crate::state::StoredKey::Known;
+use crate::state::{DataCopy, SavedWorkEntry};
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus, UpdateStatus};
 use crate::text::sanitize::short_id;
+use crate::text::size::bytes;
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
 /// their images, then their rows. The other images go last, if that helps. Problems always stay.
@@ -247,7 +248,21 @@ fn inactive(status: &HostStatus) -> Vec<String> {
 fn copies(status: &HostStatus) -> Vec<String> {
     let mut lines = Vec::new();
     for ServiceStatus { name, record, .. } in &status.services {
-        lines.extend(record.data.listed().map(|copy| format!("{name}: {}", copy.describe(name))));
+        let all: Vec<&DataCopy> = record.data.listed().collect();
+        for parts in all.chunk_by(|one, other| one.is_beside(other)) {
+            let (first, id) = (parts[0], parts[0].id());
+            lines.push(match first.set_aside_at() {
+                Some(until) => format!("{name}: copy {id}, set aside at {}", minute(until)),
+                None => format!("{name}: copy {id}, a snapshot for release {}", first.release),
+            });
+            lines.extend(
+                parts.iter().map(|it| format!("  {} ({})", it.path.display(), bytes(it.bytes))),
+            );
+            if first.set_aside_at().is_some() {
+                lines.push(format!("  -> `renew restore {name} --copy {id}` brings it back"));
+                lines.push(format!("  -> `renew discard {name} --copy {id}` deletes it"));
+            }
+        }
     }
     lines
 }

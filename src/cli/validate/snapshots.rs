@@ -11,10 +11,10 @@ use crate::reconcile::unmounted_entries;
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 
-/// Returns the errors and the warnings about snapshots. The file loads all the same, since a run
+/// Returns the warnings about snapshots. The file loads all the same, since a run
 /// blocks only the changes concerned.
-pub fn check(loaded: &Loaded, file: &Path) -> (Vec<Diagnostic>, Vec<Diagnostic>) {
-    let (mut errors, mut warnings) = (Vec::new(), Vec::new());
+pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {
+    let mut warnings = Vec::new();
     for place in loaded.places.iter().filter(|place| place.subject == PlaceKind::Snapshot) {
         let service = loaded.config.services.get(place.service);
         let Some(service) = service.filter(|it| !it.snapshot.data.is_empty()) else { continue };
@@ -23,14 +23,6 @@ pub fn check(loaded: &Loaded, file: &Path) -> (Vec<Diagnostic>, Vec<Diagnostic>)
                 .about(service.name.as_str())
                 .because(cause)
         };
-        if service.starts_first() {
-            let hint = "a snapshot needs the old containers stopped; remove one of the two";
-            errors.push(about(
-                "cannot be combined with start_first",
-                hint,
-                &Cause::SnapshotImpossible,
-            ));
-        }
         if !service.health.peer_urls.is_empty() || service.lease.is_some() {
             let hint = "one member of a replicated database must not go back in time; name only data that is this host's alone";
             warnings.push(about("the service has peers", hint, &Cause::SnapshotWithPeers));
@@ -39,7 +31,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> (Vec<Diagnostic>, Vec<Diagnostic>)
             warnings.push(about(&problem.message, &problem.resolution, &Cause::SnapshotImpossible));
         }
     }
-    (errors, warnings)
+    warnings
 }
 
 /// Passes over a stack that does not resolve here or lacks some variables, since `renew plan` tells.

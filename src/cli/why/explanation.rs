@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
 use crate::problem::Problem;
-use crate::reconcile::Incident;
+use crate::reconcile::{Incident, IncidentKind};
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::history::{HistoryEntry, StoredProblem};
@@ -106,6 +106,9 @@ fn still_quarantined(service: &ServiceStatus) -> Vec<&HistoryEntry> {
 /// Describes renew's part in an incident, if any: an interrupted change or a failed one.
 fn by_renew(finding: &Incident, service: &ServiceStatus) -> Option<&'static str> {
     let name = &finding.compose_service;
+    if finding.what == IncidentKind::StoppedForData {
+        return Some("that run or the next starts it again");
+    }
     let mut attempts = service.record.attempts.values().flatten();
     if attempts.any(|(other, attempt)| other == name && !attempt.ended) {
         return Some("its change is unfinished, and the next run continues it");

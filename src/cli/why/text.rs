@@ -10,6 +10,7 @@ use crate::cli::{last_output, releases, untrusted_text};
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Reason, changed_keys_in};
 use crate::reconcile::{pause_in_words, short};
+use crate::state::Release;
 use crate::state::StoredKey::Known;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
 use crate::status::ServiceStatus;
@@ -45,6 +46,15 @@ pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>) -> Vec<Passage
     lines.extend(
         service.record.data.listed().map(|copy| format!("  {}", copy.describe(&service.name))),
     );
+    let ServiceStatus { name, record, .. } = service;
+    if let Some(copy) =
+        record.data.going_back(record, &Release::of(record)).first().filter(|_| record.is_release())
+    {
+        let (release, taken) = (record.release, minute(copy.taken));
+        lines.push(format!(
+            "  -> `renew rollback {name} --to {release} --with-data` restores the data of {taken}"
+        ));
+    }
     lines.extend(explanation.incidents.iter().map(|found| incident(found, now)));
     if let Some(problem) = &explanation.incidents_unknown {
         lines.push(format!("What happened since is not known: {}", problem.message));
@@ -92,6 +102,9 @@ fn incident(found: &LaterIncident, now: DateTime<Utc>) -> String {
 /// Appends the current state of the service.
 fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<String>) {
     let ServiceStatus { name, record, .. } = service;
+    lines.extend(
+        record.order.iter().map(|order| format!("{name}: {} is ordered", order.describe())),
+    );
     if let Some(pause) = &service.paused {
         lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         return;

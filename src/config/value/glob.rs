@@ -38,7 +38,7 @@ impl HostGlob {
 }
 
 /// Returns true if `pattern` matches all of `text`. Linear in practice, quadratic at worst.
-pub(super) fn wildcard(pattern: &str, text: &str) -> bool {
+pub(crate) fn wildcard(pattern: &str, text: &str) -> bool {
     let (pattern, text) = (pattern.as_bytes(), text.as_bytes());
     let (mut p, mut t) = (0, 0);
     // The positions to resume at if the last star has to match one more character.

@@ -58,7 +58,7 @@ pub const NEW_SOURCES: &str = "new sources: ";
 /// The text before the name of a base image in that list.
 pub const BASE_IMAGE: &str = "the base image ";
 /// The detail of a start that only ends the stop for a snapshot.
-pub(crate) const FOR_SNAPSHOT: &str = "was stopped for the snapshot";
+pub(crate) const FOR_SNAPSHOT: &str = "stops for the snapshot, and starts again";
 /// The text before the list of changed keys.
 pub const CHANGED: &str = "; changed: ";
 

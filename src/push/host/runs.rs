@@ -173,10 +173,11 @@ impl PushHost {
         }
         let state = self.state();
         let stored = pushed::runs(&state)?.into_iter().find(|run| run.id == id);
-        // A rollback is recorded before its hold. Without that hold it has not happened.
+        // A rollback is recorded before its order. Without that or its hold it has not happened.
         if let Some(PushRun { order: PushOrder::Rollback(service), answer: None, since, .. }) =
             &stored
-            && state.record(service)?.hold.is_none_or(|hold| hold.since != *since)
+            && let record = state.record(service)?
+            && record.order.map(|it| it.since).or(record.hold.map(|it| it.since)) != Some(*since)
         {
             return Ok(None);
         }

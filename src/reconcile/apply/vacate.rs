@@ -4,29 +4,56 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::remove::stop_and_remove;
+use crate::config::value::duration::show;
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, create_stand_in, is_stand_in};
+use crate::docker::engine::{Container, State, create_stand_in, is_stand_in};
 use crate::docker::temporary_name::{real_name, temporary_name};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::is_anonymous;
 use crate::reconcile::model::{STOP_GRACE, stop_grace};
+use crate::reconcile::observe::condition::KILLED;
 use crate::state::Record;
 
-/// Stops containers in their order.
+/// The least time to stop for an owner of data that git has not changed. Nobody has chosen its grace
+/// period for such a stop.
+const OWNER_GRACE: Duration = Duration::from_secs(60);
+
+/// Stops containers in their order, and notes that in the record: an exit with 0 would pass for the end
+/// of a one-shot. Returns a warning for each that had to be killed.
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
 pub fn stop(
     clients: &Clients<'_>,
-    record: &Record,
+    record: &mut Record,
     containers: &[Container],
-) -> Result<(), Problem> {
+    unchanged_owners: &BTreeSet<ServiceKey>,
+) -> Result<Vec<Problem>, Problem> {
+    let (engine, mut warnings) = (clients.engine()?, Vec::new());
     for container in containers {
+        let key = container.key();
+        let least = if unchanged_owners.contains(&key) { OWNER_GRACE } else { Duration::ZERO };
+        let grace = grace(record, &key).max(least);
         clients.own_stops.borrow_mut().insert(container.id.0.clone());
-        clients.engine()?.stop(&container.id, grace(record, &container.key()))?;
+        engine.stop(&container.id, grace)?;
+        let Some(seen) = engine.inspect(&container.id)? else { continue };
+        record.stopped.extend(seen.finished_at.map(|at| (container.id.0.clone(), at)));
+        if seen.exit_code == KILLED && container.state == State::Running {
+            let message = format!(
+                "{} did not stop within {} and was killed, so it may have lost what it had not saved; \
+                 it needs a longer stop_grace_period",
+                key.service,
+                show(grace)
+            );
+            warnings.push(Problem::engine(
+                Cause::StopKilled,
+                message,
+                "set that in the compose file",
+            ));
+        }
     }
-    Ok(())
+    Ok(warnings)
 }
 
 /// Removes the containers that the restore of a record names, the newest first. One with anonymous

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use super::places::holder;
 use super::survey::Part;
 use super::users::Users;
 use crate::problem::{Cause, Problem};
@@ -15,9 +16,6 @@ use crate::state::{CopyStage, DataCopy};
 use crate::sys::exec::Job;
 use crate::sys::exec::background::Background;
 use crate::sys::folders;
-
-/// The folder beside the data that holds its copies.
-const HOLDER: &str = ".renew-data";
 
 /// The time limit of a copy grows with its size, for a disk as slow as a memory card.
 const DEADLINE_MIN: Duration = Duration::from_secs(600);
@@ -30,13 +28,15 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
     DataCopy {
         of: part.of.clone(),
         place: part.place.clone(),
-        path: part.place.with_file_name(HOLDER).join(name),
+        path: holder(&part.place).join(name),
         inode: None,
         bytes: part.bytes,
         release,
         after_failure: false,
         taken: now,
         stage: CopyStage::Unused,
+        writers: [].into(),
+        is_spare: false,
     }
 }
 
@@ -58,6 +58,7 @@ impl Copying {
         let (mut fills, mut syncs) = (Vec::new(), Vec::new());
         for copy in &copies {
             folders::make_place_for(&copy.path)
+                .and_then(|()| folders::inherit_nocow(&copy.place, &copy.path))
                 .map_err(|cause| failed(format!("{}: {cause}", copy.of)))?;
             let deadline = DEADLINE_MIN + Duration::from_secs(copy.bytes / BYTES_PER_SECOND_MIN);
             let [fill, sync] = folders::copy_jobs(&copy.place, &copy.path, deadline);
@@ -144,6 +145,6 @@ impl Copying {
 }
 
 fn failed(why: impl std::fmt::Display) -> Problem {
-    let resolution = "remove that cause, which may be a full disk or a cp that is not of coreutils; a later run tries again";
+    let resolution = "remove that cause, which may be a full disk; a later run tries again";
     Problem::engine(Cause::SnapshotFailed, format!("the snapshot failed: {why}"), resolution)
 }

@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 use super::impossible;
 use crate::config::{Config, Service};
 use crate::decide::plan::{MountSource, ServiceKey};
+use crate::docker::engine::Engine;
 use crate::git::Git;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
+use crate::reconcile::model::build::{BuildContext, Section};
 use crate::reconcile::model::data::Data;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::stack::working_tree::{TreeStack, in_working_tree};
-use crate::sys::fs::text_or_empty;
+use crate::sys::fs::{real, text_or_empty};
 use crate::sys::path::{is_yaml, normal};
 use crate::text::suggest::nearest;
 
@@ -23,11 +25,62 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 /// Data with the compose services that declare it. A path is as compose has it, with its links.
 pub type Places = BTreeMap<Data, BTreeSet<ServiceKey>>;
 
-/// Resolves the `entries` of `snapshot` in the stacks of a commit, which may not be checked out yet.
+/// The folder beside some data that holds its copies.
+pub fn holder(place: &Path) -> PathBuf {
+    place.with_file_name(".renew-data")
+}
+
+/// The folder of some data, without links. A volume that has none gets a relative path.
 ///
 /// # Errors
-/// Fails for an entry that no compose service mounts.
-pub fn find(entries: &[String], stacks: &[Stack], git: &Git<'_>) -> Result<Places, Problem> {
+/// Fails if the engine does not answer.
+pub fn folder_of(engine: &Engine, data: &Data) -> Result<PathBuf, Problem> {
+    Ok(match data {
+        Data::Path(path) => real(path),
+        Data::Volume(name) => {
+            let folder = engine.volume(name)?.and_then(|volume| volume.folder);
+            folder.map_or_else(|| name.into(), |folder| real(&folder))
+        }
+    })
+}
+
+/// Lists the build contexts of the `stacks` in which copies would lie, each with their folder.
+pub fn contexts_with_copies(
+    service: &Service,
+    stacks: &[Stack],
+    git: &Git<'_>,
+) -> BTreeSet<(PathBuf, PathBuf)> {
+    let mut found = BTreeSet::new();
+    let all = stacks.iter().flat_map(|stack| stack.model().services());
+    let sections: Vec<Section<'_>> =
+        all.filter_map(|(_, declared)| Section::of(declared)).collect();
+    if sections.is_empty() {
+        return found;
+    }
+    for data in find(service, stacks, git).unwrap_or_default().into_keys() {
+        for context in sections
+            .iter()
+            .flat_map(|it| it.more_contexts().map(|(_, more)| more).chain([it.context()]))
+        {
+            if let (BuildContext::Folder(context), Data::Path(place)) = (context, &data) {
+                found.insert((real(&context), holder(&real(place))));
+            }
+        }
+    }
+    found.retain(|(context, holder)| holder.starts_with(context));
+    found
+}
+
+/// Returns true if `snapshot` was written for several stacks, of which each mounts only some entries.
+fn is_shared(service: &Service) -> bool {
+    service.snapshot.is_inherited || service.discovered.is_some()
+}
+
+/// Resolves the entries of `snapshot` in the stacks of a commit, which may not be checked out yet.
+///
+/// # Errors
+/// Fails for an entry that no compose service mounts, unless it is inherited.
+pub fn find(service: &Service, stacks: &[Stack], git: &Git<'_>) -> Result<Places, Problem> {
     // A file that a filter decrypts is text only in the working tree.
     let text = |(file, oid): (&String, &String)| {
         let committed = git.content_of(oid).ok().and_then(|bytes| String::from_utf8(bytes).ok());
@@ -42,8 +95,8 @@ pub fn find(entries: &[String], stacks: &[Stack], git: &Git<'_>) -> Result<Place
         }
     });
     let (stacks, mut places) = (Vec::from_iter(stacks), Places::new());
-    for entry in entries {
-        for (data, key) in resolve(entry, &stacks)? {
+    for found in service.snapshot.data.iter().map(|entry| resolve(entry, &stacks)) {
+        for (data, key) in if is_shared(service) { found.unwrap_or_default() } else { found? } {
             places.entry(data).or_default().insert(key);
         }
     }
@@ -59,6 +112,9 @@ pub(crate) fn unmounted_entries(
     config: &Config,
     service: &Service,
 ) -> Result<Vec<Problem>, Problem> {
+    if is_shared(service) {
+        return Ok(Vec::new());
+    }
     let resolved = in_working_tree(clients, config, service)?;
     let stacks = resolved.iter().map(|TreeStack { model, folder, files, .. }| {
         let files = files.iter().filter(|file| is_yaml(file));

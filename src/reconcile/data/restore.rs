@@ -17,12 +17,9 @@ use crate::sys::folders;
 /// Fails if a container cannot be removed, another one can write the data, or an exchange fails.
 pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Result<(), Problem> {
     let copies: Vec<DataCopy> = record.data.at(CopyStage::Restoring).cloned().collect();
-    let is_back =
-        |copy: &&DataCopy| copy.inode.is_some() && folders::inode(&copy.place) == copy.inode;
-    let due: Vec<&DataCopy> = copies.iter().filter(|copy| !is_back(copy)).collect();
     let places: Vec<&Path> = copies.iter().map(|copy| copy.place.as_path()).collect();
     let check = |removed: &dyn Fn(&_) -> bool| {
-        if let Some(lost) = due.iter().find(|copy| !copy.is_restorable()) {
+        if let Some(lost) = copies.iter().find(|copy| !copy.is_back() && copy.choice().is_none()) {
             let why = format!("{} or {} is gone", lost.path.display(), lost.place.display());
             return Err(failed(
                 why,
@@ -42,17 +39,12 @@ pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Resu
     check(&|_| false)?;
     let until = clients.clock.now();
     for copy in &copies {
-        let exchanged =
-            if is_back(&copy) { Ok(()) } else { folders::exchange(&copy.place, &copy.path) };
-        let mut parents = [&copy.place, &copy.path].into_iter().filter_map(|path| path.parent());
-        exchanged
-            .and_then(|()| parents.try_for_each(|parent| Files::OWN.sync_dir(parent)))
-            .map_err(|cause| {
-                failed(
-                    format!("{}: {cause}", copy.of),
-                    "look at that disk; the next run goes on".to_owned(),
-                )
-            })?;
+        exchange_once(copy).map_err(|cause| {
+            failed(
+                format!("{}: {cause}", copy.of),
+                "look at that disk; the next run goes on".to_owned(),
+            )
+        })?;
     }
     for copy in record.data.copies.iter_mut().filter(|copy| copy.stage == CopyStage::Restoring) {
         copy.stage = CopyStage::SetAside(until);
@@ -61,7 +53,35 @@ pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Resu
     Ok(())
 }
 
+/// Exchanges a copy with its data, unless a run that was killed has done so.
+fn exchange_once(copy: &DataCopy) -> std::io::Result<()> {
+    if !copy.is_back() {
+        folders::exchange(&copy.place, &copy.path)?;
+    }
+    let mut parents = [&copy.place, &copy.path].into_iter().filter_map(|path| path.parent());
+    parents.try_for_each(|parent| Files::OWN.sync_dir(parent))
+}
+
 fn failed(why: String, resolution: String) -> Problem {
     let message = format!("the data is not back yet, so no container is created: {why}");
     Problem::engine(Cause::RestoreFailed, message, resolution)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Files, exchange_once};
+    use crate::state::data::tests::snapshot;
+
+    #[test]
+    fn a_repeated_exchange_does_not_bring_the_damaged_data_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let [live, path] = ["live", "copy"].map(|it| dir.path().canonicalize().unwrap().join(it));
+        Files::OWN.create_dirs(&live.join("damaged")).unwrap();
+        Files::OWN.create_dirs(&path.join("good")).unwrap();
+        let copy = snapshot(&live, &path);
+        for _ in 0..2 {
+            exchange_once(&copy).unwrap();
+            assert!(live.join("good").exists() && path.join("damaged").exists());
+        }
+    }
 }

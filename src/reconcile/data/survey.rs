@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fmt, io};
 
 use super::users::Users;
@@ -11,39 +12,54 @@ use super::{impossible, places};
 use crate::config::{Mode, Service};
 use crate::decide::plan::{Desired, ServiceKey};
 use crate::docker::engine::{Container, State};
+use crate::git::tree;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::model::data::Data;
 use crate::reconcile::model::mounts::writable;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::containment::not_allowed;
+use crate::state::{CopyStage, DataRecord};
+use crate::sys::files::Files;
 use crate::sys::folders;
 use crate::sys::fs::{free_bytes, real};
 use crate::sys::path::follow_links;
+use crate::sys::temp::TempDir;
+use crate::sys::trust::temp_dir;
 use crate::text::size::bytes;
 
 /// The resolution for data that renew cannot copy.
 const LEAVE_OUT: &str = "take it out of snapshot";
 
+/// The time limit of the trial of `cp`.
+const TRIAL_DEADLINE: Duration = Duration::from_secs(60);
+
+/// The listed data by its folders. A folder within another is copied with that one.
+pub type Listed = BTreeMap<PathBuf, (Data, BTreeSet<ServiceKey>)>;
+
 /// The extent of a snapshot.
+#[derive(Clone)]
 pub struct Survey {
     /// The data that exists.
     pub parts: Vec<Part>,
-    /// The running containers of the service that mount it.
-    pub running: Vec<Container>,
+    /// The paths of the spare snapshots that have to make room.
+    pub in_the_way: BTreeSet<PathBuf>,
 }
 
 impl fmt::Display for Survey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let size = bytes(self.parts.iter().map(|part| part.bytes).sum());
         let data: Vec<&str> = self.parts.iter().map(|part| part.of.as_str()).collect();
-        let names: Vec<&str> = self.running.iter().map(|it| it.name.as_str()).collect();
-        let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
-        write!(f, "{size} in {}; {names} will stop for it", data.join(", "))
+        write!(
+            f,
+            "{} in {}",
+            bytes(self.parts.iter().map(|part| part.bytes).sum()),
+            data.join(", ")
+        )
     }
 }
 
 /// One volume or folder.
+#[derive(Clone)]
 pub struct Part {
     /// Its name for people.
     pub of: String,
@@ -51,6 +67,13 @@ pub struct Part {
     pub place: PathBuf,
     /// Its size.
     pub bytes: u64,
+}
+
+impl Part {
+    /// Returns true if its folder has nothing in it.
+    pub fn is_empty(&self) -> bool {
+        Files::OWN.list(&self.place).is_ok_and(|entries| entries.is_empty())
+    }
 }
 
 /// The service whose data is surveyed.
@@ -63,41 +86,90 @@ pub struct Surveyor<'a> {
 }
 
 impl Surveyor<'_> {
-    /// Surveys the data. `is_own` tells the compose services that the run may stop.
+    /// Finds the listed data.
+    ///
+    /// # Errors
+    /// Fails for an entry that nothing mounts, or if the engine does not answer.
+    pub fn listed(&self) -> Result<Listed, Problem> {
+        let mut all = Vec::new();
+        for (data, declaring) in places::find(self.service, &self.stacks.list, self.cx.git)? {
+            all.push((places::folder_of(self.cx.clients.engine()?, &data)?, (data, declaring)));
+        }
+        all.sort();
+        all.dedup_by(|(inner, _), (outer, _)| inner.starts_with(outer));
+        Ok(all.into_iter().collect())
+    }
+
+    /// Lists the obstacles that any later snapshot would meet, whatever the size of the data is then.
+    pub fn lasting_obstacles(&self) -> Vec<Problem> {
+        match self.listed() {
+            Ok(listed) if listed.is_empty() => Vec::new(),
+            Ok(listed) => {
+                let of_data = listed.values().filter_map(|(data, _)| self.place(data).err());
+                of_data.chain(self.try_programs().err()).collect()
+            }
+            Err(problem) => vec![problem],
+        }
+    }
+
+    /// Surveys some `listed` data, of which the service has `earlier` copies. `is_own` tells the compose
+    /// services that the run may stop.
     ///
     /// # Errors
     /// Fails with the first obstacle.
-    pub fn survey(&self, is_own: impl Fn(&ServiceKey) -> bool) -> Result<Survey, Problem> {
-        if self.service.starts_first() {
-            return Err(impossible(
-                "a container that starts first never stops for it",
-                "remove snapshot or start_first",
-            ));
-        }
+    pub fn survey(
+        &self,
+        listed: &Listed,
+        earlier: &DataRecord,
+        is_own: impl Fn(&ServiceKey) -> bool,
+    ) -> Result<Survey, Problem> {
         let mut parts = Vec::new();
-        for (data, declaring) in
-            places::find(&self.service.snapshot.data, &self.stacks.list, self.cx.git)?
-        {
-            if let Some(denied) = not_allowed(self.desired, declaring.into_iter()) {
+        for (data, declaring) in listed.values() {
+            if let Some(denied) = not_allowed(self.desired, declaring.iter().cloned()) {
                 return Err(impossible(&denied.message, denied.resolution.clone()));
             }
-            parts.extend(self.part(&data)?);
+            if let Some(place) = self.place(data)? {
+                let bytes = folders::size(&place).map_err(|cause| denied(data, &cause))?;
+                parts.push(Part { of: data.to_string(), place, bytes });
+            }
         }
-        // A folder within another is copied with that one.
-        parts.sort_by(|one, other| one.place.cmp(&other.place));
-        parts.dedup_by(|inner, outer| inner.place.starts_with(&outer.place));
-        self.check_space(&parts)?;
+        let in_the_way = self.check_space(&parts, earlier)?;
         let places: Vec<&Path> = parts.iter().map(|part| part.place.as_path()).collect();
         let users = Users::of(self.cx.clients.engine()?, &places, is_own)?;
         check_users(self.service, &users)
             .map_err(|(why, resolution)| impossible(why, resolution))?;
-        let mut running = users.own;
-        running.retain(|container| matches!(container.state, State::Running | State::Restarting));
-        Ok(Survey { parts, running })
+        if !parts.is_empty() {
+            self.try_programs()?;
+        }
+        Ok(Survey { parts, in_the_way })
     }
 
-    /// Checks and measures one volume or folder; `None` if it does not exist yet.
-    fn part(&self, data: &Data) -> Result<Option<Part>, Problem> {
+    /// Runs `cp` and `sync` as for a copy. Those of busybox and uutils lack options.
+    fn try_programs(&self) -> Result<(), Problem> {
+        let no_folder = |cause| {
+            impossible(
+                format!("cp cannot be tried: {cause}"),
+                "make the temporary directory writable",
+            )
+        };
+        let trial = TempDir::create_in(&temp_dir()).map_err(no_folder)?;
+        for job in folders::trial_jobs(trial.path(), TRIAL_DEADLINE).map_err(no_folder)? {
+            let complaint = match self.cx.clients.exec.run(&job) {
+                Ok(done) if done.ok() => continue,
+                Ok(done) => done.complaint().lines().next().unwrap_or_default().to_owned(),
+                Err(error) => error.to_string(),
+            };
+            let complaint = complaint.replace(&*trial.path().to_string_lossy(), "");
+            return Err(impossible(
+                format!("a trial of cp and sync failed: {complaint}"),
+                "install those of GNU coreutils",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks one volume or folder, and returns its path; `None` if it does not exist yet.
+    fn place(&self, data: &Data) -> Result<Option<PathBuf>, Problem> {
         let folder = match data {
             Data::Path(path) => path.clone(),
             Data::Volume(name) => match self.cx.clients.engine()?.volume(name)? {
@@ -111,6 +183,8 @@ impl Surveyor<'_> {
             },
         };
         let place = self.without_links(data, &folder)?;
+        self.check_untracked(data, &place)?;
+        self.check_holder(data, &place)?;
         let obstacle = match place.metadata() {
             Err(cause)
                 if cause.kind() == io::ErrorKind::NotFound && matches!(data, Data::Path(_)) =>
@@ -119,7 +193,6 @@ impl Surveyor<'_> {
             }
             Err(cause) => return Err(denied(data, &cause)),
             Ok(meta) if !meta.is_dir() => Some("is no folder".to_owned()),
-            Ok(_) if self.has_tracked_files(&place) => Some("has files that are in git".to_owned()),
             Ok(_) if real(&self.cx.config.state_dir).starts_with(&place) => {
                 Some("holds the state of renew".to_owned())
             }
@@ -132,8 +205,7 @@ impl Surveyor<'_> {
                 "keep the data in a plain folder of its own, and name that",
             ));
         }
-        let bytes = folders::size(&place).map_err(|cause| denied(data, &cause))?;
-        Ok(Some(Part { of: data.to_string(), place, bytes }))
+        Ok(Some(place))
     }
 
     /// Follows the links on the way to a folder, unless a container could have made one.
@@ -165,15 +237,41 @@ impl Surveyor<'_> {
         })
     }
 
-    fn has_tracked_files(&self, place: &Path) -> bool {
+    /// A restore would take files of the commit back too.
+    fn check_untracked(&self, data: &Data, place: &Path) -> Result<(), Problem> {
         let top = real(self.cx.git.top());
-        let services = self.desired.stacks.iter().flat_map(|stack| stack.services.values());
-        let mut mounted = services.flat_map(|service| service.files.keys());
-        top.starts_with(place) || mounted.any(|path| top.join(path).starts_with(place))
+        let inside =
+            place.strip_prefix(&top).ok().or(top.starts_with(place).then_some(Path::new("")));
+        let Some(inside) = inside else { return Ok(()) };
+        let listing = tree::list(self.cx.git, &self.cx.target.tree)?;
+        // A folder comes before its content, so the last entry is none.
+        listing.within(inside).last().map_or(Ok(()), |file| {
+            Err(impossible(
+                format!("{data} has files that are in git, such as {}", file.path),
+                "remove them from git, or keep the data in a folder of its own and name that",
+            ))
+        })
     }
 
-    /// Checks the real copies against the limit, and each disk against its floor.
-    fn check_space(&self, parts: &[Part]) -> Result<(), Problem> {
+    /// A container that can write the folder of the copies may change them, as with `chown -R`.
+    fn check_holder(&self, data: &Data, place: &Path) -> Result<(), Problem> {
+        let holder = places::holder(place);
+        let mut mounts = self.stacks.list.iter().flat_map(|stack| writable(stack.model()));
+        mounts.find(|mount| holder.starts_with(mount)).map_or(Ok(()), |mount| {
+            Err(impossible(
+                format!("the copies of {data} would lie in {}, below the writable mount {}", holder.display(), mount.display()),
+                "name that whole folder in snapshot, mount it read-only, or move the data out of it",
+            ))
+        })
+    }
+
+    /// Checks the real copies against the limit, and each disk against its floor. Returns the spare
+    /// snapshots that have to go for that.
+    fn check_space(
+        &self,
+        parts: &[Part],
+        earlier: &DataRecord,
+    ) -> Result<BTreeSet<PathBuf>, Problem> {
         let mut by_disk: BTreeMap<u64, (&Path, u64)> = BTreeMap::new();
         for part in parts {
             let beside = part.place.parent().unwrap_or(&part.place);
@@ -181,8 +279,11 @@ impl Surveyor<'_> {
                 folders::has_reflinks(beside).and_then(|has| Ok((has, beside.metadata()?.dev())));
             let (has_reflinks, disk) =
                 facts.map_err(|cause| denied(&format!("the folder above {}", part.of), &cause))?;
-            by_disk.entry(disk).or_insert((beside, 0)).1 +=
-                if has_reflinks { 0 } else { part.bytes };
+            by_disk.entry(disk).or_insert((beside, 0)).1 += if has_reflinks {
+                folders::size_without_reflinks(&part.place).unwrap_or(part.bytes)
+            } else {
+                part.bytes
+            };
         }
         let (all, limit) =
             (by_disk.values().map(|(_, bytes)| bytes).sum(), self.service.snapshot.max_bytes);
@@ -195,10 +296,18 @@ impl Surveyor<'_> {
             let resolution = "raise snapshot_max_bytes, or name less data in snapshot";
             return Err(Problem::engine(Cause::SnapshotTooLarge, message, resolution));
         }
-        for (folder, needed) in by_disk.into_values() {
+        let mut in_the_way = BTreeSet::new();
+        for (disk, (folder, needed)) in by_disk {
             let (free, floor) =
                 (free_bytes(folder).unwrap_or(u64::MAX), self.cx.config.disk_floor_bytes);
-            if free < needed.saturating_add(floor) {
+            let lacking = needed.saturating_add(floor).saturating_sub(free);
+            let spare = || {
+                earlier.at(CopyStage::Kept).filter(|it| {
+                    lacking > 0 && it.is_spare && folders::device(&it.path) == Some(disk)
+                })
+            };
+            in_the_way.extend(spare().map(|copy| copy.path.clone()));
+            if lacking > spare().map(|copy| copy.bytes).sum() {
                 let [needed, free, floor] = [needed, free, floor].map(bytes);
                 let message = format!(
                     "the snapshot needs {needed} in {}, where {free} are free and disk_floor is {floor}",
@@ -211,7 +320,7 @@ impl Surveyor<'_> {
                 return Err(Problem::engine(Cause::DiskLow, message, resolution));
             }
         }
-        Ok(())
+        Ok(in_the_way)
     }
 }
 

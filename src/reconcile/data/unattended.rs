@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use super::members::is_of_release;
 use crate::decide::plan::Lifetime;
 use crate::decide::served::{Checks, Life};
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::model::hooks;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
@@ -23,8 +23,9 @@ const PROBES_KEPT: usize = 5;
 /// The time that the engine takes to run a health check, beyond that of the check itself.
 const PROBE_OVERHEAD: Duration = Duration::from_millis(300);
 
-/// The containers of a version that is not the release, which have run and so may have changed data.
-/// A `pre_start` hook counts as a run.
+/// The containers of a version that is not the release, which may have changed data. One that is only
+/// created counts once the old one is gone: its hook may have run, and the engine finishes a start
+/// although the run that asked for it was killed.
 pub fn new_containers<'o>(
     record: &'o Record,
     observation: &'o Observation,
@@ -36,9 +37,10 @@ pub fn new_containers<'o>(
                 past.image_id == container.image_id.0
                     && past.definition_sha256 == attempt.goal.definition_sha256
             });
-            let has_hook = !hooks::pre_start(&attempt.goal.definition["service"]).is_empty();
-            (container.state != State::Created || has_hook)
-                && !attempt.before.contains(&container.id.0)
+            let is_replaced = !observation.containers_of(&key).any(|it| is_of_release(record, it));
+            (container.state != State::Created || is_replaced)
+                && (!attempt.before.contains(&container.id.0)
+                    || attempt.cut_off > 0 && !is_of_release(record, container))
                 && !is_release
         })
     })

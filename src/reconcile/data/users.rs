@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, ContainerMount, Engine, State};
+use crate::docker::engine::{Container, ContainerMount, Engine};
 use crate::problem::Problem;
-use crate::state::Record;
 use crate::sys::fs::real;
 
 /// The containers that mount some data.
@@ -62,14 +61,25 @@ impl Users {
         self.own.iter().map(Container::key).collect()
     }
 
-    /// Those of them that have only stopped containers of the release in a `record`.
-    pub fn resting(&self, record: &Record) -> BTreeSet<ServiceKey> {
-        let rests = |container: &Container| {
-            let past = record.service(&container.key()).filter(|past| !past.completed);
-            container.state == State::Exited
-                && past.is_some_and(|past| past.containers.contains(&container.id.0))
-        };
-        &self.keys() - &self.own.iter().filter(|it| !rests(it)).map(Container::key).collect()
+    /// Lists the running containers that mount one of `places`, or a part of it.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn running_in(engine: &Engine, places: &[&Path]) -> Result<Vec<Container>, Problem> {
+        let mut found = Vec::new();
+        for container in engine.running_containers()? {
+            let mounts = reaching(engine, &container, places)?;
+            let is_above = |mount: &&ContainerMount| {
+                places
+                    .iter()
+                    .filter_map(|it| it.parent())
+                    .any(|it| it.starts_with(real(Path::new(&mount.source))))
+            };
+            if !mounts.iter().all(is_above) {
+                found.push(container);
+            }
+        }
+        Ok(found)
     }
 }
 

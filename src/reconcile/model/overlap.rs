@@ -32,6 +32,7 @@ pub(crate) enum StopsFirst {
     Handover,
     NothingServes,
     SilentUrl,
+    Snapshot,
 }
 
 impl fmt::Display for StopsFirst {
@@ -53,6 +54,7 @@ impl fmt::Display for StopsFirst {
             StopsFirst::MountedFile(path) => write!(f, "its mounted file {path} changes"),
             StopsFirst::Handover => f.write_str("a port, a name, data or a network is handed over"),
             StopsFirst::NothingServes => f.write_str("its container is not healthy"),
+            StopsFirst::Snapshot => f.write_str("its data is copied for a snapshot"),
             StopsFirst::SilentUrl => f.write_str("local_url was silent after its change"),
         }
     }

@@ -44,6 +44,8 @@ pub enum IncidentKind {
     Gone,
     /// A tool has stopped the container, and starts it again.
     Suspended(LeftDown),
+    /// renew has stopped it for a snapshot or a restore.
+    StoppedForData,
 }
 
 impl IncidentKind {
@@ -63,6 +65,9 @@ impl IncidentKind {
             }
             IncidentKind::Stopped => "stopped by a person or a program".to_owned(),
             IncidentKind::Suspended(ref entry) => entry.describe(),
+            IncidentKind::StoppedForData => {
+                "stopped by renew for a snapshot or its restore".to_owned()
+            }
             IncidentKind::Paused => "frozen by `docker pause`".to_owned(),
             IncidentKind::Unhealthy => "its health check fails".to_owned(),
             IncidentKind::Gone => "its container is gone".to_owned(),
@@ -90,7 +95,12 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
                 });
             }
             for container in own {
-                if let Some(inspected) = clients.engine()?.inspect(&container.id)? {
+                if container.state == State::Exited
+                    && record.data.stopped.contains(&container.key())
+                {
+                    let what = IncidentKind::StoppedForData;
+                    incidents.push(Incident { compose_service: name.clone(), what, at: None });
+                } else if let Some(inspected) = clients.engine()?.inspect(&container.id)? {
                     incidents.extend(incident(clients, record, name, &inspected)?);
                 }
             }

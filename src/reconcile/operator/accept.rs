@@ -2,7 +2,7 @@
 
 use crate::config::Service;
 use crate::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
@@ -10,6 +10,7 @@ use crate::reconcile::run::resolve_only;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::containment::not_allowed;
 use crate::secrets::{self, hide};
+use crate::state::commits;
 
 /// The accepted dangers of one service.
 #[derive(Debug, Default)]
@@ -43,6 +44,12 @@ pub fn accept(
 ) -> Result<Accepted, Problem> {
     let _run = secrets::SecretScope::open();
     let accepted = with_preview_context(clients, request, |cx, fetch_error| {
+        if let Some(refused) =
+            cx.worktree.choice.refused.as_ref().filter(|it| it.cause == Cause::BranchMovedBack)
+        {
+            commits::forget_restore(&cx.state)?;
+            return Ok(Accepted { now: vec![branch_danger(refused)], before: Vec::new() });
+        }
         for problem in cx.report(fetch_error).problems {
             // Safe to continue: the next run has the same older target, or refuses other dangers.
             log::warn!("{problem}");
@@ -51,6 +58,21 @@ pub fn accept(
         store(cx, service)
     });
     accepted.flatten().map(Accepted::without_secrets).map_err(Problem::without_secrets)
+}
+
+/// The danger of a branch that was `refused` because it has moved back. It concerns all services.
+fn branch_danger(refused: &Problem) -> Danger {
+    let (project, services, topology, fingerprint) = Default::default();
+    let (description, way_out) = (refused.message.clone(), refused.resolution.clone());
+    Danger {
+        kind: DangerKind::BranchMovedBack,
+        project,
+        services,
+        topology,
+        description,
+        way_out,
+        fingerprint,
+    }
 }
 
 /// Adds the fingerprints of the present dangers to the record.

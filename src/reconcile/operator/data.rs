@@ -1,22 +1,23 @@
-//! The operator's commands on data: `rollback --with-data`, which only writes the state, and
-//! `discard`, which deletes what a restore has set aside.
+//! The operator's commands on data: `rollback --with-data` and `restore`, which only store an order, and
+//! `discard`, which deletes copies.
 
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
-use super::{has_gone_back, lock_service, roll_back_locked};
-use crate::config::{Config, Service};
-use crate::decide::plan::ServiceKey;
+use super::{find_release, has_gone_back, lock_service, order_for, store_order};
+use crate::config::Config;
+use crate::docker::engine::Engine;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::data::survey::check_users;
 use crate::reconcile::data::users::Users;
-use crate::state::{CopyStage, DataCopy, Record, Release};
+use crate::state::data::ChosenCopies;
+use crate::state::{CopyStage, DataCopy, Record, Release, RollbackOrder, known_services, releases};
 use crate::sys::folders;
 
-/// Like [`super::rollback`], and orders the next run to restore the snapshot of that release. A
-/// service that has gone back already stays on its release. Returns that, with the snapshot.
+/// Like [`super::rollback`], with the snapshot of that release. A service that has gone back already
+/// stays on its release. Returns that, with the snapshot.
 ///
 /// # Errors
 /// Also fails if the release has no snapshot, or renew cannot take all writers off the data.
@@ -27,87 +28,181 @@ pub(crate) fn rollback_with_data(
     to: Option<u64>,
     now: DateTime<Utc>,
 ) -> Result<(Release, Vec<DataCopy>), Problem> {
-    let service = config.service_here(name)?;
     let (state, lock) = lock_service(config, name)?;
-    let before = state.record(name)?;
-    let to = to.or(has_gone_back(&before).then_some(before.release));
-    let (release, mut record) = roll_back_locked(config, (&state, &lock), to, now)?;
-    let copies: Vec<DataCopy> = record.data.snapshot_of(release.id).into_iter().cloned().collect();
-    if copies.is_empty() || !copies.iter().all(DataCopy::is_restorable) {
+    let record = state.record(name)?;
+    let to = to.or(has_gone_back(&record).then_some(record.release));
+    let release = find_release(&state, name, &record, to)?;
+    let parts: Vec<DataCopy> =
+        record.data.going_back(&record, &release).into_iter().cloned().collect();
+    let Some(copies) = choices(&parts) else {
+        let mut others =
+            releases::load(&state, name).into_iter().rev().filter(|it| it.id != release.id);
+        let advice = match others.find(|it| !record.data.going_back(&record, it).is_empty()) {
+            Some(Release { id, .. }) => {
+                format!("release {id} has one: `renew rollback {name} --to {id} --with-data`")
+            }
+            None => format!("`renew status {name}` lists the copies"),
+        };
         let message = format!("release {} of {name} has no snapshot of its data", release.id);
-        let resolution = format!(
-            "`renew status {name}` lists the snapshots; without --with-data the data stays as it is"
-        );
+        let resolution = format!("{advice}; without --with-data the data stays as it is");
         return Err(Problem::setup(Cause::NoSnapshot, message, resolution));
-    }
-    let users = to_remove(clients, service, (&before, &record), &copies)?;
-    let (paths, resting) =
-        (copies.iter().map(|copy| copy.path.clone()).collect(), users.resting(&record));
-    record.data.restore(&paths, &users.keys(), &resting);
-    state.store(&lock, &record)?;
-    Ok((release, copies))
+    };
+    check_writers(clients, config, name, &record, &parts)?;
+    store_order((&state, &lock), record, RollbackOrder { copies, ..order_for(&release, now) })?;
+    Ok((release, parts))
 }
 
-/// The containers that mount the data, and those of a later version.
-fn to_remove(
-    clients: &Clients<'_>,
-    service: &Service,
-    (before, after): (&Record, &Record),
-    copies: &[DataCopy],
-) -> Result<Users, Problem> {
-    let engine = clients.engine()?;
-    let is_own = |key: &ServiceKey| {
-        before.service(key).or(after.service(key)).is_some() || before.attempt(key).is_some()
-    };
-    let places: Vec<&Path> = copies.iter().map(|copy| copy.place.as_path()).collect();
-    let mut users = Users::of(engine, &places, is_own)?;
-    users
-        .own
-        .retain(|container| !after.service(&container.key()).is_some_and(|past| past.completed));
-    for container in engine.all_compose_containers()?.into_iter().filter(|it| is_own(&it.key())) {
-        if after
-            .service(&container.key())
-            .is_none_or(|past| !past.containers.contains(&container.id.0))
-        {
-            users.own.push(container);
-        }
-    }
-    let refuse = |(why, resolution)| {
-        Problem::setup(Cause::RestoreFailed, format!("the data cannot go back: {why}"), resolution)
-    };
-    check_users(service, &users).map_err(refuse)?;
-    match users.keys().iter().find(|key| after.service(key).is_some_and(|past| !past.is_known())) {
-        Some(key) => Err(refuse((
-            format!("it is unknown how {} was made", key.service),
-            "restore the folder by hand",
-        ))),
-        None => Ok(users),
-    }
-}
-
-/// Deletes the data of a service that was set aside, and returns it. Also gives up a restore whose
-/// snapshot is gone.
+/// Orders a restore of the `wanted` copy, by default of the data that was set aside last. The release
+/// that wrote it comes with it, if that is kept. Returns the order, with the copy.
 ///
 /// # Errors
-/// Fails if another run works on the service, or the data or the record cannot be removed.
-pub(crate) fn discard(config: &Config, name: &str) -> Result<Vec<DataCopy>, Problem> {
+/// Fails if there is no such copy, or as [`rollback_with_data`].
+pub(crate) fn restore(
+    clients: &Clients<'_>,
+    config: &Config,
+    name: &str,
+    wanted: Option<&str>,
+    now: DateTime<Utc>,
+) -> Result<(RollbackOrder, Vec<DataCopy>), Problem> {
     let (state, lock) = lock_service(config, name)?;
-    let (mut record, mut deleted) = (state.record(name)?, Vec::new());
-    for copy in record.data.listed().filter(|copy| copy.set_aside_at().is_some()) {
+    let record = state.record(name)?;
+    let last = record.data.listed().filter_map(DataCopy::set_aside_at).max();
+    let parts: Vec<DataCopy> = match wanted {
+        Some(wanted) => record.data.named(wanted).into_iter().cloned().collect(),
+        None => {
+            last.iter().flat_map(|at| record.data.at(CopyStage::SetAside(*at))).cloned().collect()
+        }
+    };
+    let copies = choices(&parts).ok_or_else(|| no_copy(name, wanted))?;
+    check_writers(clients, config, name, &record, &parts)?;
+    let mut all =
+        [Release::of(&record)].into_iter().chain(releases::load(&state, name).into_iter().rev());
+    let writer = all.find(|release| parts.iter().all(|copy| copy.is_written_by(release)));
+    let mut order =
+        RollbackOrder { copies, ..order_for(&writer.unwrap_or(Release::of(&record)), now) };
+    if order.release == record.release {
+        order.hold.clone_from(&record.hold);
+    }
+    store_order((&state, &lock), record, order.clone())?;
+    Ok((order, parts))
+}
+
+/// The entries of an order for all `parts`; `None` if there are none, or one cannot be restored.
+fn choices(parts: &[DataCopy]) -> Option<ChosenCopies> {
+    parts.first().filter(|copy| copy.stage != CopyStage::Restoring)?;
+    parts.iter().map(DataCopy::choice).collect()
+}
+
+fn no_copy(name: &str, wanted: Option<&str>) -> Problem {
+    let what = wanted.map_or("set-aside data".to_owned(), |wanted| format!("copy {wanted:?}"));
+    let message = format!("{name} has no {what} that is usable");
+    Problem::setup(Cause::NoSnapshot, message, "`renew status` lists the copies")
+}
+
+/// Refuses at once what the run would refuse for as long as another container can write the data.
+fn check_writers(
+    clients: &Clients<'_>,
+    config: &Config,
+    name: &str,
+    record: &Record,
+    parts: &[DataCopy],
+) -> Result<(), Problem> {
+    let places: Vec<&Path> = parts.iter().map(|copy| copy.place.as_path()).collect();
+    let users = Users::of(clients.engine()?, &places, |key| {
+        record.service(key).is_some() || record.attempt(key).is_some()
+    })?;
+    check_users(config.service_here(name)?, &users).map_err(|(why, resolution)| {
+        Problem::setup(Cause::RestoreFailed, format!("the data cannot go back: {why}"), resolution)
+    })
+}
+
+/// Deletes the `wanted` copy of a service, by default all data that was set aside, and returns it. Also
+/// gives up a restore whose snapshot is gone. The service may have left the configuration.
+///
+/// # Errors
+/// Fails if a container or a restore uses the copy, another run works on the service, or the data or the
+/// record cannot be removed.
+pub(crate) fn discard(
+    clients: &Clients<'_>,
+    config: &Config,
+    name: &str,
+    wanted: Option<&str>,
+) -> Result<Vec<DataCopy>, Problem> {
+    let (state, lock) = lock_service(config, name)?;
+    let mut record = state.record(name)?;
+    let mut doomed: Vec<DataCopy> = match wanted {
+        Some(wanted) => record.data.named(wanted).into_iter().cloned().collect(),
+        None => record.data.listed().filter(|it| it.set_aside_at().is_some()).cloned().collect(),
+    };
+    if let Some(path) = wanted.map(Path::new).filter(|path| path.is_absolute()) {
+        doomed.retain(|copy| copy.path == path);
+    }
+    if wanted.is_some() && doomed.is_empty() {
+        return Err(no_copy(name, wanted));
+    }
+    for copy in &doomed {
+        check_unused(clients.engine()?, name, &record, copy)?;
+    }
+    for copy in &mut record.data.copies {
+        if doomed.contains(copy) {
+            (copy.stage, copy.inode) = (CopyStage::Unused, folders::inode(&copy.path));
+        } else if copy.stage == CopyStage::Restoring && !copy.is_back() && copy.choice().is_none() {
+            // It may hold the only copy of some writes, so it must not expire.
+            copy.stage = CopyStage::SetAside(copy.taken);
+        }
+    }
+    // A half deleted copy must not be restored.
+    state.store(&lock, &record)?;
+    for copy in &doomed {
         folders::remove_copy(&copy.path).map_err(|cause| {
             let message = format!("cannot delete {}: {cause}", copy.path.display());
             Problem::setup(Cause::FileDenied, message, "run this as the user that renew runs as")
         })?;
-        deleted.push(copy.clone());
-    }
-    let is_lost =
-        |copy: &DataCopy| !copy.is_restorable() && folders::inode(&copy.place) != copy.inode;
-    for copy in
-        record.data.copies.iter_mut().filter(|it| it.stage == CopyStage::Restoring && is_lost(it))
-    {
-        copy.stage = CopyStage::Kept;
     }
     record.data.copies.retain(|copy| copy.stage == CopyStage::Restoring || !copy.is_gone());
     state.store(&lock, &record)?;
-    Ok(deleted)
+    if config.service(name).is_none() && record.projects.is_empty() && record.attempts.is_empty() {
+        known_services::forget_all_but_copies(&state, &lock)?;
+    }
+    Ok(doomed)
+}
+
+/// Refuses a copy that a restore needs, or that a running container has.
+fn check_unused(
+    engine: &Engine,
+    name: &str,
+    record: &Record,
+    copy: &DataCopy,
+) -> Result<(), Problem> {
+    let refuse = |user: &str, resolution| {
+        Err(Problem::setup(
+            Cause::CopyInUse,
+            format!("nothing is deleted: {user} uses {}", copy.path.display()),
+            resolution,
+        ))
+    };
+    let mut chosen = record.order.iter().map(|it| &it.copies).chain([&record.data.due]);
+    if matches!(copy.stage, CopyStage::Fresh | CopyStage::Restoring)
+        || chosen.any(|it| it.contains_key(&copy.path))
+    {
+        return refuse(
+            "an unfinished change or restore",
+            format!("`renew sync {name}` finishes that"),
+        );
+    }
+    if let Some(user) = Users::running_in(engine, &[&copy.path])?.first() {
+        return refuse(
+            &format!("the container {}", user.name),
+            format!("`docker stop {}`", user.name),
+        );
+    }
+    for user in Users::running_in(engine, &[&copy.place])? {
+        let started = engine.inspect(&user.id)?.and_then(|seen| seen.started_at);
+        // A container keeps the folder that was in place at its start.
+        if started.is_some() && started < copy.set_aside_at() {
+            let resolution = format!("`docker restart {}` gives it the data in use", user.name);
+            return refuse(&format!("the container {}", user.name), resolution);
+        }
+    }
+    Ok(())
 }

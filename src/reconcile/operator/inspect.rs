@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use crate::config::{Config, Service};
+use crate::decide::plan::Changes;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
+use crate::reconcile::data::survey::Surveyor;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
 use crate::reconcile::resolve::decrypt::decrypt;
+use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::providers::{made_by, taken_by};
 use crate::reconcile::stack::secrets::of_service;
 use crate::reconcile::stack::{Stack, Stacks, policy};
@@ -35,6 +38,8 @@ pub struct ServiceFacts {
     pub stacks: Vec<StackFacts>,
     /// A warning for each mount of the git directory or the state directory.
     pub exposures: Vec<String>,
+    /// The obstacles that its next snapshot would meet.
+    pub snapshot_obstacles: Vec<Problem>,
 }
 
 /// A resolved stack.
@@ -110,5 +115,8 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         encrypted: stack.encrypted(),
     });
     let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
-    Ok(ServiceFacts { stacks: facts.collect(), exposures })
+    let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
+    let snapshot_obstacles =
+        Surveyor { cx, service, stacks: &stacks, desired: &desired }.lasting_obstacles();
+    Ok(ServiceFacts { stacks: facts.collect(), exposures, snapshot_obstacles })
 }

@@ -183,7 +183,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
         retain::remove(cx.clients, retainer)?;
     }
     SecondTags::of(cx.clients, &cx.state, name).remove_all();
-    known_services::forget(&cx.state, &lock)
+    known_services::forget_all_but_copies(&cx.state, &lock)
 }
 
 /// Finds a compose service of `record` that another service now declares but has not recorded.

@@ -1,7 +1,7 @@
 //! Decides for each change under `update_order: "start_first"` if the old containers can serve beside
 //! the new ones. Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::handover_order::Turn;
 use crate::config::Service;
@@ -29,6 +29,8 @@ pub struct OverlapCheck<'a> {
     pub desired: &'a Desired,
     pub observation: &'a Observation,
     pub turns: &'a [Turn],
+    /// The compose services that stop for a snapshot.
+    pub stopping: &'a BTreeSet<ServiceKey>,
 }
 
 impl OverlapCheck<'_> {
@@ -50,7 +52,9 @@ impl OverlapCheck<'_> {
             let old = replaced.chain(self.observation.outgoing_of(&key));
             let old: Vec<&Container> = old.filter(|it| it.state == State::Running).collect();
             let wanted = self.desired.service(&key).filter(|it| it.lifetime == Lifetime::Lasting);
-            if let Some(wanted) = wanted.filter(|_| !old.is_empty()) {
+            if self.stopping.contains(&key) {
+                orders.insert(key.clone(), Order::StopFirst(StopsFirst::Snapshot.to_string()));
+            } else if let Some(wanted) = wanted.filter(|_| !old.is_empty()) {
                 let order = self.obstacle(&key, wanted, &old)?.map(|why| why.to_string());
                 orders.insert(key.clone(), order.map_or(Order::StartFirst, Order::StopFirst));
             }

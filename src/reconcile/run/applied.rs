@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use crate::decide::data::{DataTies, Writer};
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::Problem;
@@ -33,6 +34,11 @@ pub(super) struct Applied {
     pub script_agreed: bool,
     /// The containers that were stopped for the snapshot, in that order.
     pub stopped: Vec<Container>,
+    /// The ties to data that was copied or restored, and the containers that stopped for that, with the
+    /// addresses that the proxies know.
+    pub vacated: Option<(DataTies, Vec<Container>)>,
+    /// The reason why the data of a failed change stays.
+    pub other_writer: Option<Writer>,
     /// The reason why the snapshot was begun and not taken.
     pub failed_snapshot: Option<Problem>,
     /// Files that are not as the target has them after the move.

@@ -13,6 +13,7 @@ use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::apply::set_aside::restore_names;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
+use crate::reconcile::data::moves;
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::images::tags;
 use crate::reconcile::observe::engine_outage::OutageWatch;
@@ -51,12 +52,19 @@ pub(super) struct Applying {
     todo: Todo,
     /// The rest of the work, once it has begun.
     remaining: Option<Remaining>,
+    /// False if another phase of the run verifies the changes of earlier runs.
+    verifies_earlier: bool,
 }
 
 impl Applying {
     /// Takes the actions, and changes nothing yet.
     pub fn new(todo: Todo) -> Applying {
-        Applying { todo, remaining: None }
+        Applying { todo, remaining: None, verifies_earlier: true }
+    }
+
+    /// Takes some starts of existing containers, and verifies nothing else.
+    pub fn only(actions: Vec<Action>) -> Applying {
+        Applying { verifies_earlier: false, ..Applying::new(Todo { actions, ..Todo::default() }) }
     }
 
     /// Carries out the actions and observes the result. If the attempt cannot be stored first, or a
@@ -75,6 +83,7 @@ impl Applying {
         let postponed = if self.remaining.is_some() {
             self.run_waves(scope, plan, applied)?
         } else {
+            plan.observation.unproven.retain(|_| self.verifies_earlier);
             restore_names(scope.cx.clients, &plan.observation);
             let Todo { actions, turns, .. } = &self.todo;
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
@@ -104,7 +113,7 @@ impl Applying {
             if !scope.cx.clients.stop.may_change() {
                 return Err(Problem::interrupted().into());
             }
-            if !scope.is_rollback {
+            if !scope.is_rollback && applied.stopped.is_empty() {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
             applied.remember_addresses(&plan.observation, &self.todo.actions);
@@ -186,15 +195,15 @@ fn store_attempt(
     let mut begun =
         attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved, outset);
     begun.local_url_answered = plan.gate(scope).answered();
-    let mut outgoing = Retainers::new();
-    if !scope.is_rollback {
-        let comparison = Comparison::new(plan, record);
-        let changes = todo.actions.iter().filter(|action| comparison.is_change(action));
-        outgoing = retain::outgoing(record, changes, observation);
-    }
+    let comparison = Comparison::new(plan, record);
+    let changes: Vec<_> =
+        todo.actions.iter().filter(|it| !scope.is_rollback && comparison.is_change(it)).collect();
+    let outgoing = retain::outgoing(record, changes.iter().copied(), observation);
     begun.images.retained.extend(outgoing.clone());
-    let stored =
-        lease::cover(scope, plan, record, &todo.actions).and_then(|()| record.replace(begun));
+    let stored = (scope.cx.clients.engine())
+        .and_then(|engine| moves::note(engine, (desired, scope.top()), &changes, &mut begun))
+        .and_then(|()| lease::cover(scope, plan, record, &todo.actions))
+        .and_then(|()| record.replace(begun));
     if let Err(problem) = stored.and_then(|()| release::archive(scope, plan, record, &todo.actions))
     {
         todo.actions.retain(Action::starts_again);

@@ -272,12 +272,11 @@ fn is_refused_its_image(plan: &Plan, action: &Action) -> bool {
 
 /// The problem of a compose service that cannot be rolled back because its old image is
 /// unavailable.
-fn missing_rollback_image(plan: &Plan) -> Option<Problem> {
+pub(super) fn missing_rollback_image(plan: &Plan) -> Option<Problem> {
     plan.actions.iter().filter(|action| plan.target.restores(&action.key())).find_map(|action| {
         let problem = plan.unavailable.get(action.image.declared.as_ref()?)?;
         let name = &action.compose_service;
-        let message =
-            format!("{name} failed and cannot go back to the version before: {}", problem.message);
+        let message = format!("{name} cannot go back to the version before: {}", problem.message);
         Some(Problem::engine(Cause::RollbackImpossible, message, problem.resolution.clone()))
     })
 }

@@ -1,33 +1,41 @@
-//! Decides which data goes back with a failed change. Changes nothing.
+//! Finds the data that may go back with a failed change, and who else could have written it. Changes
+//! nothing.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use chrono::{DateTime, Utc};
 
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::withheld::hindrance;
+use crate::decide::data::{Circle, Keys, Ran, Writer};
 use crate::decide::plan::ServiceKey;
-use crate::decide::rollback::{ChangedServices, tied_to};
 use crate::problem::Problem;
-use crate::reconcile::data::unattended::new_containers;
+use crate::reconcile::data::members::is_of_release;
 use crate::reconcile::data::users::Users;
-use crate::state::{CopyStage, Record};
+use crate::state::data::ChosenCopies;
+use crate::state::{CopyStage, DataCopy, Record};
 
-/// The restore that belongs to a rollback.
+/// The snapshot that a failed change has run on.
 #[derive(Default)]
 pub(super) struct DataBack {
-    /// The paths of the copies to restore.
-    pub copies: BTreeSet<PathBuf>,
-    /// The changed compose services that mount that data or are tied to one that does. All go back.
-    pub with: BTreeSet<ServiceKey>,
-    /// The compose services whose containers must be gone meanwhile.
-    pub removed: BTreeSet<ServiceKey>,
-    /// Those of them that did not run.
-    pub resting: BTreeSet<ServiceKey>,
+    /// Its copies.
+    pub copies: ChosenCopies,
+    /// The changed owners and clients of that data.
+    pub users: Keys,
+    /// The reason why it does not go back by itself.
+    pub other_writer: Option<Writer>,
 }
 
-/// Finds the snapshots of this change whose data a `failed` compose service mounts, or is tied to.
-/// `describe` gives the ties between the `changed` compose services and some others.
+/// A change, as far as it has been judged.
+pub(super) struct Change<'a> {
+    pub changed: &'a Keys,
+    pub failed: &'a Keys,
+}
+
+/// Finds the snapshot of this change whose data is connected to the compose services `tied` to its
+/// failure. There is none if no new version has run on it, or if it cannot be restored.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -35,37 +43,50 @@ pub(super) fn find(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
-    (changed, failed): (&BTreeSet<ServiceKey>, &BTreeSet<ServiceKey>),
-    describe: impl Fn(&BTreeSet<ServiceKey>) -> ChangedServices,
+    change: &Change<'_>,
+    tied: &Keys,
 ) -> Result<Option<DataBack>, Problem> {
-    let (mut back, observation) = (DataBack::default(), &plan.observation);
-    let mut open = Vec::new();
-    for copy in record.data.at(CopyStage::Fresh) {
-        let is_own = |key: &ServiceKey| changed.contains(key) || record.service(key).is_some();
-        let users = Users::of(scope.cx.clients.engine()?, &[&copy.place], is_own)?;
-        let tied = tied_to(&users.keys(), &describe(&users.keys()));
-        open.push((copy, users, tied));
+    let fresh: Vec<&DataCopy> = record.data.at(CopyStage::Fresh).collect();
+    let Some(taken) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
+    let members = plan.members(scope)?;
+    let ties = members.ties(&fresh.iter().map(|copy| copy.place.clone()).collect())?;
+    let circle = ties.circle(tied);
+    let ran = ran(scope, plan, record, change, (&circle, taken))?;
+    let places: Vec<&Path> = circle.places.iter().map(AsRef::as_ref).collect();
+    let users = Users::of(members.engine, &places, |key| members.keys.contains(key))?;
+    let is_possible = ran.keys().any(|key| change.changed.contains(key))
+        && users.foreign_writer.is_none()
+        && users.keys().iter().all(|key| hindrance(scope, record, key, None).is_none());
+    let copies: Option<ChosenCopies> =
+        fresh.iter().filter(|it| circle.places.contains(&it.place)).map(|it| it.choice()).collect();
+    Ok(copies.filter(|_| is_possible).map(|copies| DataBack {
+        copies,
+        users: &circle.members & change.changed,
+        other_writer: ties.other_writer(&ran),
+    }))
+}
+
+/// Finds the members of a circle that have run since its snapshot was `taken`, and in which version.
+fn ran(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    Change { changed, failed }: &Change<'_>,
+    (circle, taken): (&Circle, DateTime<Utc>),
+) -> Result<BTreeMap<ServiceKey, Ran>, Problem> {
+    let mut ran = BTreeMap::new();
+    for container in plan.members(scope)?.ran(&circle.members, taken)? {
+        let key = container.key();
+        let how = if !changed.contains(&key) {
+            Ran::Unchanged
+        } else if is_of_release(record, container) || ran.get(&key) == Some(&Ran::Old) {
+            Ran::Old
+        } else if failed.contains(&key) {
+            Ran::Failed
+        } else {
+            Ran::Good
+        };
+        ran.insert(key, how);
     }
-    // An old version must not return to one part of its data as a new one has left it.
-    while let Some(next) =
-        open.iter().position(|(.., tied)| !tied.is_disjoint(&(failed | &back.with)))
-    {
-        let (copy, users, tied) = open.remove(next);
-        let keys = users.keys();
-        let is_hindered = keys.iter().any(|key| hindrance(scope, record, key, None).is_some());
-        if is_hindered || users.foreign_writer.is_some() || !copy.is_restorable() {
-            return Ok(None);
-        }
-        back.copies.insert(copy.path.clone());
-        back.resting.extend(users.resting(record));
-        back.with.extend(&tied & changed);
-        // A one-shot that has completed does not start by itself, and must not run twice.
-        back.removed.extend(keys.into_iter().filter(|key| !observation.is_completed(key)));
-    }
-    let is_new = |key: &&ServiceKey| {
-        record.service(key).is_none_or(|past| !observation.ids_of(key).is_subset(&past.containers))
-    };
-    back.removed.extend(back.with.iter().filter(is_new).cloned().collect::<Vec<_>>());
-    let has_run = new_containers(record, observation).any(|it| back.with.contains(&it.key()));
-    Ok(has_run.then_some(back))
+    Ok(ran)
 }

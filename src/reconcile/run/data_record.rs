@@ -1,17 +1,27 @@
 //! Keeps the copies of a service's data in step with its runs: finishes what a run before has
 //! ordered, and lets snapshots go with their releases.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
 use super::applied::Applied;
+use super::data_back::{self, Change};
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use crate::decide::plan::{ServiceKey, Step};
-use crate::problem::Problem;
+use super::snapshot_need::names;
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::events::Event;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::data::places::contexts_with_copies;
 use crate::reconcile::data::unattended::{has_served, new_containers};
 use crate::reconcile::data::{delete_unused, restore};
-use crate::reconcile::report::{Outcome, STEP_LOG, ServiceReport};
-use crate::state::{CopyStage, DataCopy, DataRecord, Record, releases};
+use crate::reconcile::record::publish;
+use crate::reconcile::report::{STEP_LOG, ServiceReport};
+use crate::state::{CopyStage, DataCopy, DataRecord, Record, Release, releases};
+use crate::sys::folders;
+use crate::sys::fs::free_bytes;
 
-/// Deletes unused copies, and carries out a restore that the record orders.
+/// Deletes unused copies, and finishes a restore that has begun.
 ///
 /// # Errors
 /// Fails if the restore does. No container may be created then.
@@ -24,8 +34,6 @@ pub(super) fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resu
     if record.data.at(CopyStage::Restoring).next().is_none() {
         return Ok(());
     }
-    // The order may not have reached the disk, and a kill must find it there.
-    record.store()?;
     if !scope.cx.clients.stop.may_change() {
         return Err(Problem::interrupted());
     }
@@ -48,10 +56,28 @@ pub(super) fn review(
         return Ok(());
     };
     let Plan { target, observation, .. } = plan;
-    let stage = if record.attempts.is_empty() {
+    // The old containers are about to be replaced, and with them the evidence that they have run.
+    let others_wrote = || {
+        let changed = plan
+            .actions
+            .iter()
+            .map(Action::key)
+            .filter(|key| record.attempt(key).is_some())
+            .collect();
+        let back = data_back::find(
+            scope,
+            plan,
+            record,
+            &Change { changed: &changed, failed: &changed },
+            &changed,
+        )?;
+        Ok::<_, Problem>(back.is_some_and(|back| back.other_writer.is_some()))
+    };
+    let stage = if record.attempts.is_empty() && record.order.is_none() {
         CopyStage::Unused
     } else if new_containers(record, observation).next().is_none()
         || has_served(scope.cx.clients, &target.stacks, (record, observation), taken)?
+        || others_wrote()?
     {
         CopyStage::Kept
     } else {
@@ -62,7 +88,7 @@ pub(super) fn review(
 }
 
 /// Ends the run's claim on its snapshot in the `new` record, and forgets the stops that are over.
-pub(super) fn settle(plan: &Plan, applied: &Applied, new: &mut Record) {
+pub(super) fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Record) {
     let is_owed = |key: &ServiceKey| {
         let mut actions = applied.tried.iter().chain(&plan.actions);
         !applied.verdicts.contains_key(key)
@@ -80,51 +106,160 @@ pub(super) fn settle(plan: &Plan, applied: &Applied, new: &mut Record) {
     new.data.stopped.extend(undone);
     new.data.removed.retain(is_owed);
     new.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    new.data.held.clear();
+    new.data.last_resort.clear();
+    new.data.contexts = contexts_with_copies(scope.service, &plan.target.stacks.list, scope.cx.git);
 }
 
-/// Deletes the snapshots of the releases that are gone from a `stored` record.
+/// Lets the data go back after all if `on_failure` demands a rollback, whose old version has failed
+/// without it. Returns false if no copy is meant for that.
+pub(super) fn use_last_resort(record: &mut Record) -> bool {
+    record.data.due = std::mem::take(&mut record.data.last_resort);
+    if record.data.due.is_empty() {
+        return false;
+    }
+    record.data.held.clear();
+    // The failed version would migrate the restored data once more.
+    let entries = record
+        .quarantine
+        .values_mut()
+        .flat_map(BTreeMap::values_mut)
+        .filter_map(|all| all.last_mut());
+    entries.filter(|entry| entry.holds()).for_each(|entry| entry.forward = None);
+    true
+}
+
+/// Gives up the snapshots that the `new` record no longer keeps, with `n_kept` earlier releases.
+pub(super) fn expire(
+    scope: RunScope<'_>,
+    (old, n_kept): (&Record, usize),
+    new: &mut Record,
+    report: &mut ServiceReport,
+) {
+    // An order may need any of them.
+    if new.order.is_some()
+        || new.data.at(CopyStage::Kept).count() + new.images.for_snapshots.len() == 0
+    {
+        return;
+    }
+    let (earlier, current) = (releases::load(&scope.cx.state, scope.name()), new.release);
+    let is_kept = |copy: &DataCopy| match current == old.release {
+        _ if copy.release == current => true,
+        true => !copy.is_spare,
+        false => earlier.iter().rev().take(n_kept).any(|release| release.id == copy.release),
+    };
+    // A pull needs room on the disk of the images.
+    let is_short = report.error.as_ref().is_some_and(|error| error.cause == Cause::DiskLow);
+    let short =
+        is_short.then(|| folders::device(&scope.cx.clients.info()?.image_folder())).flatten();
+    let has_room = |copy: &DataCopy| {
+        free_bytes(&copy.path).is_ok_and(|free| free >= scope.cx.config.disk_floor_bytes)
+            && folders::device(&copy.path) != short
+    };
+    for copy in new.data.expire(is_kept, has_room, scope.now()) {
+        announce_deletion(scope, &copy, report);
+    }
+    let spare = earlier.iter().filter(|it| {
+        new.data.at(CopyStage::Kept).any(|copy| copy.is_spare && copy.release == it.id)
+    });
+    let images = spare.flat_map(Release::services).map(|(_, past)| past.image_id.clone());
+    new.images.for_snapshots = images.filter(|id| !id.is_empty()).collect();
+}
+
+/// Deletes the snapshots at some `paths`, to make room for a new one.
 ///
 /// # Errors
 /// Fails if the record cannot be stored.
-pub(super) fn expire(
+pub(super) fn give_up(
     scope: RunScope<'_>,
-    old: &LockedRecord<'_>,
-    stored: &Record,
+    record: &mut LockedRecord<'_>,
+    paths: &BTreeSet<PathBuf>,
+    report: &mut ServiceReport,
 ) -> Result<(), Problem> {
-    let is_as_before = (stored.release, &stored.data) == (old.release, &old.data);
-    if stored.data.copies.is_empty() || is_as_before && old.data.at(CopyStage::Unused).count() == 0
-    {
-        return Ok(());
+    let mut rest = record.clone();
+    for copy in rest.data.copies.iter_mut().filter(|copy| paths.contains(&copy.path)) {
+        announce_deletion(scope, copy, report);
+        copy.stage = CopyStage::Unused;
     }
-    let (state, mut record) = (&scope.cx.state, stored.clone());
-    let earlier = releases::load(state, scope.name());
-    record.data.expire(|id| id == stored.release || earlier.iter().any(|release| release.id == id));
     // A half deleted copy must not pass for a snapshot.
-    state.store(old.lock, &record)?;
+    record.replace(rest)?;
     delete_unused(&mut record.data);
-    state.store(old.lock, &record)
+    Ok(())
 }
 
-/// Says in the report of a rollback what became of the data.
+fn announce_deletion(scope: RunScope<'_>, copy: &DataCopy, report: &mut ServiceReport) {
+    let message = format!(
+        "the snapshot of {} for release {} is deleted: {}",
+        copy.of,
+        copy.release,
+        copy.path.display()
+    );
+    let event =
+        Event::Note { reason: "snapshot_deleted", service: Some(scope.name()), message: &message };
+    publish::event(scope.cx.clients, scope.cx.config, event);
+    report.notes.push(message);
+}
+
+/// Says in the report of a failed change or a rollback what became of the data.
 pub(super) fn report(
     scope: RunScope<'_>,
     record: &Record,
-    end: &Result<Outcome, Problem>,
+    applied: &Applied,
     report: &mut ServiceReport,
 ) {
     let (name, data) = (scope.name(), &record.data);
     if scope.is_inner() || data.copies.is_empty() {
         return;
     }
+    let has_failed = applied.failed().keys().any(|key| !data.held.contains(key));
+    if has_failed && !data.held.is_empty() {
+        report.notes.push(format!(
+            "held down during the change: {}; if the new version needs one of them, say so with depends_on",
+            names(&data.held)
+        ));
+    }
     let newest = data.copies.iter().filter_map(DataCopy::set_aside_at).max();
     if let Some(until) = newest.filter(|_| !data.removed.is_empty()) {
         report.set_aside =
             data.at(CopyStage::SetAside(until)).map(|copy| copy.describe(name)).collect();
         report.notes.extend(report.set_aside.clone());
-    } else if matches!(end, Ok(Outcome::RolledBack)) && !data.snapshot_of(record.release).is_empty()
+    } else if let Some(error) =
+        report.error.as_mut().filter(|_| has_failed || !applied.tried.is_empty())
+        && let Some(copy) = snapshot_before_failure(record)
     {
-        report.notes.push(format!(
-            "the data stays as it is; `renew rollback {name} --with-data` restores its snapshot"
-        ));
+        let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
+        let offer = match record.is_release() {
+            true => format!(
+                "`renew rollback {name} --to {} --with-data` restores the snapshot of {taken}",
+                copy.release
+            ),
+            false => format!(
+                "`renew restore {name} --copy {}` restores the snapshot of {taken}",
+                copy.id()
+            ),
+        };
+        let why =
+            applied.other_writer.as_ref().map(|it| format!(", because {it}")).unwrap_or_default();
+        report.notes.push(format!("the data stays as it is{why}; {offer}"));
+        error.resolution = format!("{}; {offer}", error.resolution);
     }
+}
+
+/// The snapshot of the current release, if its last failure is that of another image on the same data.
+fn snapshot_before_failure(record: &Record) -> Option<&DataCopy> {
+    let all = record.quarantine.values().flat_map(BTreeMap::values).flatten();
+    let last_failure = all.map(|entry| entry.since).max();
+    let has_other_image = |copy: &DataCopy, (key, id): &(ServiceKey, String)| {
+        let failed = record
+            .last_quarantine(key)
+            .filter(|it| Some(it.since) == last_failure && it.since > copy.taken);
+        let left = record.attempt(key).filter(|it| !it.goal.image_id.is_empty());
+        failed.map(|it| &it.target).or(left.map(|it| &it.goal)).is_some_and(|it| it.image_id != *id)
+    };
+    let mut copies = record.data.going_back(record, &Release::of(record)).into_iter();
+    copies.find(|copy| {
+        let is_of_change = copy.stage == CopyStage::Fresh
+            || copy.writers.iter().any(|it| has_other_image(copy, it));
+        record.order.is_none() && (is_of_change || record.hold.is_some())
+    })
 }

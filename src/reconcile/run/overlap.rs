@@ -25,6 +25,7 @@ pub(super) fn choose(
         desired: plan.target.effective(),
         observation: &plan.observation,
         turns,
+        stopping: &plan.snapshot.stopping,
     };
     let orders = check.orders(actions)?;
     // A rollback may keep the old containers, whatever the order says.

@@ -1,17 +1,21 @@
 //! The plan of a run: the planner's actions for a target and an observation, as far as the quorum
 //! gate allows them. Changes nothing.
 
-use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use super::scope::RunScope;
 use super::target::Target;
+use crate::config::Mode;
+use crate::decide::data::{DataTies, Keys};
 use crate::decide::plan::{
     Action, BACK, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
 };
-use crate::docker::engine::State;
+use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
-use crate::reconcile::data::survey::Survey;
+use crate::reconcile::data::members::Members;
+use crate::reconcile::data::survey::{Listed, Survey};
 use crate::reconcile::data::unattended::new_containers;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
@@ -42,27 +46,40 @@ pub(super) struct Plan {
 pub(super) struct SnapshotProspect {
     /// True if a change of an image needs one. A change that has begun keeps the one that it has.
     pub is_wanted: bool,
+    /// True if the service has no release yet. Its start does not wait for a snapshot.
+    pub is_first_start: bool,
     /// The compose services to which an earlier run has begun to give another image.
     pub begun: BTreeSet<ServiceKey>,
-    /// Its extent, or its obstacle.
-    pub survey: OnceCell<Result<Survey, Problem>>,
+    /// The listed data and the ties to it, or the obstacle to finding them.
+    pub data: OnceCell<Result<(Listed, DataTies), Problem>>,
+    /// The extent or the obstacle of a snapshot, by the folders that it is of.
+    pub surveys: RefCell<BTreeMap<BTreeSet<PathBuf>, Result<Survey, Problem>>>,
+    /// The compose services that stop for it, once that is certain.
+    pub stopping: Keys,
 }
 
 impl SnapshotProspect {
     fn new(scope: RunScope<'_>, record: &Record, observation: &Observation) -> Self {
         let is_open = |key| record.attempt(&key).is_some_and(|attempt| !attempt.ended);
+        let has_begun = new_containers(record, observation).any(|it| is_open(it.key()));
         let is_wanted = !scope.service.snapshot.data.is_empty()
             && !scope.is_inner()
-            && record.is_release()
-            && (record.data.snapshot_of(record.release).is_empty()
-                || !new_containers(record, observation).any(|it| is_open(it.key())));
+            && !(has_begun && record.data.has_snapshot(record.release));
         // The record of an observation has the goal of an attempt as soon as its container exists.
         let mut begun = observation.unproven.clone();
         begun.retain(|key| {
             let [before, now] = [record, &observation.record].map(|it| it.service(key));
             before.map(|it| &it.image_id) != now.map(|it| &it.image_id)
         });
-        SnapshotProspect { is_wanted, begun, survey: OnceCell::new() }
+        let (data, surveys, stopping) = Default::default();
+        SnapshotProspect {
+            is_wanted,
+            is_first_start: !record.is_release(),
+            begun,
+            data,
+            surveys,
+            stopping,
+        }
     }
 }
 
@@ -86,6 +103,42 @@ impl Plan {
         };
         plan.actions = plan.decide(scope)?;
         Ok(plan)
+    }
+
+    /// Plans from the start, because the record has changed. The gate and the pulls keep their answers.
+    pub fn begin_anew(&mut self, scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem> {
+        let mut target = Target::resolve(scope, record)?;
+        self.observation = target.observe(scope, record)?;
+        self.snapshot = SnapshotProspect::new(scope, record, &self.observation);
+        self.target = target;
+        self.actions = self.decide(scope)?;
+        Ok(())
+    }
+
+    /// The compose services that the run may stop, with what is known of them.
+    pub fn members<'a>(&'a self, scope: RunScope<'a>) -> Result<Members<'a>, Problem> {
+        let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
+        let own = self
+            .actions
+            .iter()
+            .filter(|it| it.step == Step::Remove || desired.service(&it.key()).is_some());
+        let (engine, keys) = (scope.cx.clients.engine()?, own.map(Action::key).collect());
+        Ok(Members { engine, keys, stacks, desired, observation: &self.observation })
+    }
+
+    /// The running containers of some compose services that renew may stop, clients before owners.
+    pub fn to_stop(&self, scope: RunScope<'_>, ties: &DataTies, keys: &Keys) -> Vec<Container> {
+        let mut found = Vec::new();
+        for key in ties.in_order(&ties.with_sidecars(keys)).iter().rev().flatten() {
+            if scope.service.for_compose_service(&key.service).mode == Mode::Apply {
+                let own = self.observation.containers_of(key);
+                found.extend(
+                    own.filter(|it| matches!(it.state, State::Running | State::Restarting))
+                        .cloned(),
+                );
+            }
+        }
+        found
     }
 
     /// The quorum gate, which remembers its answer.

@@ -9,8 +9,8 @@ use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
 use super::{
-    backoff, handover, orders, overlap, pause, probation, skipped_updates, snapshot_need, summary,
-    todo, way_back,
+    backoff, handover, ordered, orders, overlap, pause, probation, restore, skipped_updates,
+    snapshot_need, summary, todo, way_back,
 };
 use crate::config::Service;
 use crate::config::risks::MOUNT_LESS;
@@ -70,7 +70,10 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     if let Some(report) = pause::paused(cx, service)? {
         return Ok((report, Vec::new()));
     }
-    let (mut target, record) = resolve_only(scope)?;
+    let mut record = scope.load_record()?;
+    ordered::rehearse(scope, &mut record)?;
+    probation::review(scope, &mut record)?;
+    let mut target = Target::resolve(scope, &mut record)?;
     let mut report = summary::begin(scope, &target, &record);
     let observation = target.observe(scope, &record)?;
     let mut plan = Plan::new(scope, target, observation, &record)?;
@@ -91,11 +94,13 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         plan.actions = plan.decide(scope)?;
     }
     skipped_updates::go_ahead(scope, &mut plan, &record, &[])?;
+    report.add_error(snapshot_need::await_job(scope, &mut plan, &record, &[])?);
     checks::fall_back_where_down(scope, &mut plan, &record, &[], &mut report)?;
     plan.actions.retain(|action| for_partner || cx.shared_projects.is_first_to_remove(action));
 
     let impossible = handover::predict(scope, &plan, predict_run)?;
     let checks = Checks::new(scope, &plan, &record, &[], impossible, &mut report);
+    restore::foresee(scope, &plan, &record, &checks, &mut report)?;
     let unmoved = checks.expected_unmoved(scope, &plan.target)?;
     let blocked = todo::find_blocked(&plan, &checks.obstacles(&plan, &unmoved), &[]);
     todo::mark_blocked(&mut plan.actions, &blocked);
@@ -112,7 +117,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
-    add_course(scope, &plan, &record, &checks, &mut report)?;
+    add_course(scope, &mut plan, &record, &checks, &mut report)?;
     add_notes(scope, &plan, &checks, &mut report);
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
@@ -127,14 +132,14 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
 /// name one of several services.
 fn add_course(
     scope: RunScope<'_>,
-    plan: &Plan,
+    plan: &mut Plan,
     record: &Record,
     checks: &Checks,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let first = report.notes.len();
+    report.notes.extend(snapshot_need::foresee(scope, plan));
     overlap::choose(scope, plan, (&plan.actions, &checks.turns), report)?;
-    report.notes.extend(snapshot_need::notes(scope, plan));
     report.notes.extend(way_back::notes(scope, plan, record, &plan.actions));
     if scope.cx.config.services.len() > 1 {
         report.notes[first..]

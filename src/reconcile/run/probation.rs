@@ -7,7 +7,8 @@ use chrono::{DateTime, TimeDelta};
 
 use super::scope::RunScope;
 use super::ties::{self, AllDependencies, Versions};
-use super::withheld::{KEPT, Withheld, hindrance};
+use super::withheld::{Withheld, hindrance};
+use crate::decide::failure::KEPT;
 use crate::decide::plan::ServiceKey;
 use crate::decide::rollback::kept;
 use crate::decide::verdict::excuse::{ChangeTimes, Relation};
@@ -16,7 +17,9 @@ use crate::docker::engine::{Container, Inspected, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::data::moves;
 use crate::reconcile::model::Model;
+use crate::reconcile::model::hosts::names;
 use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
 use crate::reconcile::observe::crash_loop::crashes;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
@@ -180,7 +183,7 @@ impl Review<'_> {
         let mut setting = Setting::new(key, &self.dependencies(), changed.iter(), self.times);
         // The container may have waited for one that changed with it, and give up only now.
         for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
-            let is_named = definition.is_some_and(|own| ties::names(own, &other.service));
+            let is_named = definition.is_some_and(|own| names(own, &other.service));
             if is_named || setting.relation(&other) == Relation::Dependency {
                 setting.unproven.insert(other);
             }
@@ -194,7 +197,7 @@ impl Review<'_> {
                 let own_name = known.definition["service"]["container_name"].as_str();
                 let mut hosts = own_name.into_iter().chain([other.service.as_str()]);
                 let is_needed = setting.relation(&other) == Relation::Dependency
-                    || definition.is_some_and(|own| hosts.any(|host| ties::names(own, host)));
+                    || definition.is_some_and(|own| hosts.any(|host| names(own, host)));
                 let is_gone = !existing.iter().any(|container| container.belongs_to(&other));
                 if is_needed && is_gone && !known.completed && known.replicas > 0 {
                     neighbours.add_missing(&other.service, self.scope.now());
@@ -254,6 +257,7 @@ impl Review<'_> {
         let all = ties::describe(self.scope, &versions, &self.dependencies(), &failed);
         let (kept, mut record) = (kept(&failed, &all), self.record.clone());
         withheld.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
+        let now = self.scope.now();
         for Versions { key, new, .. } in versions {
             let fault = faults.get_key_value(&key).or(faults.first_key_value());
             let goes = !kept.contains(&key) && self.hindrance(&key).is_none();
@@ -262,11 +266,12 @@ impl Review<'_> {
                 absent: self.record.service(&key).is_none(),
                 with: (*culprit != key).then(|| culprit.clone()),
                 forward: Some(Forward::Possible),
-                ..Quarantine::new(new, &self.record.commit, self.scope.now(), cause, message)
+                ..Quarantine::new(new, &self.record.commit, now, cause, message)
             };
             record.set_back(&key, earlier.service(&key), entry);
         }
         record.return_to(earlier);
+        moves::follow(&mut record, |_| true);
         Ok(record)
     }
 }

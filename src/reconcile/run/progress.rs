@@ -1,5 +1,7 @@
 //! The state of a run between its steps. It borrows nothing, so a run can wait without a thread.
 
+use std::collections::VecDeque;
+
 use super::applied::Applied;
 use super::build::Building;
 use super::change::{self, Applying};
@@ -9,14 +11,15 @@ use super::handover::{self, TakerWait};
 use super::meanwhile::Meanwhile;
 use super::plan::Plan;
 use super::pull::Pulling;
+use super::restore::{self, Course};
 use super::rollback::{self, Reversal};
 use super::running_hooks::HookWait;
 use super::scope::{LockedRecord, RunScope};
 use super::snapshot::Snapshotting;
-use super::todo::Todo;
+use super::todo::{self, Todo};
 use super::verifying::Verifying;
 use super::withheld::Withheld;
-use super::{evidence, files, forward, preview, soak};
+use super::{data_record, evidence, files, forward, ordered, preview, revival, soak};
 use crate::decide::plan::Action;
 use crate::problem::Problem;
 use crate::reconcile::preflight::Blocked;
@@ -49,14 +52,14 @@ pub(super) enum Stage {
     Check(Locks),
     /// Waits for the copy of the data.
     Snapshot(Box<Snapshotting>),
-    /// Waits for the containers of a wave.
-    Apply(Applying),
+    /// Waits for the containers of a wave, in the first of the remaining phases.
+    Apply(VecDeque<Applying>),
     /// Waits for the end of the soak.
     Verify(Verifying),
     /// Waits for the run that rolls a failure back, or goes forward again.
     RollBack(Reversal, Box<Option<Progress>>),
-    /// The verdicts are in.
-    Record,
+    /// The verdicts are in. Waits for the containers that a snapshot has kept down.
+    Record(VecDeque<Applying>),
     /// The run has this result.
     CleanUp(Result<Outcome, Problem>),
     /// The report is complete, or this problem replaces it.
@@ -107,6 +110,9 @@ impl Progress {
 
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
+        if self.applied.vacated.is_some() || !record.data.held.is_empty() {
+            revival::after_error(scope, &self.plan, record);
+        }
         self.stage = match self.stage {
             Stage::AwaitHooks(_)
             | Stage::Build(..)
@@ -118,7 +124,7 @@ impl Progress {
                 self.report.error = failed.err();
                 Stage::CleanUp(Ok(Outcome::Failed))
             }
-            Stage::Check(_) | Stage::Snapshot(_) | Stage::RollBack(..) | Stage::Record => {
+            Stage::Check(_) | Stage::Snapshot(_) | Stage::RollBack(..) | Stage::Record(_) => {
                 Stage::CleanUp(Err(problem))
             }
         };
@@ -154,6 +160,24 @@ impl Stage {
         Ok(Stage::Build(Box::new(building), Meanwhile::default(), Box::default()))
     }
 
+    /// Restores data that is due, and plans again then. Otherwise asks `pre_script` about the change.
+    ///
+    /// # Errors
+    /// As [`restore::admit`].
+    pub fn go_back_or_ahead(
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        (checks, applied): (&Checks, &mut Applied),
+        report: &mut ServiceReport,
+    ) -> Result<Stage, Problem> {
+        if restore::admit(scope, plan, record, (checks, applied), report)? == Course::Replanned {
+            return Ok(Stage::Pull(Box::default()));
+        }
+        todo::ask_pre_script(scope, plan, checks, applied)?;
+        Ok(Stage::Snapshot(Box::default()))
+    }
+
     /// Applies `todo`, or rolls it back if earlier attempts at it were cut off too often.
     ///
     /// # Errors
@@ -169,7 +193,7 @@ impl Stage {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
         }
         applied.outage_watch = change::prepare(scope, plan, &todo, applied)?;
-        Ok(Stage::Apply(Applying::new(todo)))
+        Ok(Stage::Apply(revival::phases(todo, record, applied)))
     }
 
     /// Judges a change by its verdicts.
@@ -178,24 +202,31 @@ impl Stage {
     /// Fails if an outage of the engine makes the verdicts worthless.
     pub fn record_or_roll_back(
         scope: RunScope<'_>,
-        plan: &Plan,
+        plan: &mut Plan,
         record: &mut LockedRecord<'_>,
         checks: &Checks,
         applied: &mut Applied,
     ) -> Result<Stage, Problem> {
         soak::rule_out_outage(scope, record, applied, Ok(()))?;
         evidence::collect_from_failed(scope, &plan.observation, applied);
-        let Consequences { failure, withheld, open } =
+        let Consequences { failure, withheld, open, other_writer } =
             failure::find(scope, plan, record, applied, &checks.turns)?;
         applied.withheld.extend(withheld);
-        applied.open = open;
+        (applied.open, applied.other_writer) = (open, other_writer);
         if let Some(failure) = failure {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
+        }
+        if let Some(problem) = failure::of_old_version(plan, applied)
+            && (ordered::undo(plan, record, &problem) || data_record::use_last_resort(record))
+        {
+            log::warn!("{}: the old version has failed: {}", scope.name(), problem.message);
+            record.store()?;
+            return Ok(Stage::RollBack(Reversal::Again, Box::default()));
         }
         let returning = forward::find(scope, plan, record, applied)?;
         if returning.is_empty() {
             applied.postpone_unreached();
-            return Ok(Stage::Record);
+            return Ok(Stage::Record(revival::owed(scope, plan, record, applied)?));
         }
         forward::release(scope, record, &returning);
         Ok(Stage::RollBack(Reversal::Forward(returning), Box::default()))

@@ -5,7 +5,7 @@ use super::change::Applying;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{backoff, checks, lease, orders, skipped_updates, snapshot_need};
+use super::{backoff, checks, lease, orders, revival, skipped_updates, snapshot_need};
 use crate::decide::plan::{Action, Fetch};
 use crate::docker::engine::Image;
 use crate::docker::reference::Reference;
@@ -76,6 +76,7 @@ impl Pulling {
             let problem = Problem::engine(Cause::NotReached, message, "the next run builds it");
             plan.unavailable.entry(image).or_insert(problem);
         }
+        report.add_error(snapshot_need::await_job(scope, plan, record, &applied.tried)?);
         checks::fall_back_where_down(scope, plan, record, &applied.tried, report)?;
         if let Some(refusal) = &applied.lease_refusal {
             lease::only_heal(scope, plan, record, &applied.tried, refusal)?;
@@ -153,11 +154,16 @@ fn early_starts(
     record: &Record,
     unmoved: &Unmoved,
 ) -> Result<Vec<Action>, Problem> {
+    if record.awaits_way_back() {
+        return Ok(Vec::new());
+    }
     let depends_on = plan.target.stacks.depends_on();
     let mut early = before_pull(&plan.actions, &depends_on, unmoved, plan.target.effective());
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
-    let after_snapshot = snapshot_need::due(plan, &early);
-    early.retain(|action| !after_snapshot.contains(&action.key()));
+    let after_snapshot = snapshot_need::due(scope, plan, &early);
+    early.retain(|action| {
+        !after_snapshot.contains(&action.key()) && !revival::is_held(record, action)
+    });
     if scope.service.lease.is_some() {
         early.retain(|action| !lease::concerns_fleet(plan, record, action));
     }

@@ -8,9 +8,10 @@ use super::applied::Applied;
 use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use super::{backoff, data_record, shared_files};
+use super::{backoff, data_record, ordered, shared_files};
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
+use crate::reconcile::data::delete_unused;
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::images::tags;
 use crate::reconcile::preflight::accepted::still_accepted;
@@ -30,11 +31,18 @@ pub(super) fn store(
 ) {
     let Plan { target, observation, actions, .. } = plan;
     let unmoved = &applied.unmoved;
+    // An old container that a snapshot has stopped starts again although its change is blocked.
+    let mut verdicts = applied.verdicts.clone();
+    for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
+        if applied.action(&key).is_some_and(Action::starts_again) {
+            verdicts.remove(&key);
+        }
+    }
     let deployment = Deployment {
         stacks: target.effective_stacks(),
         desired: target.effective(),
         actions,
-        verdicts: &applied.verdicts,
+        verdicts: &verdicts,
         open: &applied.open,
         withheld: &applied.withheld,
         observation,
@@ -58,9 +66,13 @@ pub(super) fn store(
     number_release(scope, plan, old, applied, &mut new);
     // A release on probation may still fail. Then the one before it is the last good one.
     let n_kept = n_archived(scope) + usize::from(active_probation(scope, old).is_some());
+    if !scope.is_beside_build {
+        ordered::settle(applied, &mut new);
+        data_record::settle(scope, plan, applied, &mut new);
+        data_record::expire(scope, (old, n_kept), &mut new, report);
+    }
     supersede(scope.cx, scope.service, (old, n_kept), &mut new, observation);
     if !scope.is_beside_build {
-        data_record::settle(plan, applied, &mut new);
         tags::tidy(scope.cx, &Sources::of(&target.stacks, scope.service), &mut new, observation);
     }
 
@@ -68,7 +80,10 @@ pub(super) fn store(
     if stored.is_ok() && new.release != old.release {
         stored = releases::trim(&scope.cx.state, old.lock, n_kept);
     }
-    let stored = stored.and_then(|()| data_record::expire(scope, old, &new));
+    // Only now, or a half deleted copy could pass for a snapshot.
+    if stored.is_ok() && delete_unused(&mut new.data) {
+        stored = scope.cx.state.store(old.lock, &new);
+    }
     shared_files::tell_others(scope, &new);
     report.add_error(stored.err());
 }
@@ -105,7 +120,7 @@ fn active_probation<'a>(scope: RunScope<'_>, record: &'a Record) -> Option<&'a P
 fn number_release(
     scope: RunScope<'_>,
     plan: &Plan,
-    old: &Record,
+    old: &LockedRecord<'_>,
     applied: &Applied,
     new: &mut Record,
 ) {
@@ -124,8 +139,13 @@ fn number_release(
     });
     // A first deployment is a release once nothing of it has failed or is open.
     new.provisional = is_first && deployed.is_empty() && !new.attempts.is_empty();
-    if new.provisional || deployed.is_empty() && !is_first && !removed_any {
+    let has_changed = !deployed.is_empty() || is_first || removed_any;
+    if new.provisional || !has_changed && !has_adopted_other_version(old, new) {
         return;
+    }
+    if !has_changed && let Err(problem) = releases::add(&scope.cx.state, old.lock, old, usize::MAX)
+    {
+        log::warn!("{}: {problem}", scope.name());
     }
     new.newest_release = new.newest_release.max(new.release) + 1;
     new.release = new.newest_release;
@@ -141,6 +161,21 @@ fn number_release(
         });
     }
     new.quarantine.retain(|_, services| !services.is_empty());
+}
+
+/// Returns true if containers of another version have become the release without a change of this
+/// run, as after `docker compose up` by hand. A number never changes its content.
+fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
+    new.services().any(|(key, now)| {
+        old.service(&key).is_some_and(|past| {
+            let is_redefined = past.definition_sha256 != now.definition_sha256
+                && past.compose_version == now.compose_version;
+            let both_exist = !past.image_id.is_empty() && !now.image_id.is_empty();
+            both_exist
+                && past.containers != now.containers
+                && (past.image_id != now.image_id || is_redefined)
+        })
+    })
 }
 
 /// The probation of those `deployed` compose services for which containers were created.

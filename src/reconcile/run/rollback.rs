@@ -4,21 +4,23 @@
 use super::applied::Applied;
 use super::checks;
 use super::comparison::Comparison;
-use super::data_back::DataBack;
 use super::failure::Failure;
 use super::forward::{self, Returning};
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
+use super::snapshot_need::names;
 use super::target::Target;
+use super::ties::demands_rollback;
 use super::withheld::not_rolled_back;
 use crate::decide::backoff::CHANGE;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::data::moves;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::verify::Verdict;
 use crate::secrets::hide;
-use crate::state::{Forward, Quarantine, Record, ServiceRecord};
+use crate::state::{CopyStage, Forward, Quarantine, Record, ServiceRecord};
 
 /// Number of times that a change is retried as soon as the preflight no longer sees its obstacle.
 /// The limit is for obstacles that appear only once the old container is gone.
@@ -32,7 +34,7 @@ pub(super) fn quarantine(
     applied: &Applied,
     failure: &Failure,
 ) -> Record {
-    let Failure { culprits, companions, data } = failure;
+    let Failure { culprits, companions, .. } = failure;
     let (mut record, now) = (Record::clone(current), scope.now());
     for key in culprits.keys().chain(companions) {
         let Some((culprit, problem)) = culprit_for(&plan.target, failure, key) else { continue };
@@ -78,13 +80,12 @@ pub(super) fn quarantine(
     }
     record.attempts.retain(|_, services| !services.is_empty());
     record.went_back = true;
-    let DataBack { copies, removed, resting, .. } = data;
-    record.data.restore(copies, removed, resting);
+    order_data(scope, failure, &mut record);
 
     let name = scope.name();
     let mut summary = format!("{} failed", names(culprits.keys()));
     if !companions.is_empty() {
-        summary = format!("{summary} (deployed together with {})", names(companions.iter()));
+        summary = format!("{summary} (deployed together with {})", names(companions));
     }
     log::warn!("{name}: {summary}; rolling back");
     if let Err(problem) = scope.cx.state.store(current.lock, &record) {
@@ -94,12 +95,30 @@ pub(super) fn quarantine(
     record
 }
 
+/// Notes in a record what becomes of the data in a rollback.
+fn order_data(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
+    let Failure { culprits, companions, with_data, data } = failure;
+    let goes_back = |key: &ServiceKey| culprits.contains_key(key) || companions.contains(key);
+    record.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    moves::follow(record, goes_back);
+    let is_done = |key: &ServiceKey| record.service(key).is_some_and(|past| past.completed);
+    if !with_data.is_empty() {
+        record.data.due.clone_from(&data.copies);
+    } else if culprits.keys().all(|key| demands_rollback(scope, key))
+        && data.users.iter().all(|key| goes_back(key) || is_done(key))
+    {
+        record.data.last_resort.clone_from(&data.copies);
+    }
+}
+
 /// The reason why a run calls another.
 pub(super) enum Reversal {
     /// A change has failed.
     Back(Failure),
     /// The old versions of these compose services have failed in a rollback.
     Forward(Returning),
+    /// An old version has failed. Its data goes back after all, or the order for it is undone.
+    Again,
 }
 
 impl Reversal {
@@ -112,6 +131,7 @@ impl Reversal {
         report: &mut ServiceReport,
     ) -> Outcome {
         report.notes.append(&mut inner.notes);
+        report.warnings.append(&mut inner.warnings);
         report.evidence.append(&mut inner.evidence);
         report.undecided.append(&mut inner.undecided);
         match self {
@@ -123,6 +143,7 @@ impl Reversal {
                 conclude(failure, inner, record, report)
             }
             Reversal::Forward(returning) => forward::conclude(returning, inner, applied, report),
+            Reversal::Again => forward::conclude(&Returning::new(), inner, applied, report),
         }
     }
 }
@@ -158,7 +179,7 @@ fn conclude(
     restored
         .retain(|key| rollback.tried.iter().any(|action| action.compose_service == key.service));
     if !restored.is_empty() {
-        report.notes.push(format!("went back: {}", names(restored.into_iter())));
+        report.notes.push(format!("went back: {}", names(restored)));
     }
     if let Some(error) = report.error.as_mut().filter(|error| error.cause != Cause::MountMissing) {
         // The failed container is gone, so `docker logs` would show the wrong one.
@@ -208,8 +229,4 @@ fn earlier_tries(record: &Record, key: &ServiceKey, target: &ServiceRecord) -> u
         }
     }
     0
-}
-
-fn names<'a>(keys: impl Iterator<Item = &'a ServiceKey>) -> String {
-    keys.map(|key| key.service.as_str()).collect::<Vec<_>>().join(", ")
 }

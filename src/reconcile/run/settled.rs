@@ -60,6 +60,7 @@ fn has_work(
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
         || !observation.unproven.is_empty()
+        || observation.record.awaits_way_back()
         || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
         || !observation.record.images.private.is_empty()
         || observation.observed.images.values().any(|image| image.is_untagged)

@@ -1,8 +1,5 @@
-//! The snapshot step of a run: before an image changes, stops the containers that mount the listed
-//! data and copies it. They start again with the change.
-
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
+//! The snapshot step of a run: before an image changes, stops the owners of the listed data and their
+//! clients, and copies it.
 
 use chrono::{DateTime, Utc};
 
@@ -10,17 +7,16 @@ use super::applied::Applied;
 use super::checks::Checks;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use super::snapshot_need::{due, restarts, survey};
-use super::{ties, todo};
-use crate::decide::plan::{Action, ServiceKey};
-use crate::docker::compose::Launch;
+use super::snapshot_need::{SnapshotPlan, due, restarts, running_job, without_snapshot};
+use super::{data_record, evidence, revival, ties, todo};
+use crate::decide::data::Keys;
+use crate::decide::plan::Action;
 use crate::docker::engine::{Container, State};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::vacate;
 use crate::reconcile::data::copy::{self, Copying};
-use crate::reconcile::data::delete_unused;
-use crate::reconcile::data::unattended::new_containers;
+use crate::reconcile::data::members::is_of_release;
+use crate::reconcile::data::{delete_unused, impossible};
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::{Halt, Resumable};
@@ -30,38 +26,39 @@ use crate::state::{CopyStage, DataCopy, Record};
 #[derive(Default)]
 pub(super) struct Snapshotting {
     /// The compose services whose change needs the snapshot.
-    changes: BTreeSet<ServiceKey>,
+    changes: Keys,
     /// The copies, with the time at which all writers had stopped.
-    copying: Option<(Copying, DateTime<Utc>)>,
+    copying: Option<(SnapshotPlan, Copying, DateTime<Utc>)>,
 }
 
 impl Snapshotting {
-    /// Takes the snapshot if one is due. If that fails, starts the containers again and blocks the
-    /// changes that needed it.
+    /// Takes the snapshot if one is due. If that fails, the containers start again, and the changes that
+    /// needed it are blocked.
     ///
     /// # Errors
     /// Fails if renew is asked to stop, or git cannot compare the files.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
-        plan: &Plan,
+        plan: &mut Plan,
         record: &mut LockedRecord<'_>,
         (checks, applied): (&mut Checks, &mut Applied),
         report: &mut ServiceReport,
     ) -> Resumable<()> {
-        let problem = match self.take(scope, plan, record, checks, applied) {
-            Err(Halt::Failed(problem)) => problem,
+        let problem = match self.take(scope, plan, record, (checks, applied), report) {
+            Err(Halt::Failed(problem)) if !self.changes.is_empty() => problem,
             result => return result,
         };
-        if self.changes.is_empty() {
-            return Err(problem.into());
-        }
         self.copying = None;
-        start_again(scope, plan, &std::mem::take(&mut applied.stopped));
-        record.data.advance(CopyStage::Fresh, CopyStage::Unused);
+        record.data.held.clear();
         if problem.trouble == Trouble::Interrupted {
+            revival::start(scope, plan, applied.stopped.iter().rev());
             delete_unused(&mut record.data);
             return Err(problem.into());
+        }
+        if plan.snapshot.is_first_start {
+            report.warn(without_snapshot(problem));
+            return Ok(());
         }
         checks.impossible.extend(self.changes.iter().map(|key| (key.clone(), problem.clone())));
         checks.may_move = false;
@@ -75,103 +72,114 @@ impl Snapshotting {
     fn take(
         &mut self,
         scope: RunScope<'_>,
-        plan: &Plan,
+        plan: &mut Plan,
         record: &mut LockedRecord<'_>,
-        checks: &Checks,
-        applied: &mut Applied,
+        (checks, applied): (&Checks, &mut Applied),
+        report: &mut ServiceReport,
     ) -> Resumable<()> {
         if self.copying.is_none() && plan.snapshot.is_wanted {
             let actions = todo::expected(scope, plan, checks, applied)?;
-            self.changes = due(plan, &actions);
-            if !self.changes.is_empty() {
-                self.copying = begin(scope, plan, record, actions, applied)?;
+            self.changes = due(scope, plan, &actions);
+            if self.changes.is_empty() {
+                return Ok(());
             }
+            // A script or a wait for a lock may have taken long.
+            plan.observe_again(scope, record)?;
+            let Some(snapshot) = SnapshotPlan::of(scope, plan, &actions)? else { return Ok(()) };
+            if let Some(job) = running_job(scope, plan, &actions) {
+                let why = format!("the job {} has just begun", job.name);
+                return Err(impossible(why, "the next run waits for it").into());
+            }
+            applied.objection.clone().map_or(Ok(()), Err)?;
+            let copying = prepare(scope, plan, &snapshot, record, report)?;
+            stop(scope, plan, (&snapshot, actions), record, applied, report)?;
+            self.copying = Some((snapshot, copying, scope.now()));
         }
-        let Some((copying, since)) = &mut self.copying else { return Ok(()) };
-        for (path, inode) in copying.advance(scope.cx.clients, *since)? {
-            for copy in record.data.copies.iter_mut().filter(|copy| copy.path == path) {
+        let Some((snapshot, copying, since)) = &mut self.copying else { return Ok(()) };
+        let inodes = copying.advance(scope.cx.clients, *since)?;
+        plan.observe_again(scope, record)?;
+        let mut taken = record.clone();
+        for (path, inode) in inodes {
+            for copy in taken.data.copies.iter_mut().filter(|copy| copy.path == path) {
                 (copy.inode, copy.taken, copy.stage) = (Some(inode), *since, CopyStage::Fresh);
             }
         }
-        Ok(record.store()?)
+        record.replace(taken)?;
+        snapshot.enter(plan);
+        Ok(())
     }
 }
 
-/// Stores what is about to happen, and stops the writers. Returns `None` if there is no data yet.
-fn begin(
+/// Stores what is about to happen, and makes room for the copies.
+fn prepare(
     scope: RunScope<'_>,
     plan: &Plan,
+    snapshot: &SnapshotPlan,
     record: &mut LockedRecord<'_>,
-    mut actions: Vec<Action>,
-    applied: &mut Applied,
-) -> Result<Option<(Copying, DateTime<Utc>)>, Problem> {
-    let (clients, survey) = (scope.cx.clients, survey(scope, plan)?);
-    if survey.parts.is_empty() {
-        return Ok(None);
-    }
-    applied.objection.clone().map_or(Ok(()), Err)?;
-    if !clients.stop.may_change() {
+    report: &mut ServiceReport,
+) -> Result<Copying, Problem> {
+    if !scope.cx.clients.stop.may_change() {
         return Err(Problem::interrupted());
     }
-    let after_failure = new_containers(record, &plan.observation).next().is_some();
-    let copies = survey.parts.iter().map(|part| copy::plan(part, record.release, scope.now()));
-    let copies: Vec<DataCopy> = copies.map(|copy| DataCopy { after_failure, ..copy }).collect();
-    let mut begun = record.clone();
+    data_record::give_up(scope, record, &snapshot.survey.in_the_way, report)?;
+    let (copies, mut begun) = (entries(scope, plan, snapshot, record)?, record.clone());
     begun.data.advance(CopyStage::Fresh, CopyStage::Kept);
     begun.data.copies.extend(copies.clone());
-    begun.data.stopped.extend(survey.running.iter().map(Container::key));
+    begun
+        .data
+        .stopped
+        .extend(snapshot.stopping.iter().map(Container::key).chain(snapshot.held.clone()));
+    begun.data.held.clone_from(&snapshot.held);
     record.replace(begun)?;
-    let copying = Copying::prepare(copies, &scope.cx.state.running(scope.name()))?;
+    Copying::prepare(copies, &scope.cx.state.running(scope.name()))
+}
 
-    // The change is judged by how things were before anything stopped.
+/// The record's entries for the copies, each with the images that wrote its data.
+fn entries(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    snapshot: &SnapshotPlan,
+    record: &Record,
+) -> Result<Vec<DataCopy>, Problem> {
+    let (SnapshotPlan { survey, ties, circle, .. }, members, now) =
+        (snapshot, plan.members(scope)?, scope.now());
+    let mut users =
+        plan.observation.containers.iter().filter(|it| circle.members.contains(&it.key()));
+    // Then the release has not shown that it runs on this data.
+    let after_failure = users.any(|it| {
+        let is_unproven = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
+        it.state == State::Restarting || is_unproven && it.state != State::Created
+    });
+    let entry = |part| {
+        let copy = copy::plan(part, record.release, now);
+        let users = ties.circle(&ties.owners(&[copy.place.clone()].into())).members;
+        DataCopy { after_failure, writers: members.writers(&users, record), ..copy }
+    };
+    Ok(survey.parts.iter().map(entry).collect())
+}
+
+/// Stops the clients and owners. The change is judged by how things were before that.
+fn stop(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    (snapshot, mut actions): (&SnapshotPlan, Vec<Action>),
+    record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let (clients, SnapshotPlan { ties, stopping, .. }) = (scope.cx.clients, snapshot);
     plan.gate(scope).listen_before()?;
-    restarts(&mut actions, &survey.running);
+    evidence::collect_from_leaving(scope, plan, &actions, applied);
+    applied.remember_addresses(&plan.observation, &actions);
+    restarts(&mut actions, stopping);
     let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
     applied.outset = Outset::observe(clients, &plan.observation, &actions, dependencies)?;
-    applied.stopped = dependents_first(plan, survey.running.clone());
-    log::info!(target: STEP_LOG, "{}: take a snapshot ({survey})", scope.name());
-    vacate::stop(clients, record, &applied.stopped)?;
-    Ok(Some((copying, scope.now())))
-}
-
-/// Starts the containers of the release that a snapshot has stopped, in this run or in a killed one,
-/// and that the change has not reached. Without the snapshot they would run.
-///
-/// # Errors
-/// Fails if the engine does not answer.
-pub(super) fn start_unreached(
-    scope: RunScope<'_>,
-    plan: &mut Plan,
-    record: &Record,
-    applied: &Applied,
-) -> Result<(), Problem> {
-    let mut down = Vec::new();
-    for key in record.data.stopped.iter().filter(|key| !applied.verdicts.contains_key(key)) {
-        let Some(past) = record.service(key).filter(|past| !past.completed) else { continue };
-        let own =
-            plan.observation.containers_of(key).filter(|it| past.containers.contains(&it.id.0));
-        down.extend(own.filter(|it| it.state == State::Exited).cloned());
-    }
-    if down.is_empty() {
-        return Ok(());
-    }
-    start_again(scope, plan, &dependents_first(plan, down));
-    plan.observe_again(scope, record)
-}
-
-fn dependents_first(plan: &Plan, mut containers: Vec<Container>) -> Vec<Container> {
-    containers.sort_by_cached_key(|it| Reverse(plan.target.dependencies_of(&it.key()).len()));
-    containers
-}
-
-/// Starts the `stopped` containers, dependencies first. The next run heals any that stay down.
-fn start_again(scope: RunScope<'_>, plan: &Plan, stopped: &[Container]) {
-    let RunScope { cx, service, .. } = scope;
-    let (stacks, observation) = (&plan.target.stacks, &plan.observation);
-    let launcher = Launcher { clients: cx.clients, service, stacks, observation, state: &cx.state };
-    for container in stopped.iter().rev() {
-        if let Err(problem) = launcher.launch(container, Launch::Start) {
-            log::warn!("{}: cannot start {} again: {problem}", scope.name(), container.name);
-        }
-    }
+    applied.stopped.clone_from(stopping);
+    applied.vacated = Some((ties.clone(), stopping.clone()));
+    log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());
+    let unchanged_owners = &ties.owners(&snapshot.circle.places) - &snapshot.changed;
+    vacate::stop(clients, record, stopping, &unchanged_owners)?
+        .into_iter()
+        .for_each(|it| report.warn(it));
+    record.store()
 }

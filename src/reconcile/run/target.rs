@@ -30,7 +30,7 @@ use crate::reconcile::stack::respell::respell;
 use crate::reconcile::stack::upgrade::upgrade_record;
 use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
-use crate::state::{Record, ServiceRecord};
+use crate::state::{OrderStage, Record, ServiceRecord};
 
 /// The resolved stacks of a service, with their fallback.
 pub struct Target {
@@ -88,6 +88,9 @@ impl Target {
             (Some(event), _) => (Changes::Deferred(event.to_owned()), None),
             (None, _) if scope.is_beside_build => {
                 (Changes::Deferred("the build has ended".to_owned()), None)
+            }
+            (None, _) if record.order_stage() == Some(&OrderStage::Open) => {
+                (Changes::Deferred("the rollback is done or called off".to_owned()), None)
             }
             (None, _) => window::changes(cx.clients, service, &stacks, record)?,
         };

@@ -9,10 +9,11 @@ use serde_json::Value;
 use super::scope::RunScope;
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
-use crate::decide::rollback::{ChangedService, ChangedServices, mentions};
+use crate::decide::rollback::{ChangedService, ChangedServices};
 use crate::decide::waves::{Dependencies, reachable};
 use crate::docker::engine::Container;
 use crate::reconcile::model::data::{mounted_by, written_by};
+use crate::reconcile::model::hosts::{aliases, calls, names};
 use crate::reconcile::model::sharing;
 use crate::reconcile::observe::mounts;
 use crate::state::ServiceRecord;
@@ -89,26 +90,6 @@ pub(super) fn holds_data(
     files: &BTreeMap<String, String>,
 ) -> bool {
     !mounts::observed(&container.mounts, scope.top(), files).is_empty()
-}
-
-/// Returns true if the `definition` of a compose service names a container as a host.
-pub(super) fn calls(definition: &Value, container: &Container) -> bool {
-    names(definition, &container.name) || names(definition, &container.compose_service)
-}
-
-/// Returns true if the environment or the command in a `definition` names a host.
-pub(super) fn names(definition: &Value, host: &str) -> bool {
-    let variables = definition["environment"].as_object().into_iter().flat_map(|all| all.values());
-    let lines = ["command", "entrypoint"].map(|key| &definition[key]);
-    let words = lines.into_iter().flat_map(|line| line.as_array().into_iter().flatten());
-    variables.chain(lines).chain(words).filter_map(Value::as_str).any(|text| mentions(text, host))
-}
-
-/// The further names that a `definition` gives its containers.
-fn aliases(definition: &Value) -> impl Iterator<Item = &str> {
-    let networks = definition["networks"].as_object().into_iter().flat_map(|all| all.values());
-    let aliases = networks.flat_map(|network| network["aliases"].as_array().into_iter().flatten());
-    aliases.chain([&definition["hostname"]]).filter_map(Value::as_str)
 }
 
 impl Versions<'_> {

@@ -99,12 +99,29 @@ pub(super) fn ask_pre_script(
     let Plan { target, observation, .. } = plan;
     let actions = expected(scope, plan, checks, applied)?;
     let stops_any = actions.iter().any(|a| !target.restores(&a.key()) && stops(a, observation))
-        || !snapshot_need::due(plan, &actions).is_empty();
+        || !plan.snapshot.is_first_start && !snapshot_need::due(scope, plan, &actions).is_empty();
     if scope.is_rollback || !stops_any {
         return Ok(());
     }
+    run_pre_script(scope, plan, &actions, applied)
+}
+
+/// Runs `pre_script` for `actions`, once in a run.
+///
+/// # Errors
+/// Fails if renew is asked to stop.
+pub(super) fn run_pre_script(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    actions: &[Action],
+    applied: &mut Applied,
+) -> Result<(), Problem> {
+    if applied.script_agreed || applied.objection.is_some() {
+        return Ok(());
+    }
+    let Plan { target, observation, .. } = plan;
     let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
-    applied.objection = scripts.before(&target.stacks, &actions, &observation.observed)?;
+    applied.objection = scripts.before(&target.stacks, actions, &observation.observed)?;
     applied.script_agreed = applied.objection.is_none() && scope.service.pre_script.is_some();
     Ok(())
 }

@@ -11,7 +11,7 @@ use crate::decide::quarantine;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::source::target::short;
 use crate::reconcile::stack::Stacks;
-use crate::state::{Quarantine, Record};
+use crate::state::{Hold, OrderStage, Quarantine, Record};
 use crate::text::sanitize::short_id;
 
 /// The most quarantined compose services that one problem describes.
@@ -26,12 +26,7 @@ pub(super) fn from_record(
     images: Option<&BTreeMap<String, ImageFact>>,
 ) -> BTreeMap<ServiceKey, Wait> {
     let mut waits = BTreeMap::new();
-    if let Some(hold) = &record.hold {
-        let (name, since) = (scope.name(), hold.since.format("%Y-%m-%d %H:%M UTC"));
-        let wait = Wait::Hold(format!(
-            "held on release {} since {since}; `renew follow {name}` lets it follow git again",
-            hold.release
-        ));
+    if let Some(wait) = hold(scope, record) {
         for (project, recorded) in &record.projects {
             for name in recorded.services.keys() {
                 waits.insert(ServiceKey::new(project, name), wait.clone());
@@ -41,6 +36,13 @@ pub(super) fn from_record(
             for name in stack.services.keys() {
                 waits.insert(ServiceKey::new(&stack.project, name), wait.clone());
             }
+        }
+        if let Some(OrderStage::Undoing { services, .. }) = record.order_stage() {
+            waits.extend(services.iter().map(|key| (key.clone(), wait.clone())));
+            // A failed change that had been left in place ran as git declares it.
+            let was_left =
+                |key: &ServiceKey| record.attempt(key).is_some_and(|it| it.left_because.is_some());
+            waits.retain(|key, _| record.hold.is_some() || !was_left(key));
         }
     } else if !record.quarantine.is_empty() {
         let failed = failed_targets(scope, record, stacks);
@@ -62,6 +64,18 @@ pub(super) fn from_record(
         }
     }
     waits
+}
+
+/// The wait of all compose services under a hold, or while an order is carried out.
+fn hold(scope: RunScope<'_>, record: &Record) -> Option<Wait> {
+    let name = scope.name();
+    let held = record.hold.as_ref().map(|Hold { release, since }| {
+        let since = since.format("%Y-%m-%d %H:%M UTC");
+        format!("held on release {release} since {since}; `renew follow {name}` lets it follow git again")
+    });
+    let ordered = record.order_stage().filter(|stage| **stage != OrderStage::Open);
+    held.or(ordered.map(|_| format!("release {} stays for this run", record.release)))
+        .map(Wait::Hold)
 }
 
 /// Lists the compose services whose target has failed, also if it is due for another try.

@@ -5,11 +5,9 @@ use std::collections::BTreeMap;
 
 use super::scope::RunScope;
 use crate::config::value::choice::OnFailure;
+use crate::decide::failure::after_migration;
 use crate::decide::plan::ServiceKey;
 use crate::state::Record;
-
-/// The reason why a good compose service keeps its new version.
-pub(super) const KEPT: &str = "it is good, holds data and has no tie to what failed";
 
 /// The compose services that are not rolled back, each with the reason.
 pub(super) type Withheld = BTreeMap<ServiceKey, String>;
@@ -29,7 +27,7 @@ pub(super) fn hindrance(
         (Some(old), ..) if !old.is_known() => {
             "it is unknown how the old version was made".to_owned()
         }
-        (_, None, Some(ran)) => format!("{} ran, and may have migrated data", ran.service),
+        (_, None, Some(ran)) => after_migration(ran),
         (_, Some(OnFailure::Rollback | OnFailure::Auto) | None, _) => return None,
     })
 }

@@ -13,7 +13,7 @@ use super::repository::Repository;
 use super::validate::{CheckedListing, check_commit};
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
-use crate::problem::{Cause, Owner, Problem};
+use crate::problem::{Cause, Owner, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::state::pushed::{PushedCommit, load as load_push};
 use crate::state::{StateDir, commits};
@@ -115,6 +115,14 @@ pub fn fetch_and_choose(
 /// Records that the target passed the deploy rules, once the tree follows it. The entry is kept up
 /// to date after the rules are switched off, because they may be switched on again.
 pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &TargetChoice) {
+    // A branch that has grown since a restore was not part of that data.
+    if choice.refused.is_none()
+        && choice.position.upstream.as_ref() == Some(&choice.target)
+        && commits::restored(state).is_some_and(|(tip, _)| tip != choice.target.id)
+        && let Err(problem) = commits::forget_restore(state)
+    {
+        log::warn!("{problem}");
+    }
     let follows_rules = has_rules(config) || commits::accepted(state).is_some();
     if follows_rules
         && choice.refused.is_none()
@@ -184,6 +192,11 @@ pub fn choose_commit(
     {
         return refuse(problem);
     }
+    if push.is_none_or(|push| push.commit != wanted.id)
+        && let Some(problem) = moved_back_after_restore(state, git, position, &wanted)?
+    {
+        return refuse(problem);
+    }
     let listing = match check_commit(config, state, git, &wanted) {
         Err(problem) if problem.cause.owner() == Owner::Commit => return refuse(problem),
         listed => listed?,
@@ -198,6 +211,31 @@ pub fn choose_commit(
     }
     let (position, differences) = (position.clone(), Some(Arc::new(differences)));
     Ok(TargetChoice { position, target: wanted, differences, refused: None, listing, fallback })
+}
+
+/// Refuses a branch that lacks what it had before a restore of data. That data may have been the
+/// repository, and all other services would go back with it.
+fn moved_back_after_restore(
+    state: &StateDir,
+    git: &Git<'_>,
+    position: &TreePosition,
+    wanted: &Commit,
+) -> Result<Option<Problem>, Problem> {
+    let Some((tip, service)) = commits::restored(state).filter(|_| position.head != *wanted) else {
+        return Ok(None);
+    };
+    if git::fast_forward::is_ancestor(git, &tip, &wanted.id)? {
+        return Ok(None);
+    }
+    let message = format!(
+        "the branch has moved back from {} to {} since the data of {service} was restored",
+        short(&tip),
+        short(&wanted.id)
+    );
+    let resolution = format!(
+        "push the lost commits again; or `renew accept {service}` lets all services follow the branch as it is"
+    );
+    Ok(Some(Problem::new(Trouble::Refused, Cause::BranchMovedBack, message, resolution)))
 }
 
 /// Returns true if the configuration restricts which commits may be deployed.

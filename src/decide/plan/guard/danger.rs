@@ -52,6 +52,8 @@ pub enum DangerKind {
     UnsetVariable,
     /// A whole stack would be taken down, and that may be a mistake or lose track of data.
     Removal,
+    /// The branch has lost commits since data was restored on this host.
+    BranchMovedBack,
 }
 
 impl DangerKind {
@@ -67,6 +69,7 @@ impl DangerKind {
             DangerKind::ExposesRepository => "exposes_repository",
             DangerKind::UnsetVariable => "unset_variable",
             DangerKind::Removal => "removal",
+            DangerKind::BranchMovedBack => "branch_moved_back",
         }
     }
 }
@@ -79,6 +82,7 @@ impl Danger {
             DangerKind::ProjectLeft | DangerKind::Removal => action.step == Step::Remove,
             DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
+            DangerKind::BranchMovedBack => false,
             // A pull brings another image, which is judged by the plan after it.
             DangerKind::VolumeMoved => action.makes() && !action.pull,
             // Otherwise the plan would advise the operator to build it.

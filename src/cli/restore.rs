@@ -1,0 +1,63 @@
+//! `renew restore`: orders a copy of data back into use, then syncs the service.
+
+use super::audit;
+use super::clients::clients;
+use super::command::{Args, Command, Flag, JSON, Operands, Usage};
+use super::verb::{Direction, record_and_sync};
+use crate::config::ConfigFile;
+use crate::reconcile;
+use crate::status::time::{ago, minute};
+use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::stop::Stop;
+
+/// The `restore` command.
+pub(super) const COMMAND: Command = Command {
+    name: "restore",
+    summary: "bring back the data that a rollback has set aside",
+    help: HELP,
+    options: &[COPY, JSON],
+    operands: Operands::Service,
+    run,
+};
+
+/// Selects one copy of data.
+pub(super) const COPY: Flag = Flag::with_value(
+    "--copy",
+    "ID",
+    "the id or the path of a copy",
+    "this copy, by its id or path as `renew status` lists it; it may be a snapshot",
+);
+
+const HELP: &str = "Usage: renew [--config PATH] restore NAME [--copy ID] [--json]
+
+Brings back the data of service NAME that was set aside last. The data that it
+replaces is set aside in turn, so nothing is lost. If another kept release wrote
+that data, the service goes to that release, and is held there until
+`renew follow NAME`. If it fails on that data, everything is put back as it was.
+
+{options}
+
+Exit codes: as `renew sync`; 1 if there is no such copy.
+
+Example:
+  renew restore shop
+";
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let clock = SystemClock::default();
+    record_and_sync(file, args, Direction::Back, |config, name| {
+        let (clients, now) = (clients(&clock, config, Stop::default()), clock.now());
+        let (order, parts) =
+            reconcile::restore(&clients, config, name, args.value(COPY).as_deref(), now)?;
+        let at = parts.first().map_or(now, |copy| copy.set_aside_at().unwrap_or(copy.taken));
+        let text = format!(
+            "to the data of {} ({}), with release {}",
+            minute(at),
+            ago(at, now),
+            order.release
+        );
+        audit::record(config, "restore", name, &text);
+        let hold = order.hold.map(|_| format!(", and held there until `renew follow {name}`"));
+        Ok(format!("back {text}{}", hold.unwrap_or_default()))
+    })
+}

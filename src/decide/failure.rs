@@ -1,0 +1,166 @@
+//! Decides what follows from the verdicts of a run: which changes go back, with or without data, which
+//! stay, and which the next run judges. Healing is never rolled back.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use super::data::Keys;
+use super::plan::ServiceKey;
+use super::rollback::{ChangedServices, kept, tied_to, with_bound};
+
+/// The reason why a good compose service keeps its new version.
+pub(crate) const KEPT: &str = "it is good, holds data and has no tie to what failed";
+
+/// Compose services, each with a reason that follows "because".
+pub(crate) type Reasons = BTreeMap<ServiceKey, String>;
+
+/// The reason why nothing goes back by default once a `one_shot` has completed.
+pub(crate) fn after_migration(one_shot: &ServiceKey) -> String {
+    format!("{} ran, and may have migrated data", one_shot.service)
+}
+
+/// A failure that speaks against a target.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Fault {
+    /// True if a container ran and failed, false if the engine refused it.
+    pub has_run: bool,
+    /// Its direct and indirect dependencies.
+    pub needs: Keys,
+    /// The compose services whose change makes sense only with its own.
+    pub bound: Keys,
+}
+
+/// The facts about a run that has its verdicts.
+#[derive(Debug, Default)]
+pub(crate) struct Verdicts {
+    /// The changed compose services, with their ties.
+    pub changed: ChangedServices,
+    /// The changes and first starts that have failed.
+    pub faults: BTreeMap<ServiceKey, Fault>,
+    /// The compose services that are left without a verdict.
+    pub undecided: Reasons,
+    /// Those that were good before their soak.
+    pub verified: Keys,
+    /// Those that this run has acted on.
+    pub acted_on: Keys,
+    /// Those whose containers no run has accepted yet.
+    pub unproven: Keys,
+    /// Those whose containers have exited with 0.
+    pub completed: Keys,
+    /// The one-shots among them that the change has created.
+    pub migrations: Keys,
+    /// Those that may not go back in any case.
+    pub hindered: Reasons,
+    /// Those with `on_failure: "rollback"`.
+    pub insistent: Keys,
+    /// Those whose old container has served throughout.
+    pub still_served: Keys,
+    /// Those under the new name of a renamed project.
+    pub renamed: Keys,
+    /// Those under either of its names.
+    pub in_rename: Keys,
+    /// The changed compose services whose data nobody else has written since its copy.
+    pub restorable: Keys,
+}
+
+/// The consequences of the verdicts.
+#[derive(Debug, Default)]
+pub(crate) struct Ruling {
+    /// The compose services that failed by themselves, and go back.
+    pub culprits: Keys,
+    /// Those that go back with them.
+    pub companions: Keys,
+    /// Those of both that go back with their data.
+    pub with_data: Keys,
+    /// The changes that stay in place.
+    pub withheld: Reasons,
+    /// The compose services whose change the next run judges.
+    pub open: Keys,
+}
+
+/// Finds the consequences of the verdicts of a run.
+pub(crate) fn find(run: &Verdicts) -> Ruling {
+    let waiting = run.waiting();
+    let with_data = run.with_data(&waiting);
+    let hindrance = |key: &ServiceKey| {
+        // An old container that has served through a migration suits its result.
+        let migration =
+            run.migration_beside(&with_data).filter(|_| !run.still_served.contains(key));
+        let awaited = run.undecided.values().next().filter(|_| waiting.contains(key));
+        run.hindrance(key, migration).or(awaited.cloned())
+    };
+    let mut ruling =
+        Ruling { withheld: run.undecided.clone(), open: run.open(), ..Ruling::default() };
+    let mut failed = Keys::new();
+    for key in run.faults.keys() {
+        match hindrance(key) {
+            Some(why) => ruling.withheld.extend([(key.clone(), why)]),
+            None => failed.extend([key.clone()]),
+        }
+    }
+    if !failed.is_empty() {
+        let reversible =
+            run.changed.keys().filter(|key| hindrance(key).is_none()).cloned().collect();
+        ruling.with_data = with_data;
+        run.take_back(&failed, &reversible, &mut ruling);
+    }
+    ruling
+}
+
+impl Verdicts {
+    /// The compose services whose failure may be owed to a migration that is still under way.
+    fn waiting(&self) -> Keys {
+        let undecided: Keys = self.undecided.keys().cloned().collect();
+        let unready = tied_to(&(&undecided - &self.verified), &self.changed);
+        with_bound(&unready | &undecided, &self.changed)
+    }
+
+    /// Data goes back only with every changed compose service that has used it.
+    fn with_data(&self, waiting: &Keys) -> Keys {
+        let migration = self.migration_beside(&self.restorable);
+        let is_free = |key| self.hindrance(key, migration).is_none() && !waiting.contains(key);
+        if self.restorable.iter().all(is_free) { self.restorable.clone() } else { Keys::new() }
+    }
+
+    /// A migration that is not undone with its data.
+    fn migration_beside(&self, with_data: &Keys) -> Option<&ServiceKey> {
+        self.migrations.iter().find(|key| !with_data.contains(key))
+    }
+
+    fn hindrance(&self, key: &ServiceKey, migration: Option<&ServiceKey>) -> Option<String> {
+        let migration = migration.filter(|_| !self.insistent.contains(key));
+        self.hindered.get(key).cloned().or(migration.map(after_migration))
+    }
+
+    /// The parts of a change are judged together, but a later change is not held up.
+    fn open(&self) -> Keys {
+        let mut open: Keys = self.undecided.keys().cloned().collect();
+        if !open.is_empty() {
+            let is_fresh = !open.is_disjoint(&self.acted_on);
+            let parts = self.changed.keys().filter(|key| self.unproven.contains(key));
+            open.extend(parts.filter(|key| is_fresh || !self.acted_on.contains(key)).cloned());
+        }
+        open
+    }
+
+    /// Selects the `reversible` compose services that go back with the `failed` ones. A container that
+    /// ran and failed speaks against the whole change, and a renamed project moves as a whole. One
+    /// that the engine refused takes only those that are bound to it.
+    fn take_back(&self, failed: &Keys, reversible: &Keys, ruling: &mut Ruling) {
+        let mut culprits = failed.clone();
+        culprits.retain(|key| self.faults[key].needs.is_disjoint(failed));
+        let is_renamed = !culprits.is_disjoint(&self.renamed);
+        let has_run = culprits.iter().any(|key| self.faults[key].has_run);
+        let bound: Keys = culprits.iter().flat_map(|key| self.faults[key].bound.clone()).collect();
+        let mut kept = &(&kept(failed, &self.changed) - &bound) - &ruling.with_data;
+        kept.retain(|key| !is_renamed && !self.in_rename.contains(key));
+        let mut going = reversible - &self.completed;
+        going.retain(|key| is_renamed || bound.contains(key) || has_run && !kept.contains(key));
+        ruling.companions = &(&(&going | failed) | &ruling.with_data) - &culprits;
+        ruling.culprits = culprits;
+        kept.retain(|key| has_run && reversible.contains(key));
+        ruling.withheld.extend(kept.into_iter().map(|key| (key, KEPT.to_owned())));
+    }
+}

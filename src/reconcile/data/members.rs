@@ -1,0 +1,199 @@
+//! Reads the ties between compose services and data from their definitions and containers. Changes
+//! nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use chrono::{DateTime, Utc};
+use serde_json::Value;
+
+use super::places::folder_of;
+use super::users::Users;
+use crate::decide::data::{DataTies, Keys, Member, Reach, Role, is_proxy};
+use crate::decide::plan::{Desired, ServiceKey, ties};
+use crate::decide::waves::Condition;
+use crate::docker::engine::{Container, Engine, State};
+use crate::problem::Problem;
+use crate::reconcile::model::data::reaches;
+use crate::reconcile::model::{Model, hooks, hosts};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::stack::{Stacks, declared};
+use crate::state::Record;
+use crate::state::data::Writers;
+
+/// The compose services of a service, as a run has them.
+pub struct Members<'a> {
+    pub engine: &'a Engine,
+    /// Those that are declared, and those that the run removes.
+    pub keys: Keys,
+    pub stacks: &'a Stacks,
+    pub desired: &'a Desired,
+    pub observation: &'a Observation,
+}
+
+impl Members<'_> {
+    /// Finds their ties to each other and to the data in `places`.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn ties(&self, places: &BTreeSet<PathBuf>) -> Result<DataTies, Problem> {
+        let mut others = self.engine.lasting_containers()?;
+        others.retain(|container| !self.keys.contains(&container.key()));
+        let joined = others.iter().flat_map(|it| &it.networks).map(|it| it.name.as_str()).collect();
+        let (sharing, mut members) = (ties(self.desired), BTreeMap::new());
+        for key in &self.keys {
+            let parents =
+                sharing.get(key).into_iter().flatten().filter(|(it, _)| it.is_namespace());
+            let mut member = Member {
+                writes: self.writes(key, places)?,
+                names: self.keys.iter().filter(|other| self.names(key, other)).cloned().collect(),
+                joins: parents.map(|(_, parent)| parent.clone()).collect(),
+                ..Member::default()
+            };
+            if let Some((stack, definition)) = declared(&self.stacks.list, key) {
+                let needed = definition["depends_on"].as_object().into_iter().flatten();
+                member.depends_on =
+                    needed.map(|(it, _)| ServiceKey::new(&key.project, it)).collect();
+                member.role = self.role(stack.model(), key, definition);
+                member.reach = reach(stack.model(), key, definition, &joined);
+            }
+            members.insert(key.clone(), member);
+        }
+        Ok(DataTies::new(members))
+    }
+
+    /// The images with which these compose services exist. The `record` knows them by lasting ids.
+    pub fn writers(&self, keys: &Keys, record: &Record) -> Writers {
+        let image = |key: &ServiceKey| {
+            let past = record.service(key);
+            // The container of a one-shot stays when its release goes back.
+            let is_done = past.is_some_and(|it| it.completed) && record.attempt(key).is_none();
+            let other = self
+                .observation
+                .containers_of(key)
+                .find(|it| !is_of_release(record, it) && !is_done);
+            other.map(|it| &it.image_id.0).or(past.map(|it| &it.image_id)).cloned()
+        };
+        keys.iter().map(|key| (key.clone(), image(key).unwrap_or_default())).collect()
+    }
+
+    /// Lists the containers of these compose services that have run `since` a time. A `pre_start` hook
+    /// counts as a run of its container.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn ran(&self, keys: &Keys, since: DateTime<Utc>) -> Result<Vec<&Container>, Problem> {
+        let (all, mut found) =
+            (self.observation.containers.iter().chain(&self.observation.outgoing), Vec::new());
+        for container in all.filter(|container| keys.contains(&container.key())) {
+            let has_hook =
+                self.definitions(&container.key()).any(|it| !hooks::pre_start(it).is_empty());
+            // Nothing is known of one that somebody has removed.
+            if self.engine.inspect(&container.id)?.is_none_or(|seen| {
+                seen.has_process()
+                    || seen.started_at.max(seen.finished_at) > Some(since)
+                    || seen.state == State::Created && has_hook
+            }) {
+                found.push(container);
+            }
+        }
+        Ok(found)
+    }
+
+    /// The declared and the recorded definition of a compose service.
+    fn definitions(&self, key: &ServiceKey) -> impl Iterator<Item = &Value> + use<'_> {
+        let recorded = self.observation.record.service(key).map(|it| &it.definition["service"]);
+        declared(&self.stacks.list, key).map(|(_, it)| it).into_iter().chain(recorded)
+    }
+
+    fn names(&self, key: &ServiceKey, other: &ServiceKey) -> bool {
+        let given = self
+            .definitions(other)
+            .flat_map(|it| hosts::aliases(it).chain(it["container_name"].as_str()));
+        let containers = self.observation.containers_of(other).map(|it| it.name.as_str());
+        let mut all = given.chain(containers).chain([other.service.as_str()]);
+        all.any(|host| self.definitions(key).any(|definition| hosts::names(definition, host)))
+    }
+
+    /// The `places` that its present or its next containers can write.
+    fn writes(
+        &self,
+        key: &ServiceKey,
+        places: &BTreeSet<PathBuf>,
+    ) -> Result<BTreeSet<PathBuf>, Problem> {
+        let mut found = BTreeSet::new();
+        let mounts = declared(&self.stacks.list, key).map(|(stack, it)| reaches(stack.model(), it));
+        for data in mounts.iter().flatten() {
+            let source = folder_of(self.engine, data)?;
+            found.extend(
+                places.iter().filter(|it| source.starts_with(it) || it.starts_with(&source)),
+            );
+        }
+        for container in self.observation.containers_of(key) {
+            for place in places {
+                found.extend(Users::writes(self.engine, container, &[place])?.then_some(place));
+            }
+        }
+        Ok(found.into_iter().cloned().collect())
+    }
+
+    fn role(&self, model: Model<'_>, key: &ServiceKey, definition: &Value) -> Role {
+        let past = self.observation.record.service(key);
+        let awaits = |on: &BTreeMap<_, _>| on.get(&key.service) == Some(&Condition::Completed);
+        if past.is_some_and(|past| past.completed) || model.depends_on().values().any(awaits) {
+            Role::Job
+        } else if definition["image"]
+            .as_str()
+            .into_iter()
+            .chain(past.map(|it| &*it.image))
+            .any(is_proxy)
+        {
+            Role::Proxy
+        } else {
+            Role::Ordinary
+        }
+    }
+}
+
+/// Returns true if a container belongs to the release of a record.
+pub fn is_of_release(record: &Record, container: &Container) -> bool {
+    record.service(&container.key()).is_some_and(|past| past.containers.contains(&container.id.0))
+}
+
+/// The way to a compose service from outside. Other containers have `joined` some networks.
+fn reach(
+    model: Model<'_>,
+    key: &ServiceKey,
+    definition: &Value,
+    joined: &BTreeSet<&str>,
+) -> Option<Reach> {
+    let mode = definition["network_mode"].as_str().unwrap_or_default();
+    // These drivers give a container an address in the network of the host.
+    let is_in_lan = |name: &String| {
+        let mut all =
+            model.section("networks").filter(|(it, _)| model.real_name("networks", it) == *name);
+        all.any(|(_, it)| it["driver"] == "macvlan" || it["driver"] == "ipvlan")
+    };
+    let mut networks = model.networks_of(&key.service);
+    networks.extend((!["", "none", "bridge"].contains(&mode)).then(|| mode.to_owned()));
+    let labels = &definition["labels"];
+    let is_route = |label: &String| {
+        label.starts_with("traefik.") && labels["traefik.enable"] != "false"
+            || label.starts_with("caddy")
+    };
+    if definition["ports"].as_array().is_some_and(|ports| !ports.is_empty()) {
+        Some(Reach::Port)
+    } else if mode == "host" {
+        Some(Reach::HostNetwork)
+    } else if mode.strip_prefix("container:").is_some_and(|it| model.container_owner(it).is_none())
+    {
+        Some(Reach::Network(mode.to_owned()))
+    } else if labels.as_object().is_some_and(|all| all.keys().any(is_route)) {
+        Some(Reach::Proxy("the proxy that reads its labels".to_owned()))
+    } else {
+        networks
+            .into_iter()
+            .find(|it| joined.contains(it.as_str()) || is_in_lan(it))
+            .map(Reach::Network)
+    }
+}

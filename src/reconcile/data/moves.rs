@@ -1,0 +1,164 @@
+//! Data that a person has moved or copied to the new source of a mount. An earlier release has to find
+//! it there, and not start on the place that it has left. Moves nothing itself.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::places::folder_of;
+use crate::decide::plan::{Action, Desired, MountSource, ServiceKey};
+use crate::docker::engine::Engine;
+use crate::problem::Problem;
+use crate::reconcile::model::data::{Data, writes};
+use crate::reconcile::model::mounts::clean;
+use crate::reconcile::model::variables::plain;
+use crate::reconcile::model::{Model, inside};
+use crate::state::{CopyStage, DataRecord, Record, ServiceRecord};
+use crate::sys::files::Files;
+use crate::sys::fs::{is_gone, real};
+
+/// Notes the moves of data that came before the `changes`, whose containers do not exist yet.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn note(
+    engine: &Engine,
+    (desired, top): (&Desired, &Path),
+    changes: &[&Action],
+    record: &mut Record,
+) -> Result<(), Problem> {
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let services = desired.stacks.iter().flat_map(|stack| stack.services.values());
+    let in_use: BTreeSet<Data> =
+        services.flat_map(|it| it.mounts.declared.values()).filter_map(data_of).collect();
+    let mut found = BTreeSet::new();
+    for new_key in changes.iter().filter(|action| action.makes()).map(|action| action.key()) {
+        let key = desired.former_key(&new_key).unwrap_or(new_key.clone());
+        let Some((past, wanted)) = record.service(&key).zip(desired.service(&new_key)) else {
+            continue;
+        };
+        for (target, from) in written(past).filter(|(_, from)| !in_use.contains(from)) {
+            // Tracked files that have changed go back in their old place.
+            let tracked = |data: &Data| inside(&name_of(data), top).unwrap_or_default();
+            let is_alike =
+                |to: &Data| past.files.get(&tracked(&from)) == wanted.files.get(&tracked(to));
+            let to = wanted.mounts.declared.get(&target).and_then(data_of).filter(is_alike);
+            found.extend(to.map(|to| (from, to)));
+        }
+    }
+    for (from, to) in found {
+        let folders = [folder_of(engine, &from)?, folder_of(engine, &to)?];
+        enter(&mut record.data, [&from, &to].map(name_of), [&folders[0], &folders[1]]);
+    }
+    Ok(())
+}
+
+/// Enters the change of a mount's source as a move, if the new folder has all that the old one has.
+fn enter(data: &mut DataRecord, [from, to]: [String; 2], [old, new]: [&Path; 2]) {
+    data.moves.remove(&to);
+    let Some((left, arrived)) = entries(old).zip(entries(new)) else { return };
+    // A version that failed there has filled the new folder by itself.
+    let was_fresh = data.fresh_starts.contains(&to) && !left.is_empty();
+    if arrived.is_empty() || !left.is_subset(&arrived) || was_fresh {
+        data.fresh_starts.insert(to);
+        return;
+    }
+    for copy in
+        data.copies.iter_mut().filter(|it| it.place == old && it.stage != CopyStage::Restoring)
+    {
+        copy.place = new.to_path_buf();
+    }
+    data.fresh_starts.remove(&to);
+    data.moves.values_mut().filter(|it| **it == from).for_each(|it| it.clone_from(&to));
+    data.moves.insert(from, to);
+}
+
+/// The names in a folder, or one empty name for a file; `None` if renew may not look.
+fn entries(folder: &Path) -> Option<BTreeSet<OsString>> {
+    if folder.is_relative() || is_gone(folder) {
+        return Some(BTreeSet::new());
+    }
+    if folder.is_file() {
+        return Some([OsString::new()].into());
+    }
+    Some(
+        Files::OWN
+            .list(folder)
+            .ok()?
+            .iter()
+            .filter_map(|it| Some(it.file_name()?.to_owned()))
+            .collect(),
+    )
+}
+
+/// Points the mounts of the recorded compose services that `go_back` to where their data is now.
+pub fn follow(record: &mut Record, go_back: impl Fn(&ServiceKey) -> bool) {
+    for (project, past) in &mut record.projects {
+        for (name, service) in &mut past.services {
+            let moved = written(service).filter_map(|(target, from)| {
+                Some((target, record.data.moves.get(&name_of(&from))?))
+            });
+            for (target, to) in moved.collect::<Vec<_>>() {
+                if service.is_known() && go_back(&ServiceKey::new(project, name)) {
+                    redirect(service, &target, to);
+                }
+            }
+        }
+    }
+}
+
+/// Gives the mount at `target` another source. The containers that had the old one no longer count.
+fn redirect(service: &mut ServiceRecord, target: &str, to: &str) {
+    let (mut whole, is_bind) = (service.definition.clone(), Path::new(to).is_absolute());
+    let (kind, other) = if is_bind { ("bind", "volume") } else { ("volume", "bind") };
+    let mounts = whole["service"]["volumes"].as_array_mut().into_iter().flatten();
+    for mount in mounts.filter(|it| target_of(it) == target).filter_map(Value::as_object_mut) {
+        mount.remove(other);
+        mount.extend([
+            ("type".into(), json!(kind)),
+            ("source".into(), json!(to.replace('$', "$$"))),
+        ]);
+    }
+    if !is_bind {
+        whole["volumes"][to] = json!({ "name": to, "external": true });
+    }
+    let model = Model::new(&whole);
+    service.definition = model.definition(&whole["service"]);
+    service.definition_sha256 = model.definition_hash(&whole["service"]);
+    service.binds_elsewhere.remove(target);
+    service.containers.clear();
+    service.labels.clear();
+    service.inputs.clear();
+}
+
+fn target_of(mount: &Value) -> String {
+    clean(&plain(mount["target"].as_str().unwrap_or_default()))
+}
+
+/// The data that a recorded compose service can write, by its path in the container.
+fn written(past: &ServiceRecord) -> impl Iterator<Item = (String, Data)> + use<> {
+    let (model, definition) = (Model::new(&past.definition), &past.definition["service"]);
+    let (writable, mounts) = (writes(model, definition), model.mounts(definition).declared);
+    mounts.into_iter().filter_map(move |(target, source)| {
+        Some((target, data_of(&source).filter(|it| writable.contains(it))?))
+    })
+}
+
+fn data_of(source: &MountSource) -> Option<Data> {
+    match source {
+        MountSource::Volume(name) => Some(Data::Volume(name.clone())),
+        MountSource::Bind(path) => Some(Data::Path(real(Path::new(path)))),
+        MountSource::Anonymous(_) | MountSource::Other(_) => None,
+    }
+}
+
+fn name_of(data: &Data) -> String {
+    match data {
+        Data::Volume(name) => name.clone(),
+        Data::Path(path) => path.to_string_lossy().into_owned(),
+    }
+}

@@ -1,0 +1,102 @@
+//! An operator's order to go back. The command only stores it; release, hold and data change when a
+//! run carries it out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+
+use super::data::ChosenCopies;
+use super::file::is_zero;
+use super::{Attempt, Delays, Hold, Probation, Projects, Quarantines, Record};
+use crate::decide::plan::ServiceKey;
+
+/// An order of `renew rollback` or `renew restore`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RollbackOrder {
+    /// The release to go to.
+    pub(crate) release: u64,
+    /// The time of the command.
+    pub(crate) since: DateTime<Utc>,
+    /// The hold that follows.
+    pub(crate) hold: Option<Hold>,
+    /// The copies to restore.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) copies: ChosenCopies,
+    pub(crate) stage: OrderStage,
+}
+
+/// The progress of an order.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum OrderStage {
+    /// Nothing has changed yet.
+    Open,
+    /// A run checks the way back, with a record that has the ordered release. It is stored as open,
+    /// with this standing.
+    #[serde(skip)]
+    Rehearsed(Box<Standing>),
+    /// Containers or data are changing. The service returns to this standing if they fail.
+    Begun(Box<Standing>),
+    /// The ordered release has failed, and the one before the command comes back.
+    Undoing {
+        /// The failure in words.
+        failure: String,
+        /// The compose services of the ordered release.
+        services: BTreeSet<ServiceKey>,
+    },
+}
+
+/// The parts of a record that an order replaces.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Standing {
+    pub release: u64,
+    commit: String,
+    at: Option<DateTime<Utc>>,
+    behind: bool,
+    pub projects: Projects,
+    pub attempts: BTreeMap<String, BTreeMap<String, Attempt>>,
+    quarantine: Quarantines,
+    delays: Delays,
+    probation: Option<Probation>,
+    went_back: bool,
+    hold: Option<Hold>,
+    previous_images: BTreeMap<String, BTreeMap<String, Vec<String>>>,
+    due: ChosenCopies,
+}
+
+impl Standing {
+    /// The present standing of a record.
+    pub fn of(record: &Record) -> Box<Standing> {
+        let mut standing = Box::<Standing>::default();
+        standing.swap(&mut record.clone());
+        standing
+    }
+
+    /// Exchanges it with that of a record.
+    pub fn swap(&mut self, record: &mut Record) {
+        use std::mem::swap;
+        swap(&mut self.release, &mut record.release);
+        swap(&mut self.commit, &mut record.commit);
+        swap(&mut self.at, &mut record.at);
+        swap(&mut self.behind, &mut record.behind);
+        swap(&mut self.projects, &mut record.projects);
+        swap(&mut self.attempts, &mut record.attempts);
+        swap(&mut self.quarantine, &mut record.quarantine);
+        swap(&mut self.delays, &mut record.delays);
+        swap(&mut self.probation, &mut record.probation);
+        swap(&mut self.went_back, &mut record.went_back);
+        swap(&mut self.hold, &mut record.hold);
+        swap(&mut self.previous_images, &mut record.images.previous);
+        swap(&mut self.due, &mut record.data.due);
+    }
+}
+
+impl RollbackOrder {
+    /// Says what was ordered.
+    pub(crate) fn describe(&self) -> String {
+        let data = if self.copies.is_empty() { "" } else { " with a restore of its data" };
+        format!("the rollback to release {}{data}", self.release)
+    }
+}
