@@ -50,6 +50,7 @@ pub mod silent_registries;
 pub mod skipped;
 pub mod slot_dir;
 pub mod slots;
+mod snapshot_choice;
 mod store;
 mod stored_key;
 mod unchecked_images;

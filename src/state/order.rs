@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::data::ChosenCopies;
 use super::file::is_zero;
-use super::{Attempt, Delays, Hold, Probation, Projects, Quarantines, Record};
+use super::{Attempt, Delays, Hold, Probation, Projects, Quarantines};
 use crate::decide::plan::ServiceKey;
 
 /// An order of `renew rollback` or `renew restore`.
@@ -52,45 +52,18 @@ pub(crate) enum OrderStage {
 #[serde(default)]
 pub(crate) struct Standing {
     pub release: u64,
-    commit: String,
-    at: Option<DateTime<Utc>>,
-    behind: bool,
+    pub commit: String,
+    pub at: Option<DateTime<Utc>>,
+    pub behind: bool,
     pub projects: Projects,
     pub attempts: BTreeMap<String, BTreeMap<String, Attempt>>,
-    quarantine: Quarantines,
-    delays: Delays,
-    probation: Option<Probation>,
-    went_back: bool,
-    hold: Option<Hold>,
-    previous_images: BTreeMap<String, BTreeMap<String, Vec<String>>>,
-    due: ChosenCopies,
-}
-
-impl Standing {
-    /// The present standing of a record.
-    pub fn of(record: &Record) -> Box<Standing> {
-        let mut standing = Box::<Standing>::default();
-        standing.swap(&mut record.clone());
-        standing
-    }
-
-    /// Exchanges it with that of a record.
-    pub fn swap(&mut self, record: &mut Record) {
-        use std::mem::swap;
-        swap(&mut self.release, &mut record.release);
-        swap(&mut self.commit, &mut record.commit);
-        swap(&mut self.at, &mut record.at);
-        swap(&mut self.behind, &mut record.behind);
-        swap(&mut self.projects, &mut record.projects);
-        swap(&mut self.attempts, &mut record.attempts);
-        swap(&mut self.quarantine, &mut record.quarantine);
-        swap(&mut self.delays, &mut record.delays);
-        swap(&mut self.probation, &mut record.probation);
-        swap(&mut self.went_back, &mut record.went_back);
-        swap(&mut self.hold, &mut record.hold);
-        swap(&mut self.previous_images, &mut record.images.previous);
-        swap(&mut self.due, &mut record.data.due);
-    }
+    pub quarantine: Quarantines,
+    pub delays: Delays,
+    pub probation: Option<Probation>,
+    pub went_back: bool,
+    pub hold: Option<Hold>,
+    pub previous_images: BTreeMap<String, BTreeMap<String, Vec<String>>>,
+    pub due: ChosenCopies,
 }
 
 impl RollbackOrder {

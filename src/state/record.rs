@@ -237,6 +237,14 @@ mod tests {
     }
 
     #[test]
+    fn an_order_and_the_writers_of_a_copy_are_part_of_the_first_format() {
+        let golden = include_str!("../../tests/golden/service-record-v1-order.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
+        assert_eq!(record.before_order(crate::state::OrderStage::Open).release, 2);
+    }
+
+    #[test]
     fn the_first_format_is_read_for_ever() {
         let record = Record::parse(GOLDEN.as_bytes(), Path::new("golden")).unwrap();
         let web = &record.projects["shop"].services["web"];

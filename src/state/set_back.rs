@@ -1,7 +1,34 @@
 //! Returns a record to an earlier release, as a whole or in part. Reads no file.
 
-use super::{OrderStage, Quarantine, Record, Release, ServiceRecord};
+use super::{OrderStage, Quarantine, Record, Release, ServiceRecord, Standing};
 use crate::decide::plan::ServiceKey;
+
+impl Standing {
+    /// The present standing of a record.
+    pub fn of(record: &Record) -> Box<Standing> {
+        let mut standing = Box::<Standing>::default();
+        standing.swap(&mut record.clone());
+        standing
+    }
+
+    /// Exchanges it with that of a record.
+    pub fn swap(&mut self, record: &mut Record) {
+        use std::mem::swap;
+        swap(&mut self.release, &mut record.release);
+        swap(&mut self.commit, &mut record.commit);
+        swap(&mut self.at, &mut record.at);
+        swap(&mut self.behind, &mut record.behind);
+        swap(&mut self.projects, &mut record.projects);
+        swap(&mut self.attempts, &mut record.attempts);
+        swap(&mut self.quarantine, &mut record.quarantine);
+        swap(&mut self.delays, &mut record.delays);
+        swap(&mut self.probation, &mut record.probation);
+        swap(&mut self.went_back, &mut record.went_back);
+        swap(&mut self.hold, &mut record.hold);
+        swap(&mut self.previous_images, &mut record.images.previous);
+        swap(&mut self.due, &mut record.data.due);
+    }
+}
 
 impl Record {
     /// The progress of its order.

@@ -5,15 +5,7 @@ use std::path::PathBuf;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use super::Attention;
-use super::dockerignore::excludes;
-use crate::problem::Cause;
-use crate::state::{DataCopy, DataRecord, RollbackOrder};
-use crate::sys::fs::text_or_empty;
-use crate::text::size::bytes;
-
-/// The most of a `.dockerignore` that is read.
-const IGNORE_BYTES_MAX: u64 = 1 << 20;
+use crate::state::{DataCopy, RollbackOrder};
 
 /// A snapshot, or data that was set aside.
 #[derive(Debug, Serialize)]
@@ -53,44 +45,4 @@ impl From<&RollbackOrder> for OrderPart {
             since: order.since,
         }
     }
-}
-
-/// Warns of each build context that would take copies into an image.
-pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<Attention> {
-    let mut warnings = Vec::new();
-    for (context, holder) in &data.contexts {
-        let (file, inside) =
-            (context.join(".dockerignore"), holder.strip_prefix(context).unwrap_or(holder));
-        if !excludes(
-            &text_or_empty(&file, IGNORE_BYTES_MAX),
-            &inside.join("copy").to_string_lossy(),
-        ) {
-            let message = format!(
-                "a build by hand would take in the copies of data in {}, which .dockerignore does not list",
-                holder.display()
-            );
-            let resolution = format!("add the line **/.renew-data to {}, in git", file.display());
-            warnings.push(Attention::new(
-                Some(name),
-                Cause::CopyInContext.key(),
-                message,
-                resolution,
-            ));
-        }
-    }
-    warnings
-}
-
-/// Warns of each copy of a service that has left the configuration.
-pub(super) fn of_removed(name: &str, data: &DataRecord) -> Vec<Attention> {
-    let warning = |copy: &DataCopy| {
-        let message = format!(
-            "the service is gone, and a copy of its data is left in {} ({})",
-            copy.path.display(),
-            bytes(copy.bytes)
-        );
-        let resolution = format!("`renew discard {name} --copy {}` deletes it", copy.id());
-        Attention::new(Some(name), Cause::CopyLeft.key(), message, resolution)
-    };
-    data.listed().map(warning).collect()
 }

@@ -14,6 +14,7 @@ mod releases;
 mod runner;
 mod self_update;
 mod service;
+mod stray_copies;
 pub mod time;
 mod unmanaged;
 

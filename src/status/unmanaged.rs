@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use super::needs_human::Attention;
-use super::{HostStatus, ServiceStatus, data};
+use super::{HostStatus, ServiceStatus, stray_copies};
 use crate::config::Config;
 use crate::config::discover::unclaimed;
 use crate::problem::Cause;
@@ -19,11 +19,11 @@ impl HostStatus {
             self.warnings.push(Attention { since: Some(left.since), ..part });
         }
         for ServiceStatus { name, record, .. } in &self.services {
-            self.warnings.extend(data::in_contexts(name, &record.data));
+            self.warnings.extend(stray_copies::in_contexts(name, &record.data));
         }
         for name in state.recorded().iter().filter(|name| config.service(name).is_none()) {
             let rest = state.record(name).ok().filter(|record| record.projects.is_empty());
-            self.warnings.extend(data::of_removed(name, &rest.unwrap_or_default().data));
+            self.warnings.extend(stray_copies::of_removed(name, &rest.unwrap_or_default().data));
         }
         let is_used = |file: &Path| {
             let mut paths = self.services.iter().flat_map(|service| &service.record.paths);

@@ -17,7 +17,7 @@ use crate::state::{CopyStage, DataCopy, Record, Release, RollbackOrder, known_se
 use crate::sys::folders;
 
 /// Like [`super::rollback`], with the snapshot of that release. A service that has gone back already
-/// stays on its release. Returns that, with the snapshot.
+/// stays on its release, unless what failed was a revert. Returns the release, with the snapshot.
 ///
 /// # Errors
 /// Also fails if the release has no snapshot, or renew cannot take all writers off the data.
@@ -30,7 +30,8 @@ pub(crate) fn rollback_with_data(
 ) -> Result<(Release, Vec<DataCopy>), Problem> {
     let (state, lock) = lock_service(config, name)?;
     let record = state.record(name)?;
-    let to = to.or(has_gone_back(&record).then_some(record.release));
+    let stays_on = || reverted_to(&record, releases::load(&state, name)).unwrap_or(record.release);
+    let to = to.or_else(|| has_gone_back(&record).then(stays_on));
     let release = find_release(&state, name, &record, to)?;
     let parts: Vec<DataCopy> =
         record.data.going_back(&record, &release).into_iter().cloned().collect();
@@ -50,6 +51,18 @@ pub(crate) fn rollback_with_data(
     check_writers(clients, config, name, &record, &parts)?;
     store_order((&state, &lock), record, RollbackOrder { copies, ..order_for(&release, now) })?;
     Ok((release, parts))
+}
+
+/// The one of the `earlier` releases whose image has failed last, as after a revert on migrated data.
+fn reverted_to(record: &Record, earlier: Vec<Release>) -> Option<u64> {
+    let failures =
+        record.services().filter_map(|(key, now)| Some((record.last_quarantine(&key)?, now, key)));
+    let (failed, now, key) =
+        failures.max_by_key(|(failed, ..)| (failed.since, failed.with.is_none()))?;
+    let image =
+        Some(&failed.target.image_id).filter(|it| **it != now.image_id && record.hold.is_none())?;
+    let has_it = |release: &Release| release.service(&key).is_some_and(|it| it.image_id == *image);
+    earlier.into_iter().rfind(|it| it.id < record.release && has_it(it)).map(|release| release.id)
 }
 
 /// Orders a restore of the `wanted` copy, by default of the data that was set aside last. The release

@@ -62,9 +62,8 @@ impl SnapshotProspect {
     fn new(scope: RunScope<'_>, record: &Record, observation: &Observation) -> Self {
         let is_open = |key| record.attempt(&key).is_some_and(|attempt| !attempt.ended);
         let has_begun = new_containers(record, observation).any(|it| is_open(it.key()));
-        let is_wanted = !scope.service.snapshot.data.is_empty()
-            && !scope.is_inner()
-            && !(has_begun && record.data.has_snapshot(record.release));
+        let is_taken = has_begun && record.data.has_snapshot(record.release);
+        let is_wanted = !scope.service.snapshot.data.is_empty() && !scope.is_inner() && !is_taken;
         // The record of an observation has the goal of an attempt as soon as its container exists.
         let mut begun = observation.unproven.clone();
         begun.retain(|key| {

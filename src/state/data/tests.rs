@@ -1,6 +1,7 @@
 use chrono::{DateTime, TimeDelta};
 
-use super::{CopyStage, DataCopy, DataRecord, Record, Release, ServiceKey, ServiceRecord};
+use super::{CopyStage, DataCopy, DataRecord, ServiceKey, ServiceRecord};
+use crate::state::{Record, Release};
 
 /// A snapshot of `place` that lies at `path`.
 pub(crate) fn snapshot(place: &std::path::Path, path: &std::path::Path) -> DataCopy {

@@ -41,7 +41,8 @@ impl Launcher<'_> {
         for (index, declared) in hooks::pre_start(&version.definition["service"]).iter().enumerate()
         {
             let name = hook_name(container, version, index);
-            let Some(hook) = self.find_hook(&name)? else {
+            let Some(hook) = self.find_hook(&name)?.or(self.unrecorded_failure(&name, version)?)
+            else {
                 log::info!(target: STEP_LOG, "{}: run pre_start[{index}] of {service} ({name})", self.service.name);
                 let started =
                     self.start_hook(container, version, declared, NewHook { name, aliases });
@@ -76,6 +77,18 @@ impl Launcher<'_> {
         }
         engine.remove(&hook.id)?;
         Ok(None)
+    }
+
+    /// Finds a hook that has failed in a change whose run was killed before it stored that.
+    fn unrecorded_failure(
+        &self,
+        name: &str,
+        version: &Version<'_>,
+    ) -> Result<Option<Inspected>, Problem> {
+        let cut_off = self.observation.record.attempt(&version.key).filter(|it| !it.ended);
+        let Some(began) = cut_off.and_then(|attempt| attempt.began) else { return Ok(None) };
+        let failed = self.clients.engine()?.inspect(&ContainerId(format!("{name}{FAILED}")))?;
+        Ok(failed.filter(|hook| hook.finished_at > Some(began)))
     }
 
     fn start_hook(
