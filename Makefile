@@ -1,6 +1,6 @@
 # Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test thorough endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz
+.PHONY: build test thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz
 PREFIX ?= /usr/local
 
 build:
@@ -29,6 +29,10 @@ test: setup-test
 # The remaining tests: failures and rare cases. TESTS="heal:: git::" selects some, SHARD=2/4 a quarter.
 thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
 	RENEW_ENGINE_TIER=required $(SUPERVISED) --test thorough -- $(TESTS)
+
+# Random histories of a stack with data, from SEED on.
+histories: setup-test
+	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- data::histories --nocapture
 
 # A hundred thousand ticks of the daemon. Part of `thorough`.
 endless:

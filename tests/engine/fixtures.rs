@@ -1,6 +1,6 @@
 //! Stacks and sandboxes that many tests start from.
 
-use crate::support::Sandbox;
+use crate::support::{Output, Sandbox};
 
 /// The stack that most tests start with.
 pub const THREE: &str = "\
@@ -52,4 +52,10 @@ pub fn slow_running() -> Option<Sandbox> {
     sandbox.plan_then_sync(0);
     sandbox.settled();
     Some(sandbox)
+}
+
+/// Runs a shell script in the sandbox's folder, with renew's environment.
+#[track_caller]
+pub fn shell(sandbox: &Sandbox, script: &str) -> Output {
+    sandbox.renew_by_shell(&sandbox.fill(&format!("set -e; {script}")), []).expect(0)
 }

@@ -38,7 +38,17 @@ mod daemon {
     pub mod webhook_round;
 }
 mod data {
+    pub mod blocked;
+    pub mod clients;
+    pub mod copy;
     pub mod databases;
+    pub mod histories;
+    pub mod later;
+    pub mod lying;
+    pub mod neighbours;
+    pub mod regret;
+    pub mod shop;
+    pub mod store;
 }
 mod data_guards {
     pub mod moved_volume;

@@ -51,13 +51,6 @@ mod daemon {
     pub mod routes;
     pub mod splay;
 }
-mod data {
-    pub mod blocked;
-    pub mod copy;
-    pub mod later;
-    pub mod neighbours;
-    pub mod store;
-}
 mod data_guards {
     pub mod accept;
     pub mod mounts;

@@ -34,6 +34,8 @@ pub enum Program {
     NotesOnSqlite,
     /// `/bin/member`.
     Member,
+    /// `/bin/till`.
+    Till,
 }
 
 impl Program {
@@ -65,6 +67,7 @@ impl Program {
                 files.text("/bin/notes", NOTES);
             }
             Program::Member => files.text("/bin/member", include_str!("../programs/member.sh")),
+            Program::Till => files.text("/bin/till", include_str!("../programs/till.sh")),
         }
         files.layer()
     }

@@ -2,8 +2,10 @@
 
 use serde_json::json;
 
-use super::shop::{self, Builder, DOCKERFILE, STACK, image_id, inside, n_builds, version};
-use crate::support::text;
+use super::shop::{
+    self, Builder, DOCKERFILE, STACK, image_id, inside, n_builds, version, wait_for_builds,
+};
+use crate::support::{text, wait_for};
 
 #[test]
 fn a_changed_source_needs_a_build_until_a_new_image_is_there() {
@@ -101,4 +103,36 @@ fn a_built_image_that_fails_is_rolled_back_with_its_name() {
     sandbox.plan_then_sync(0).assert_actions("db none settled\nweb recreate build");
     assert_eq!(version(&sandbox), "2");
     sandbox.settled();
+}
+
+#[test]
+fn the_service_that_builds_is_healed_meanwhile() {
+    let Some(sandbox) = shop::running() else { return };
+    sandbox.commit(&[("web/Dockerfile", &format!("{DOCKERFILE}RUN sleep 600\n"))], "Slow");
+    sandbox.docker(["stop", text(&sandbox.container("db"), "/Id")]);
+    sandbox.forget_started();
+    let sync = sandbox.start_renew(["sync"]);
+    wait_for_builds(&sandbox, 1);
+    sandbox.runs(&["db", "web"]);
+    sandbox.docker(["rm", "-f", text(&sandbox.container("web"), "/Id")]);
+    sandbox.come_up(&["web"]);
+    assert_eq!(version(&sandbox), "1");
+    wait_for("the healing in the history", 300, || {
+        sandbox.renew(["why", "app"]).stdout.contains("web had no container").then_some(())
+    });
+    sync.terminate();
+    sync.finish().expect(143);
+}
+
+#[test]
+fn a_forbidden_image_is_not_built_for_a_neighbour() {
+    let settings = json!({ "build": true, "contained": { "allow": ["build"] } });
+    let Some(sandbox) = shop::pushed(settings) else { return };
+    let stack = "services:
+  web: {image: SANDBOX-shared, build: {context: ./web, network: host}, network_mode: none}
+  user: {image: SANDBOX-shared, network_mode: none, pull_policy: never}
+";
+    sandbox.commit(&[("compose.yaml", stack)], "Share a build");
+    sandbox.renew(["sync", "--json"]).shows(&["not_allowed"]);
+    assert_eq!((n_builds(&sandbox), sandbox.containers().len()), (0, 0));
 }

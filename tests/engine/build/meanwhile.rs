@@ -2,31 +2,8 @@
 
 use serde_json::json;
 
-use super::shop::{self, DOCKERFILE, STACK, n_builds, version};
+use super::shop::{self, DOCKERFILE, STACK, version, wait_for_builds};
 use crate::support::{Sandbox, text, wait_for};
-
-fn wait_for_builds(sandbox: &Sandbox, count: usize) {
-    wait_for("a build", 300, || (n_builds(sandbox) >= count).then_some(()));
-}
-
-#[test]
-fn the_service_that_builds_is_healed_meanwhile() {
-    let Some(sandbox) = shop::running() else { return };
-    sandbox.commit(&[("web/Dockerfile", &format!("{DOCKERFILE}RUN sleep 600\n"))], "Slow");
-    sandbox.docker(["stop", text(&sandbox.container("db"), "/Id")]);
-    sandbox.forget_started();
-    let sync = sandbox.start_renew(["sync"]);
-    wait_for_builds(&sandbox, 1);
-    sandbox.runs(&["db", "web"]);
-    sandbox.docker(["rm", "-f", text(&sandbox.container("web"), "/Id")]);
-    sandbox.come_up(&["web"]);
-    assert_eq!(version(&sandbox), "1");
-    wait_for("the healing in the history", 300, || {
-        sandbox.renew(["why", "app"]).stdout.contains("web had no container").then_some(())
-    });
-    sync.terminate();
-    sync.finish().expect(143);
-}
 
 #[test]
 fn builds_take_turns_and_hold_no_worker() {

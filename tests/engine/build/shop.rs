@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Output, Sandbox, text};
+use crate::support::{Output, Sandbox, text, wait_for};
 
 pub const STACK: &str = "services:
   db: {image: 'IMAGES/db:1', network_mode: none, restart: unless-stopped}
@@ -95,4 +95,8 @@ pub fn up_with_build(sandbox: &Sandbox, builder: Builder) -> Output {
     // As the manual advises for the containerd store.
     let env = [builder.variable(), ("BUILDX_NO_DEFAULT_ATTESTATIONS", "1")];
     sandbox.compose_with_plugins("up -d --build", &env)
+}
+
+pub fn wait_for_builds(sandbox: &Sandbox, count: usize) {
+    wait_for("a build", 300, || (n_builds(sandbox) >= count).then_some(()));
 }

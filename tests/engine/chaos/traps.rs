@@ -157,8 +157,13 @@ impl Traps {
 
     /// Runs a sync, and injects the fault of `point` if the run gets that far.
     pub fn sync_with_fault(&self, sandbox: &Sandbox, point: Point) -> FaultedRun {
+        self.run_with_fault(sandbox, &["sync"], point)
+    }
+
+    /// The same for any command that syncs.
+    pub fn run_with_fault(&self, sandbox: &Sandbox, args: &[&str], point: Point) -> FaultedRun {
         self.forget();
-        let mut sync = sandbox.renew_command(&["sync"], &[]);
+        let mut sync = sandbox.renew_command(args, &[]);
         match point.source {
             Source::Git | Source::Inside(..) | Source::Compose | Source::Script | Source::Copy => {
                 self.arm(point);

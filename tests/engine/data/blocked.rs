@@ -6,7 +6,7 @@ use super::store::{
     READER, assert_runs_on, configure, copies_on_disk, lives, names, published, push, running,
     stack, sync,
 };
-use crate::operator::doctor::shell;
+use crate::fixtures::shell;
 use crate::support::{Sandbox, text};
 
 /// Fails unless plan and sync, started by the shell script `how`, give this reason and touch nothing.
@@ -129,18 +129,10 @@ fn a_source_with_a_variable_is_found_also_if_the_change_moves_its_target() {
 }
 
 #[test]
-fn start_first_is_an_error_and_peers_are_a_warning() {
+fn peers_are_a_warning() {
     let Some(sandbox) = running("") else { return };
     configure(&sandbox, &json!({ "health": { "peer_urls": ["http://127.0.0.2:1/"] } }));
     sandbox.renew(["validate", "--json"]).expect(0).shows(&["snapshot_with_peers"]);
-
-    push(&sandbox, "2", "");
-    let first = json!({ "update_order": "start_first" });
-    for settings in [json!({ "per_service": { "db": first } }), first] {
-        configure(&sandbox, &settings);
-        sandbox.renew(["validate", "--json"]).expect(1).shows(&["snapshot", "start_first"]);
-        assert_blocked(&sandbox, "snapshot_impossible", "starts first");
-    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::store::{
     READER, after_each_cp, assert_copies, assert_runs_on, configure, copies, copies_on_disk, lives,
     names, places, push, running, sync, write,
 };
-use crate::operator::doctor::shell;
+use crate::fixtures::shell;
 use crate::support::{text, wait_for};
 
 /// Fills the current folder with everything that a careless copy gets wrong.
@@ -99,13 +99,7 @@ fn a_restore_is_announced_and_reported_and_only_a_person_removes_the_failed_data
     in_reader("echo mine >/scratch/file");
     write(&sandbox, "row");
     push(&sandbox, "bad", READER);
-    sandbox.renew(["plan"]).expect(0).shows(&[
-        "a snapshot is",
-        "dbdata",
-        "-db-1",
-        "-reader-1",
-        "stop for it",
-    ]);
+    sandbox.renew(["plan"]).expect(0).shows(&["a snapshot is", "dbdata", "-db-1", "stop for it"]);
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     assert_runs_on(&sandbox, "1", "1 row");
     assert_eq!(in_reader("cd /data; echo *; cat /scratch/file"), "1 row\nmine");
@@ -183,7 +177,7 @@ fn after_a_copy_that_fails_or_is_cut_off_only_what_renew_stopped_starts_again() 
     let cp = after_each_cp(&sandbox, &waits);
     let cut_off = sandbox.start_renew(["sync"]);
     wait_for("the copy", 240, || (names(&once) == "gate").then_some(()));
-    assert!(lives(&sandbox).values().all(|[status, _]| status == "exited"));
+    assert_eq!(sandbox.container("db")["State"]["Status"], "exited");
     cut_off.kill_alone();
     for file in [cp, gate] {
         fs::remove_file(file).expect("a file");

@@ -51,8 +51,8 @@ fn host_with_snapshot_of(volume: &str) -> Option<Host> {
     Some(host)
 }
 
-/// Runs `work` while a client writes. Returns the notes that were acknowledged before the first outage.
-fn acknowledged_around(address: SocketAddrV4, version: u8, work: impl FnOnce()) -> Vec<String> {
+/// Runs `work` while a client writes. Returns each note that was acknowledged, and `None` for a failure.
+fn answers_around(address: SocketAddrV4, version: u8, work: impl FnOnce()) -> Vec<Option<String>> {
     let answers = Mutex::new(Vec::new());
     std::thread::scope(|threads| {
         // Dropped by a panic too, which ends the client.
@@ -74,7 +74,7 @@ fn acknowledged_around(address: SocketAddrV4, version: u8, work: impl FnOnce()) 
         work();
     });
     let answers = answers.into_inner().expect("the answers").into_iter();
-    answers.skip_while(Option::is_none).map_while(|answer| answer).collect()
+    answers.skip_while(Option::is_none).collect()
 }
 
 /// Deploys version 1, the two that fail, and the fix. `check` is the database's own check.
@@ -92,10 +92,11 @@ fn fail_twice_and_fix(host: &Host, notes: &Notes, stack: impl Fn(u8) -> Value, c
     let mut words = Vec::new();
     for (version, last_words) in [(2, "the migration broke off"), (3, "the application broke")] {
         host.push("app", &stack(version));
-        words.extend(acknowledged_around(notes.address, version, || {
+        let answers = answers_around(notes.address, version, || {
             let output = host.sandbox.renew(["sync", "--json"]).expect(2);
             assert_eq!(output.json()["services"][0]["result"], "rolled_back", "{output}");
-        }));
+        });
+        words.extend(answers.into_iter().map_while(|before_outage| before_outage));
         assert_serves("1", &words);
         host.sandbox.renew(["why", "app"]).shows(&[last_words, "set aside"]);
     }
@@ -150,4 +151,29 @@ fn postgres_goes_back_after_a_one_shot_has_migrated_it() {
         assert_eq!(sandbox.docker(check), "0");
     });
     assert!(sandbox.version("migrate").starts_with("web:4 "));
+}
+
+#[test]
+fn a_crashing_exporter_costs_a_shop_on_postgres_no_order() {
+    let Some(host) = host_with_snapshot_of("db") else { return };
+    let notes = Notes::publish(&host, Store::Postgres);
+    let stack = |version: u8, command| {
+        let mut stack = notes.behind_db(notes.checked_web(1));
+        host.sandbox.publish(&format!("exporter:{version}"));
+        stack["exporter"] = host.compose_service(&format!("exporter:{version}"), command);
+        stack["exporter"]["environment"] = json!({ "DATA_SOURCE_URI": "db:5432/postgres" });
+        stack["exporter"]["stop_signal"] = "SIGKILL".into();
+        stack
+    };
+    host.deploy("app", &stack(1, "sleep 100000")).expect(0);
+    host.push("app", &stack(2, "false"));
+    let answers = answers_around(notes.address, 1, || {
+        host.sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back", "the data stays"]);
+    });
+    let since_copy = answers.iter().skip_while(|it| it.is_some()).flatten();
+    assert!(since_copy.count() > 0, "the shop has taken no order beside the exporter");
+    let found = get(notes.address, "/cgi-bin/notes").expect("the notes");
+    for word in answers.iter().flatten() {
+        assert!(found.lines().any(|note| note == word), "{word} is lost:\n{found}");
+    }
 }

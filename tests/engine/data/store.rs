@@ -168,10 +168,12 @@ pub fn await_db(sandbox: &Sandbox, tag: &str, pointer: &str, value: &str) {
     });
 }
 
-/// Puts a `cp` first in renew's `PATH` that copies, and then runs `script`. Returns its path.
+/// Puts a `cp` first in renew's `PATH` that copies, and then runs `script` unless it was a trial.
+/// Returns its path.
 pub fn after_each_cp(sandbox: &Sandbox, script: &str) -> PathBuf {
     let path = sandbox.root().join("bin/cp");
-    fs::write(&path, format!("#!/bin/sh\n/bin/cp \"$@\" || exit\n{script}\n")).expect("a script");
+    let copy = r#"/bin/cp "$@" || exit; case "$*" in *.renew-data/*) ;; *) exit 0 ;; esac"#;
+    fs::write(&path, format!("#!/bin/sh\n{copy}\n{script}\n")).expect("a script");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("a mode");
     path
 }

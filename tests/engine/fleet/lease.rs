@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::operator::doctor::shell;
+use crate::fixtures::shell;
 use crate::support::{
     EtcdCluster, Front, HOSTS, Running, ThreeHosts, Turn, certificates, free_address, text, trials,
     wait_for,

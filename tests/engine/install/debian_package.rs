@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::operator::doctor::shell;
+use crate::fixtures::shell;
 use crate::support::{Machine, Sandbox};
 
 const PROJECT: &str = env!("CARGO_MANIFEST_DIR");

@@ -4,6 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::{Value, json};
 
+use crate::fixtures::shell;
 use crate::images::registries::answer;
 use crate::support::{Endpoint, Front, Output, Sandbox, Turn, text};
 
@@ -17,12 +18,6 @@ pub fn one_pulled() -> Option<Sandbox> {
     sandbox.commit(&[("compose.yaml", ONE)], "One service");
     sandbox.host_pull();
     Some(sandbox)
-}
-
-/// Runs a shell script in the sandbox's folder, with renew's environment.
-#[track_caller]
-pub fn shell(sandbox: &Sandbox, script: &str) -> Output {
-    sandbox.renew_by_shell(&sandbox.fill(&format!("set -e; {script}")), []).expect(0)
 }
 
 /// The findings of `doctor --json` as `STATUS NAME REASON`. Checks their form and the exit code.

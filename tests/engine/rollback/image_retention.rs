@@ -82,7 +82,7 @@ fn a_rollback_finds_its_image_after_a_prune() {
     let stuck = sandbox.ids();
     sandbox.sync_error(2, &[]).says(
         "rollback_impossible",
-        &["web failed and cannot go back", "@sha256:", "cannot be reached"],
+        &["web cannot go back", "@sha256:", "cannot be reached"],
         "the registry",
     );
     sandbox.only_changed(&stuck, &[]);

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::operator::doctor::{ONE, one_pulled, shell};
+use crate::fixtures::shell;
+use crate::operator::doctor::{ONE, one_pulled};
 use crate::support::{Sandbox, text};
 use crate::takeover::leave::run_printed_up;
 

@@ -2,20 +2,8 @@
 
 use serde_json::json;
 
-use super::web::{configure, order_of_sync, push, running, stack};
-use crate::support::{Sandbox, label, text};
-
-/// Checks that the pending change stops first, and that `plan` and `why` name the reason.
-#[track_caller]
-fn assert_stops_first(sandbox: &Sandbox, why: &str) {
-    let plan = sandbox.renew(["plan", "--json"]).expect(0).stdout;
-    assert!(plan.contains(&format!("web stops first: {why}")), "{plan}");
-    assert_eq!(order_of_sync(sandbox, 0), "die start");
-    let history = sandbox.renew(["history", "app", "--json"]).expect(0).stdout;
-    assert!(history.contains(&format!("\"stopped_first\": \"{why}")), "{history}");
-    sandbox.renew(["why", "app"]).shows(&["stopped first:"]);
-    sandbox.renew(["history", "app"]).shows(&["stopped first"]);
-}
+use super::web::{assert_stops_first, configure, order_of_sync, push, running, stack};
+use crate::support::{label, text};
 
 #[test]
 fn replicas_keep_their_names_and_numbers_whatever_their_count() {
@@ -39,28 +27,6 @@ fn replicas_keep_their_names_and_numbers_whatever_their_count() {
         assert_eq!((sandbox.inspect("web").len(), &sandbox.ids()["db"]), (replicas, &db));
         sandbox.assert_up_and_sync_change_nothing();
     }
-}
-
-#[test]
-fn a_writable_volume_stops_first_unless_it_may_be_shared() {
-    let data = "    volumes: [data:/data]\nvolumes: { data: {} }\n";
-    let Some(sandbox) = running(data) else { return };
-    sandbox
-        .renew(["validate"])
-        .expect(0)
-        .shows(&["web stops first: it has a writable mount at /data"]);
-    push(&sandbox, "2", data);
-    assert_stops_first(&sandbox, "it has a writable mount at /data");
-
-    configure(&sandbox, json!({}), &json!({ "share_data": true }));
-    let validated = sandbox.renew(["validate"]).expect(0);
-    assert!(!validated.stdout.contains("stops first"), "{validated}");
-    push(&sandbox, "1", data);
-    assert_eq!(order_of_sync(&sandbox, 0), "start die");
-    let before = sandbox.ids();
-    push(&sandbox, "bad", data);
-    sandbox.plan_then_sync(2).result("app", "rolled_back");
-    sandbox.only_changed(&before, &[]);
 }
 
 #[test]

@@ -101,3 +101,15 @@ pub fn starts_and_exits(sandbox: &Sandbox, work: impl FnOnce()) -> String {
 pub fn order_of_sync(sandbox: &Sandbox, code: i32) -> String {
     starts_and_exits(sandbox, || drop(sandbox.plan_then_sync(code)))
 }
+
+/// Checks that the pending change stops first, and that `plan` and `why` name the reason.
+#[track_caller]
+pub fn assert_stops_first(sandbox: &Sandbox, why: &str) {
+    let plan = sandbox.renew(["plan", "--json"]).expect(0).stdout;
+    assert!(plan.contains(&format!("web stops first: {why}")), "{plan}");
+    assert_eq!(order_of_sync(sandbox, 0), "die start");
+    let history = sandbox.renew(["history", "app", "--json"]).expect(0).stdout;
+    assert!(history.contains(&format!("\"stopped_first\": \"{why}")), "{history}");
+    sandbox.renew(["why", "app"]).shows(&["stopped first:"]);
+    sandbox.renew(["history", "app"]).shows(&["stopped first"]);
+}

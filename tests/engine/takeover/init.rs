@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::operator::doctor::{ONE, one_pulled, shell};
+use crate::fixtures::shell;
+use crate::operator::doctor::{ONE, one_pulled};
 use crate::secrets::sealed::{Tool, without_key};
 use crate::support::Sandbox;
 

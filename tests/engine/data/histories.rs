@@ -1,0 +1,318 @@
+//! Random histories of pushes, commands and kills on a random stack, while a customer keeps a ledger.
+//! `make histories` runs more of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+
+use serde_json::{Value, json};
+
+use super::shop::{Rows, Shop, advice, client, db, migration, till, with, worker};
+use crate::chaos::{Call, Moment, Point, Route, Source, Traps, Victim};
+use crate::support::{Output, Random, label, text};
+
+const STEPS: usize = 8;
+
+/// The parts that a stack may have beside `web`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    Proxy,
+    /// Without it `web` owns the rows. The following parts need it.
+    Database,
+    DatabasePort,
+    Migration,
+    Worker,
+    Exporter,
+    /// `web` owns further listed data.
+    Uploads,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    /// A new image, whose tag has this end.
+    Push(&'static str),
+    Revert,
+    Command(&'static str),
+}
+
+/// The tag of each image that can change.
+type Tags = BTreeMap<&'static str, String>;
+
+struct History {
+    traps: Traps,
+    shop: Shop,
+    random: Random,
+    parts: BTreeSet<Part>,
+    commits: Vec<Tags>,
+    /// The rows that were out of the data after the last step.
+    missing: Rows,
+    discarded: Rows,
+    /// The images that ran when no change was last under way.
+    settled: BTreeSet<String>,
+    /// True from a command that restores data until a run has finished it.
+    is_restore_ordered: bool,
+    /// True from a kill until the end of a whole run.
+    is_cut_off: bool,
+    worked: bool,
+    log: String,
+}
+
+impl History {
+    fn draw(seed: u64) -> Option<History> {
+        use Part::{Database, DatabasePort, Exporter, Migration, Proxy, Uploads, Worker};
+        let mut random = Random(seed);
+        let chances = [
+            (Proxy, 3),
+            (Database, 8),
+            (DatabasePort, 2),
+            (Migration, 4),
+            (Worker, 5),
+            (Exporter, 3),
+            (Uploads, 3),
+        ];
+        let mut parts: BTreeSet<Part> = chances
+            .into_iter()
+            .filter(|(_, tenths)| random.below(10) < *tenths)
+            .map(|(it, _)| it)
+            .collect();
+        if !parts.contains(&Database) {
+            parts.retain(|part| *part < Database);
+        }
+        let settings = json!({
+            "snapshot": if parts.contains(&Uploads) { vec!["./data", "./uploads"] } else { vec!["./data"] },
+            "on_failure": random.of(&["auto", "auto", "auto", "keep"]),
+            "heal": random.of(&["all", "crashed"]),
+            "verify": { "timeout": "40s", "soak": "0s" },
+        });
+        let log = format!("SEED={seed}: {parts:?} {settings}\n");
+        let shop = Shop::open(settings)?;
+        let traps = Traps::install(&shop.sandbox, None);
+        shop.sandbox.amend_config(|config| config["docker"] = json!({ "host": traps.engine() }));
+        let names = [(Database, "db"), (Worker, "worker"), (Exporter, "exporter")].into_iter();
+        let names =
+            names.filter(|(part, _)| parts.contains(part)).map(|(_, name)| name).chain(["web"]);
+        let commits = vec![names.map(|name| (name, "1".to_owned())).collect()];
+        let (missing, discarded, settled, is_restore_ordered, is_cut_off, worked) =
+            Default::default();
+        Some(History {
+            traps,
+            shop,
+            random,
+            parts,
+            commits,
+            missing,
+            discarded,
+            settled,
+            is_restore_ordered,
+            is_cut_off,
+            worked,
+            log,
+        })
+    }
+
+    fn stack(&self, tags: &Tags) -> Value {
+        let image = |name| format!("{name}:{}", tags[name]);
+        let mut stack = json!({ "web": self.shop.web_with_data(&tags["web"]) });
+        for part in &self.parts {
+            match part {
+                Part::Proxy => {
+                    let ties =
+                        json!({ "environment": { "UPSTREAM": "web" }, "depends_on": ["web"] });
+                    stack["proxy"] = self.shop.in_front(with(till("nginx:1", &["listen"]), ties));
+                }
+                Part::Database => {
+                    (stack["db"], stack["web"]) = (db(&tags["db"]), self.shop.web(&tags["web"]))
+                }
+                Part::DatabasePort => stack["db"]["ports"] = json!(["127.0.0.1::80"]),
+                Part::Migration => {
+                    stack["migrate"] = migration(&image("web"));
+                    stack["web"]["command"] = json!(["till", "check", "listen"]);
+                    stack["web"]["depends_on"]["migrate"] =
+                        json!({ "condition": "service_completed_successfully" });
+                }
+                Part::Worker => stack["worker"] = worker(&image("worker")),
+                Part::Exporter => {
+                    stack["exporter"] =
+                        with(client(&image("exporter"), &[]), json!({ "depends_on": [] }))
+                }
+                Part::Uploads => stack["web"]["volumes"] = json!(["./uploads:/uploads"]),
+            }
+        }
+        if self.parts.contains(&Part::Proxy) {
+            stack["web"]["ports"] = json!([]);
+        }
+        stack
+    }
+
+    fn push(&mut self, tags: Tags) {
+        writeln!(self.log, "== push {tags:?}").expect("a string");
+        self.shop.push(&self.stack(&tags));
+        self.commits.push(tags);
+    }
+
+    fn step(&mut self) {
+        use Step::{Command, Push, Revert};
+        let (status, mut tags) = (self.shop.status(), self.commits[self.commits.len() - 1].clone());
+        let mut steps = [[Push(""); 4], [Push("-bad"); 4]].concat();
+        steps.extend((self.commits.len() > 2).then_some([Revert; 2]).into_iter().flatten());
+        steps.extend(
+            ["rollback app", "rollback app --with-data"].repeat(2).into_iter().map(Command),
+        );
+        steps.extend(
+            ["follow app", "pause app", "retry app", "discard app", "restore app"].map(Command),
+        );
+        for (key, line) in [("paused", "resume app"), ("held", "follow app")] {
+            steps.extend(
+                (!status[key].is_null()).then_some([Command(line); 14]).into_iter().flatten(),
+            );
+        }
+        let line = match self.random.of(&steps) {
+            Command(line) => line,
+            Revert => {
+                self.push(self.commits[self.commits.len() - 2].clone());
+                "sync"
+            }
+            Push(end) => {
+                let (version, names) =
+                    (self.commits.len(), Vec::from_iter(tags.keys().copied().chain(["web"])));
+                for tag in tags.values_mut() {
+                    if self.random.below(4) < if tag.ends_with("-bad") { 3 } else { 1 } {
+                        *tag = version.to_string();
+                    }
+                }
+                tags.insert(self.random.of(&names), format!("{version}{end}"));
+                self.push(tags);
+                "sync"
+            }
+        };
+        let (source, moment, victim) = self.random.of(&[
+            (Source::Engine, Moment::After, Victim::All),
+            (Source::Call(Call::Rename), Moment::Before, Victim::Renew),
+        ]);
+        let point =
+            Point { route: Route::Restore, source, nth: 1 + self.random.below(20), moment, victim };
+        let kill = (self.random.below(3) == 0 && line != "discard app").then_some(point);
+        self.run(line, kill);
+        if line == "resume app" || self.is_cut_off && self.random.below(2) == 0 {
+            self.run("sync", None);
+        }
+    }
+
+    /// Runs a command, and checks all that has to be true after it.
+    fn run(&mut self, line: &str, kill: Option<Point>) -> Output {
+        let History { shop, traps, .. } = &*self;
+        let output = shop.with_customer(|| match kill {
+            Some(point) => {
+                traps.run_with_fault(&shop.sandbox, &Vec::from_iter(line.split(' ')), point).output
+            }
+            None => shop.renew(line),
+        });
+        let (Output { code, stdout, stderr, .. }, status) = (&output, shop.status());
+        let kill = kill.map(|point| point.to_string()).unwrap_or_default();
+        write!(self.log, "== {line} {kill}: exit {code}\n{stderr}{stdout}").expect("a string");
+        let has_run = status["paused"].is_null()
+            && *code != 1
+            && !["discard app", "resume app"].contains(&line);
+        self.is_cut_off = *code == 137 || self.is_cut_off && !has_run;
+        self.is_restore_ordered |= line.contains("--with-data") || line.starts_with("restore");
+        if line == "discard app" {
+            self.discarded.extend(self.missing.clone());
+        }
+        self.check_rows();
+        if !self.is_cut_off {
+            self.is_restore_ordered &= status["order"]["with_data"] == true;
+            self.check_images(&status);
+            self.check_service(&output);
+        }
+        output
+    }
+
+    /// The name, image id and image of each container that runs.
+    fn running(&self) -> Vec<[String; 3]> {
+        let running =
+            self.shop.sandbox.containers().into_iter().filter(|it| it["State"]["Running"] == true);
+        let describe = |it: Value| {
+            let image = label(&it, "version").and_then(|version| version.split(' ').next());
+            [label(&it, "com.docker.compose.service"), it["Image"].as_str(), image]
+                .map(|it| it.expect("a text").to_owned())
+        };
+        running.map(describe).collect()
+    }
+
+    fn check_rows(&mut self) {
+        let (missing, log) = (self.shop.missing(), &self.log);
+        let lost = &(&missing - &self.shop.in_copies()) - &self.discarded;
+        assert!(lost.is_empty(), "in no copy: {lost:?}\n{log}");
+        let running: BTreeSet<String> =
+            self.running().into_iter().map(|[.., image]| image).collect();
+        let has_failed = |image: &str| !self.settled.contains(image) && !running.contains(image);
+        for row in missing.difference(&self.missing).filter(|_| !self.is_restore_ordered) {
+            assert!(row.split(',').skip(1).any(has_failed), "{row} was set aside\n{log}");
+        }
+        self.missing = missing;
+        if !self.is_cut_off {
+            self.settled = running;
+        }
+    }
+
+    fn check_images(&self, status: &Value) {
+        for [name, id, image] in self.running() {
+            let mut named = status["images"].as_array().into_iter().flatten();
+            let is_it = |it: &Value| it["compose_service"] == name && text(it, "/running") == id;
+            assert!(named.any(is_it), "status does not name {image}\n{}", self.log);
+        }
+    }
+
+    /// A shop that no longer works has to come with advice, and a restore that is offered has to help.
+    fn check_service(&mut self, output: &Output) {
+        let works = (0..3).any(|_| self.shop.try_order().is_some());
+        if !std::mem::replace(&mut self.worked, works) || works {
+            return;
+        }
+        let way_back = ["--with-data", "rollback", "restore"]
+            .into_iter()
+            .find_map(|word| advice(output, word));
+        let Some(line) = way_back.filter(|_| output.code != 0) else {
+            panic!("down without advice\n{}", self.log)
+        };
+        if self.random.below(2) == 0 {
+            self.run(&line, None);
+            assert!(self.worked, "the advice does not help\n{}", self.log);
+        }
+    }
+
+    fn live(mut self) {
+        self.push(self.commits[0].clone());
+        self.run("sync", None).expect(0);
+        (0..STEPS).for_each(|_| self.step());
+        self.push(self.commits[0].keys().map(|name| (*name, "99".to_owned())).collect());
+        self.run("resume app", None);
+        let code = self.run("follow app", None).code;
+        let fixed = self.running().into_iter().filter(|[.., image]| image.ends_with(":99")).count();
+        assert!(
+            code == 0 && self.worked && fixed == self.commits[0].len(),
+            "the fix does not run\n{}",
+            self.log
+        );
+    }
+}
+
+#[test]
+fn no_history_loses_a_confirmed_write() {
+    let number = |name| std::env::var(name).ok()?.parse::<u64>().ok();
+    let first = number("SEED").unwrap_or(1);
+    let seeds = std::sync::Mutex::new(first..first + number("SEEDS").unwrap_or(3));
+    let failed = std::sync::Mutex::new(Vec::new());
+    std::thread::scope(|threads| {
+        for _ in 0..6 {
+            threads.spawn(|| {
+                for seed in std::iter::from_fn(|| seeds.lock().expect("the seeds").next()) {
+                    match std::panic::catch_unwind(|| History::draw(seed).map(History::live)) {
+                        Ok(_) => eprintln!("history {seed} holds"),
+                        Err(_) => failed.lock().expect("the seeds").push(seed),
+                    }
+                }
+            });
+        }
+    });
+    assert_eq!(failed.into_inner().expect("the seeds"), [0; 0]);
+}

@@ -1,0 +1,184 @@
+//! The way back by command: orders, their checks, and the way out of each regret.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::shop::{Shop, db, with};
+use super::store::{copies, lives, sync};
+use crate::support::text;
+
+fn stack(shop: &Shop, tag: &str) -> Value {
+    json!({ "web": shop.web_with_data(tag) })
+}
+
+/// A shop whose version 2 has migrated the data of version 1.
+fn upgraded() -> Option<Shop> {
+    let shop = Shop::open(json!({}))?;
+    for tag in ["1", "2"] {
+        shop.deploy(&stack(&shop, tag), "changed");
+        shop.order_through(&format!("web:{tag}"));
+    }
+    Some(shop)
+}
+
+#[test]
+fn a_failed_rollback_is_undone_and_each_restore_can_be_taken_back() {
+    let Some(shop) = upgraded() else { return };
+    shop.renew("why app").shows(&["--with-data"]);
+    let failed = shop.renew("rollback app --json").expect(2).shows(&["release 2 runs again"]);
+    shop.order_through("web:2");
+    shop.sandbox.settled();
+
+    let restored = shop.follow_advice(&failed, "--with-data").expect(0);
+    shop.assert_set_aside_only("web:2");
+    let late = shop.order_through("web:1");
+    shop.sandbox.registry_down();
+    shop.follow_advice(&restored, "restore").expect(0);
+    shop.order_through("web:2");
+    assert_eq!(shop.missing(), [late].into());
+    shop.assert_set_aside_only("web:1");
+}
+
+#[test]
+fn the_quarantine_of_a_revert_ends_once_it_runs_on_its_own_data() {
+    let Some(shop) = upgraded() else { return };
+    shop.deploy(&stack(&shop, "1"), "rolled_back");
+    shop.renew("rollback app --with-data").expect(0);
+    shop.order_through("web:1");
+    for line in ["follow app", "sync", "status --check"] {
+        shop.renew(line).expect(0);
+    }
+}
+
+#[test]
+fn an_order_that_was_called_off_changes_neither_data_nor_releases() {
+    let Some(shop) = upgraded() else { return };
+    let (before, images) = (lives(&shop.sandbox), shop.status()["images"].take());
+    shop.renew("pause app").expect(0);
+    for (line, with_data) in [("rollback app --with-data", true), ("rollback app", false)] {
+        shop.renew(line);
+        let status = shop.status();
+        assert_eq!(
+            (&status["order"]["release"], &status["order"]["with_data"]),
+            (&json!(1), &json!(with_data))
+        );
+        assert_eq!((&status["release"], &status["images"]), (&json!(2), &images));
+    }
+    shop.renew("rollback app --with-data");
+    let id = text(&shop.status(), "/data/0/id").to_owned();
+    shop.renew(&format!("discard app --copy {id} --json")).expect(1).shows(&["copy_in_use"]);
+    shop.renew("follow app");
+    shop.renew("resume app").expect(0);
+    sync(&shop.sandbox, 0, "ok");
+    assert_eq!(lives(&shop.sandbox), before);
+    shop.assert_data_stayed();
+
+    shop.renew("rollback app --to 1 --with-data").expect(0);
+    shop.order_through("web:1");
+}
+
+#[test]
+fn nothing_stops_if_pre_script_objects_or_the_old_image_is_gone() {
+    let Some(shop) = upgraded() else { return };
+    let (sandbox, before) = (&shop.sandbox, lives(&shop.sandbox));
+    let assert_waits = |code, why: &str| {
+        let blocked = shop
+            .renew("rollback app --with-data --json")
+            .expect(code)
+            .shows(&[why, "nothing has changed"]);
+        shop.follow_advice(&blocked, "follow").expect(0);
+        assert_eq!(lives(sandbox), before);
+        shop.assert_data_stayed();
+    };
+    shop.object();
+    assert_waits(3, "object.sh");
+
+    shop.configure(json!({}));
+    for holder in sandbox.holders() {
+        sandbox.docker(["rm", text(&holder, "/Id")]);
+        sandbox.docker(["rmi", "-f", text(&holder, "/Image")]);
+    }
+    sandbox.registry_down();
+    assert_waits(2, "rollback_impossible");
+}
+
+#[test]
+fn only_tied_data_goes_back_and_no_advice_offers_the_copy_of_another_change() {
+    let Some(shop) = Shop::open(json!({ "snapshot": ["./data", "./other"] })) else { return };
+    let other = with(db("1"), json!({ "volumes": ["./other:/data"] }));
+    let stack = |db| json!({ "db": db, "other": other });
+    for tag in ["1", "2"] {
+        shop.deploy(&stack(db(tag)), "changed");
+    }
+    shop.renew("rollback app").expect(0);
+    shop.push(&stack(db("1")));
+    shop.renew("follow app").expect(0);
+    let failed = shop.deploy(&stack(with(db("1"), json!({ "command": ["false"] }))), "rolled_back");
+    assert!(!failed.stdout.contains("--with-data"), "{failed}");
+
+    let before = shop.started("other");
+    shop.deploy(&stack(db("3")), "changed");
+    shop.renew("rollback app --with-data").expect(0);
+    assert_eq!((copies(&shop.sandbox, "set_aside").len(), shop.started("other")), (1, before));
+}
+
+#[test]
+fn a_rollback_keeps_an_accepted_move_of_the_data() {
+    let Some(shop) = Shop::open(json!({ "snapshot": ["./old"] })) else { return };
+    let sandbox = &shop.sandbox;
+    let old = with(shop.web_with_data("1"), json!({ "volumes": ["./old:/data"] }));
+    shop.deploy(&json!({ "web": old }), "changed");
+    shop.order_through("web:1");
+    shop.configure(json!({}));
+    shop.push(&stack(&shop, "2-bad"));
+    shop.renew("sync --json").expect(3).shows(&["mount_moved"]);
+    sandbox.docker(["stop", &sandbox.ids()["web"][0]]);
+    fs::rename(sandbox.host.join("old"), sandbox.host.join("data")).expect("a move");
+    shop.renew("accept app").expect(0);
+    sync(sandbox, 2, "rolled_back");
+    shop.order_through("web:1");
+    shop.assert_set_aside_only("web:2-bad");
+    shop.deploy(&stack(&shop, "3"), "changed");
+    assert!(!sandbox.host.join("old").exists());
+}
+
+#[test]
+fn a_branch_that_moves_back_after_a_restore_waits_for_accept() {
+    let Some(shop) = upgraded() else { return };
+    let sandbox = &shop.sandbox;
+    sandbox.commit(&[("later", "")], "Work after the upgrade");
+    shop.renew("sync").expect(0);
+    shop.renew("rollback app --with-data").expect(0);
+    sandbox.author("reset --hard HEAD~2");
+    sandbox.author("push --force");
+    let refused = shop.renew("sync --json").shows(&["branch_moved_back"]);
+    assert!(refused.code != 0 && sandbox.host.join("later").exists(), "{refused}");
+    shop.follow_advice(&refused, "accept").expect(0);
+    shop.renew("follow app").expect(0);
+    assert!(!sandbox.host.join("later").exists());
+}
+
+#[test]
+fn the_newest_snapshot_outlasts_small_edits_unless_the_disk_needs_room() {
+    let Some(shop) = upgraded() else { return };
+    let edit_thrice = || {
+        for edit in ["a", "b", "c"] {
+            let web = with(shop.web_with_data("2"), json!({ "labels": { "edit": edit } }));
+            shop.deploy(&json!({ "web": web }), "changed");
+        }
+    };
+    edit_thrice();
+    shop.sandbox.registry_down();
+    shop.follow_advice(&shop.renew("why app"), "--with-data").expect(0);
+    shop.order_through("web:1");
+    shop.sandbox.registry_up();
+
+    shop.renew("follow app").expect(0);
+    edit_thrice();
+    shop.sandbox.amend_config(|config| config["disk_floor"] = "9000TiB".into());
+    shop.renew("sync");
+    assert_eq!(["snapshot", "set_aside"].map(|it| copies(&shop.sandbox, it).len()), [0, 1]);
+    let events = fs::read_to_string(shop.sandbox.state().join("events.jsonl")).expect("events");
+    assert!(events.contains("snapshot_deleted"), "{events}");
+}
