@@ -23,7 +23,7 @@ pub(crate) struct Member {
     pub writes: BTreeSet<PathBuf>,
     /// The compose services in its `depends_on`.
     pub depends_on: Keys,
-    /// Those that its environment or command names.
+    /// Those that its environment or command names, or the configuration of a proxy.
     pub names: Keys,
     /// Those whose namespaces it shares.
     pub joins: Keys,

@@ -132,10 +132,23 @@ pub fn rollback(
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
     let (state, lock) = lock_service(config, service)?;
-    let record = state.record(service)?;
+    let record = open_for_order(&state, service)?;
     let release = find_release(&state, service, &record, to)?;
     store_order((&state, &lock), record, order_for(&release, now))?;
     Ok(release)
+}
+
+/// Loads a record for a new order. One that has begun must end first: it holds the way to undo it.
+fn open_for_order(state: &StateDir, service: &str) -> Result<Record, Problem> {
+    let record = state.record(service)?;
+    match record.order.as_ref().filter(|order| order.stage != OrderStage::Open) {
+        None => Ok(record),
+        Some(order) => Err(Problem::setup(
+            Cause::RollbackOpen,
+            format!("{} has begun, and is not finished", order.describe()),
+            format!("`renew sync {service}` finishes it"),
+        )),
+    }
 }
 
 /// Returns true if the service is on an earlier release already, by itself or by hand.

@@ -43,10 +43,10 @@ pub struct DataRecord {
     /// The copies that are restored only if the old version fails on the present data.
     #[serde(skip_serializing_if = "is_zero")]
     pub last_resort: ChosenCopies,
-    /// The sources of mounts whose data a person has moved, each with its new place. A volume goes by
-    /// its name.
+    /// For each compose service, the sources of its mounts whose data a person has moved, each with its
+    /// new place. A volume goes by its name.
     #[serde(skip_serializing_if = "is_zero")]
-    pub moves: BTreeMap<String, String>,
+    pub moves: BTreeMap<String, BTreeMap<String, String>>,
     /// The new sources of mounts that began without the old data.
     #[serde(skip_serializing_if = "is_zero")]
     pub fresh_starts: BTreeSet<String>,
@@ -189,7 +189,7 @@ impl DataCopy {
         self.inode.is_some() && folders::inode(&self.place) == self.inode
     }
 
-    pub(super) fn is_snapshot(&self) -> bool {
+    pub(crate) fn is_snapshot(&self) -> bool {
         matches!(self.stage, CopyStage::Fresh | CopyStage::Kept)
     }
 

@@ -11,6 +11,7 @@ use super::places::folder_of;
 use super::users::Users;
 use crate::decide::data::{DataTies, Keys, Member, Reach, Role, is_proxy};
 use crate::decide::plan::{Desired, ServiceKey, ties};
+use crate::decide::rollback::mentions;
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Engine, State};
 use crate::problem::Problem;
@@ -20,6 +21,12 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
 use crate::state::data::Writers;
+use crate::sys::files::Files;
+use crate::sys::fs::text_or_empty;
+
+/// The limits within which the configuration of a proxy is read.
+const SETTINGS_FILES_MAX: usize = 200;
+const SETTINGS_BYTES_MAX: u64 = 1 << 18;
 
 /// The compose services of a service, as a run has them.
 pub struct Members<'a> {
@@ -46,7 +53,6 @@ impl Members<'_> {
                 sharing.get(key).into_iter().flatten().filter(|(it, _)| it.is_namespace());
             let mut member = Member {
                 writes: self.writes(key, places)?,
-                names: self.keys.iter().filter(|other| self.names(key, other)).cloned().collect(),
                 joins: parents.map(|(_, parent)| parent.clone()).collect(),
                 ..Member::default()
             };
@@ -57,6 +63,10 @@ impl Members<'_> {
                 member.role = self.role(stack.model(), key, definition);
                 member.reach = reach(stack.model(), key, definition, &joined);
             }
+            let routes =
+                if member.role == Role::Proxy { self.settings_of(key) } else { String::new() };
+            member.names =
+                self.keys.iter().filter(|other| self.names(key, &routes, other)).cloned().collect();
             members.insert(key.clone(), member);
         }
         Ok(DataTies::new(members))
@@ -106,13 +116,34 @@ impl Members<'_> {
         declared(&self.stacks.list, key).map(|(_, it)| it).into_iter().chain(recorded)
     }
 
-    fn names(&self, key: &ServiceKey, other: &ServiceKey) -> bool {
+    /// The text that a compose service mounts below an `etc`, where a proxy has its routes.
+    fn settings_of(&self, key: &ServiceKey) -> String {
+        let mounts = self.observation.containers_of(key).take(1).flat_map(|it| &it.mounts);
+        let mut paths: Vec<PathBuf> = mounts
+            .filter(|it| it.destination.contains("/etc/"))
+            .map(|it| (&it.source).into())
+            .collect();
+        let mut lines = Vec::new();
+        for index in 0..SETTINGS_FILES_MAX {
+            let Some(path) = paths.get(index) else { break };
+            let text = text_or_empty(path, SETTINGS_BYTES_MAX);
+            lines.extend(text.lines().filter_map(|line| line.split('#').next()).map(str::to_owned));
+            paths.extend(Files::OWN.list(path).unwrap_or_default());
+        }
+        lines.join("\n")
+    }
+
+    /// Returns true if the definition or the `routes` of a compose service name an `other` as a host.
+    fn names(&self, key: &ServiceKey, routes: &str, other: &ServiceKey) -> bool {
         let given = self
             .definitions(other)
             .flat_map(|it| hosts::aliases(it).chain(it["container_name"].as_str()));
         let containers = self.observation.containers_of(other).map(|it| it.name.as_str());
         let mut all = given.chain(containers).chain([other.service.as_str()]);
-        all.any(|host| self.definitions(key).any(|definition| hosts::names(definition, host)))
+        all.any(|host| {
+            mentions(routes, host)
+                || self.definitions(key).any(|definition| hosts::names(definition, host))
+        })
     }
 
     /// The `places` that its present or its next containers can write.

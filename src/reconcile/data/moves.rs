@@ -47,23 +47,26 @@ pub fn note(
             let is_alike =
                 |to: &Data| past.files.get(&tracked(&from)) == wanted.files.get(&tracked(to));
             let to = wanted.mounts.declared.get(&target).and_then(data_of).filter(is_alike);
-            found.extend(to.map(|to| (from, to)));
+            found.extend(to.map(|to| (key.service.clone(), from, to)));
         }
     }
-    for (from, to) in found {
+    for (service, from, to) in found {
         let folders = [folder_of(engine, &from)?, folder_of(engine, &to)?];
-        enter(&mut record.data, [&from, &to].map(name_of), [&folders[0], &folders[1]]);
+        enter(&mut record.data, service, [&from, &to].map(name_of), [&folders[0], &folders[1]]);
     }
     Ok(())
 }
 
-/// Enters the change of a mount's source as a move, if the new folder has all that the old one has.
-fn enter(data: &mut DataRecord, [from, to]: [String; 2], [old, new]: [&Path; 2]) {
-    data.moves.remove(&to);
-    let Some((left, arrived)) = entries(old).zip(entries(new)) else { return };
+/// Enters the change of a mount's source as a move, if the new folder has the content of the old one.
+fn enter(data: &mut DataRecord, service: String, [from, to]: [String; 2], [old, new]: [&Path; 2]) {
+    data.moves.get_mut(&service).and_then(|moves| moves.remove(&to));
+    let Some(left) = entries(old) else { return };
+    // Lock files and logs come and go.
+    let has_arrived = entries(new).map_or(left.is_empty(), |arrived| {
+        !arrived.is_empty() && (&left & &arrived).len() * 2 >= left.len()
+    });
     // A version that failed there has filled the new folder by itself.
-    let was_fresh = data.fresh_starts.contains(&to) && !left.is_empty();
-    if arrived.is_empty() || !left.is_subset(&arrived) || was_fresh {
+    if !has_arrived || data.fresh_starts.contains(&to) && !left.is_empty() {
         data.fresh_starts.insert(to);
         return;
     }
@@ -73,8 +76,9 @@ fn enter(data: &mut DataRecord, [from, to]: [String; 2], [old, new]: [&Path; 2])
         copy.place = new.to_path_buf();
     }
     data.fresh_starts.remove(&to);
-    data.moves.values_mut().filter(|it| **it == from).for_each(|it| it.clone_from(&to));
-    data.moves.insert(from, to);
+    let moves = data.moves.entry(service).or_default();
+    moves.values_mut().filter(|it| **it == from).for_each(|it| it.clone_from(&to));
+    moves.insert(from, to);
 }
 
 /// The names in a folder, or one empty name for a file; `None` if renew may not look.
@@ -100,7 +104,7 @@ pub fn follow(record: &mut Record, go_back: impl Fn(&ServiceKey) -> bool) {
     for (project, past) in &mut record.projects {
         for (name, service) in &mut past.services {
             let moved = written(service).filter_map(|(target, from)| {
-                Some((target, record.data.moves.get(&name_of(&from))?))
+                Some((target, record.data.moves.get(name)?.get(&name_of(&from))?))
             });
             for (target, to) in moved.collect::<Vec<_>>() {
                 if service.is_known() && go_back(&ServiceKey::new(project, name)) {

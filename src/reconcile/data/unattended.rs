@@ -16,7 +16,7 @@ use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
 
 /// The longest span of writes that a restore sets aside by itself after a kill.
-const UNATTENDED_MAX: TimeDelta = TimeDelta::minutes(15);
+pub const UNATTENDED_MAX: TimeDelta = TimeDelta::minutes(15);
 
 /// The number of health checks that the engine remembers (moby `maxLogEntries`).
 const PROBES_KEPT: usize = 5;

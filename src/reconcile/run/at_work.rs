@@ -60,7 +60,8 @@ impl WorkCheck {
                 && applied.verified.contains(key)
                 && !demands_rollback(scope, key);
             // Work that is cut off does no harm to data that goes back.
-            let is_at_risk = (is_late || goes_along) && !failure.is_some_and(|it| it.restores(key));
+            let is_at_risk =
+                (is_late || goes_along) && !failure.is_some_and(|it| it.with_data.contains(key));
             let Some(attempt) = record.attempt(key).filter(|_| is_at_risk) else { continue };
             for container in plan.observation.containers_of(key).filter(|_| !attempt.ended) {
                 let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };

@@ -119,13 +119,6 @@ pub(super) fn use_last_resort(record: &mut Record) -> bool {
         return false;
     }
     record.data.held.clear();
-    // The failed version would migrate the restored data once more.
-    let entries = record
-        .quarantine
-        .values_mut()
-        .flat_map(BTreeMap::values_mut)
-        .filter_map(|all| all.last_mut());
-    entries.filter(|entry| entry.holds()).for_each(|entry| entry.forward = None);
     true
 }
 

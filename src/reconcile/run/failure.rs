@@ -36,13 +36,6 @@ pub(super) struct Failure {
     pub data: DataBack,
 }
 
-impl Failure {
-    /// Returns true if a compose service goes back with its data.
-    pub fn restores(&self, key: &ServiceKey) -> bool {
-        self.with_data.contains(key)
-    }
-}
-
 /// The consequences of the verdicts of a run.
 #[derive(Default)]
 pub(super) struct Consequences {
@@ -215,13 +208,16 @@ pub(super) fn cut_off_too_often(
     (!culprits.is_empty()).then(|| Failure { culprits, ..Failure::default() })
 }
 
-/// Finds a compose service whose earlier version this run has brought back, and which has failed.
-pub(super) fn of_old_version(plan: &Plan, applied: &Applied) -> Option<Problem> {
+/// Finds a compose service that has failed in the earlier version or on the data which this run has
+/// brought back.
+pub(super) fn of_old_version(plan: &Plan, record: &Record, applied: &Applied) -> Option<Problem> {
     let mut failed = applied.failed();
     failed.retain(|key, problem| {
         let was_made = applied.action(key).is_some_and(Action::makes)
             || plan.observation.unproven.contains(key);
-        was_made && plan.target.restores(key) && counts(key, problem, &plan.observation)
+        let has_other_data = !record.data.removed.is_empty() && record.data.stopped.contains(key);
+        (was_made && plan.target.restores(key) || has_other_data)
+            && counts(key, problem, &plan.observation)
     });
     failed
         .iter()

@@ -11,6 +11,7 @@ use crate::config::value::choice::FilesAction;
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::data::moves;
+use crate::reconcile::data::unattended::UNATTENDED_MAX;
 use crate::reconcile::images::retain;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::stack::upgrade::{PresentService, complete};
@@ -97,7 +98,12 @@ pub(super) fn begin(
 
 /// Returns the record to the time before its order, whose release has met a `failure`. An ordinary run
 /// then brings that version back, with the data that it had. Returns false if there is nothing to undo.
-pub(super) fn undo(plan: &Plan, record: &mut Record, failure: &Problem) -> bool {
+pub(super) fn undo(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut Record,
+    failure: &Problem,
+) -> bool {
     let Some(RollbackOrder { stage: OrderStage::Begun(before), copies, .. }) = &record.order else {
         return false;
     };
@@ -108,7 +114,10 @@ pub(super) fn undo(plan: &Plan, record: &mut Record, failure: &Problem) -> bool 
     let mut undone =
         record.before_order(OrderStage::Undoing { failure: failure.message.clone(), services });
     let replaced = record.data.copies.iter().filter(|copy| copies.contains_key(&copy.path));
-    undone.data.due = replaced.filter_map(DataCopy::choice).collect();
+    // After a kill, people may have written to the restored data for long.
+    let is_recent =
+        |copy: &&DataCopy| copy.set_aside_at().is_some_and(|at| scope.now() - at < UNATTENDED_MAX);
+    undone.data.due = replaced.filter(is_recent).filter_map(DataCopy::choice).collect();
     undone.probation = None;
     // A failed change that had been left in place has lost its containers, and begins anew.
     for (project, attempts) in &mut undone.attempts {

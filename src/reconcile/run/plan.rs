@@ -44,8 +44,10 @@ pub(super) struct Plan {
 
 /// The facts about a snapshot that a run finds once.
 pub(super) struct SnapshotProspect {
-    /// True if a change of an image needs one. A change that has begun keeps the one that it has.
+    /// True if a change of an image needs one.
     pub is_wanted: bool,
+    /// The owners and clients of data on which a change has begun. They keep the snapshot that it has.
+    pub copied: Keys,
     /// True if the service has no release yet. Its start does not wait for a snapshot.
     pub is_first_start: bool,
     /// The compose services to which an earlier run has begun to give another image.
@@ -61,9 +63,24 @@ pub(super) struct SnapshotProspect {
 impl SnapshotProspect {
     fn new(scope: RunScope<'_>, record: &Record, observation: &Observation) -> Self {
         let is_open = |key| record.attempt(&key).is_some_and(|attempt| !attempt.ended);
-        let has_begun = new_containers(record, observation).any(|it| is_open(it.key()));
-        let is_taken = has_begun && record.data.has_snapshot(record.release);
-        let is_wanted = !scope.service.snapshot.data.is_empty() && !scope.is_inner() && !is_taken;
+        let open: Keys = new_containers(record, observation)
+            .map(|it| it.key())
+            .filter(|key| is_open(key.clone()))
+            .collect();
+        let mut copied = Keys::new();
+        for copy in
+            record.data.copies.iter().filter(|it| it.is_snapshot() && it.release == record.release)
+        {
+            let mut users: Keys = copy.writers.iter().map(|(key, _)| key.clone()).collect();
+            if users.is_empty() {
+                // An earlier renew copied all listed data at once.
+                users = record.services().map(|(key, _)| key).chain(open.clone()).collect();
+            }
+            if !users.is_disjoint(&open) {
+                copied.extend(users);
+            }
+        }
+        let is_wanted = !scope.service.snapshot.data.is_empty() && !scope.is_inner();
         // The record of an observation has the goal of an attempt as soon as its container exists.
         let mut begun = observation.unproven.clone();
         begun.retain(|key| {
@@ -73,6 +90,7 @@ impl SnapshotProspect {
         let (data, surveys, stopping) = Default::default();
         SnapshotProspect {
             is_wanted,
+            copied,
             is_first_start: !record.is_release(),
             begun,
             data,

@@ -216,8 +216,9 @@ impl Stage {
         if let Some(failure) = failure {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
         }
-        if let Some(problem) = failure::of_old_version(plan, applied)
-            && (ordered::undo(plan, record, &problem) || data_record::use_last_resort(record))
+        if let Some(problem) = failure::of_old_version(plan, record, applied)
+            && (ordered::undo(scope, plan, record, &problem)
+                || data_record::use_last_resort(record))
         {
             log::warn!("{}: the old version has failed: {}", scope.name(), problem.message);
             record.store()?;

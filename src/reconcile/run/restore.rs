@@ -34,6 +34,8 @@ pub(super) enum Course {
 pub(super) struct Clearing {
     ties: DataTies,
     places: BTreeSet<PathBuf>,
+    /// The owners and their clients.
+    tied: Keys,
     /// The containers that mount the data.
     users: Users,
     /// The compose services that lose their containers: those, and the ones of another version.
@@ -133,12 +135,14 @@ fn find_obstacle(
     };
     let unmoved = checks.expected_unmoved(scope, &plan.target)?;
     let blocked = todo::find_blocked(plan, &checks.obstacles(plan, &unmoved), &[]);
+    let before = record.before_order(OrderStage::Open);
+    let stays = |key| {
+        before.service(&key).zip(record.service(&key)).is_some_and(|(now, then)| now.runs_as(then))
+    };
     // One that is down and stays as it is must not keep the others from going back.
-    let needed = plan
-        .actions
-        .iter()
-        .filter(concerns)
-        .filter(|it| it.step == Step::Recreate || it.makes() && clearing.is_some());
+    let needed = plan.actions.iter().filter(concerns).filter(|it| {
+        it.step == Step::Recreate || it.makes() && (clearing.is_some() || !stays(it.key()))
+    });
     let first = needed
         .filter_map(|it| blocked.get(&it.key()))
         .min_by_key(|it| it.cause == Cause::NotReached);
@@ -188,7 +192,7 @@ impl Clearing {
             ties.with_sidecars(&lasting.chain(of_other_version).map(Container::key).collect());
         removed.retain(|key| observation.containers.iter().any(|it| it.belongs_to(key)));
         let stopping = plan.to_stop(scope, &ties, &(&tied | &removed));
-        Ok(Some(Clearing { ties, places, users, removed, stopping }))
+        Ok(Some(Clearing { ties, places, tied, users, removed, stopping }))
     }
 
     /// The actions of the plan, with the compose services that are created anew as they were.
@@ -301,6 +305,12 @@ impl Clearing {
         begun.data.removed.extend(self.removed.clone());
         for key in &self.removed {
             begun.attempts.get_mut(&key.project).and_then(|all| all.remove(&key.service));
+        }
+        // A failed version would migrate the restored data once more, and without a snapshot.
+        for key in &self.tied {
+            let entries =
+                begun.quarantine.get_mut(&key.project).and_then(|all| all.get_mut(&key.service));
+            entries.into_iter().flatten().filter(|it| it.holds()).for_each(|it| it.forward = None);
         }
         begun.attempts.retain(|_, all| !all.is_empty());
         ordered::begin(scope, plan, record, begun)?;

@@ -41,8 +41,6 @@ pub(super) fn quarantine(
         let tried = applied.action(key);
         let target = Comparison::new(plan, current).goal(key, tried).unwrap_or_default();
         let may_work = match applied.verdicts.get(key) {
-            // It would migrate the restored data once more, and without a snapshot.
-            _ if failure.restores(key) => false,
             // It may have migrated its data, and come up after a few more restarts.
             Some(Verdict::Bad(own)) if own.cause == Cause::Restarting => {
                 plan.observation.facts_of(key).any(|fact| !fact.mounts.is_empty())

@@ -62,6 +62,7 @@ fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
     let wanted = actions.iter().filter(|action| {
         plan.snapshot.is_wanted
             && action.makes()
+            && !plan.snapshot.copied.contains(&action.key())
             && !scope.service.for_compose_service(&action.compose_service).is_exempt_from_snapshots
     });
     wanted.filter(|action| changes_image(plan, action)).map(Action::key).collect()
@@ -179,7 +180,10 @@ impl SnapshotPlan {
         }
         let mut beside: Keys = plan.observation.containers.iter().map(Container::key).collect();
         beside = &beside - &self.ties.with_sidecars(&self.circle.members);
-        beside.retain(|key| plan.is_running(key) && !self.ties.has_role(key, Role::Proxy));
+        let has_known_routes = |key: &ServiceKey| {
+            self.ties.has_role(key, Role::Proxy) && !self.ties.calls(key).is_empty()
+        };
+        beside.retain(|key| plan.is_running(key) && !has_known_routes(key));
         if !beside.is_empty() {
             notes.push(format!(
                 "these run on beside the copied data: {}; one that writes to it needs depends_on, or its writes may go back",

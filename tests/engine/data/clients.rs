@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::shop::{Shop, client, db, migration, till, with, worker};
-use super::store::{after_each_cp, copies, lives, sync};
+use super::store::{after_each_cp, await_db, copies, lives, long_soak, sync};
 use crate::hooks::stack::PRE_START;
 use crate::support::{Sandbox, free_address, text, wait_for};
 
@@ -20,6 +20,10 @@ fn a_worker_is_held_so_that_only_the_rows_of_the_failed_version_go_back() {
     shop.sandbox.runs(&["db", "web", "worker"]);
     shop.assert_set_aside_only("web:2-bad");
 
+    // No release runs on the data of the failed version.
+    shop.renew("restore app").expect(2);
+    shop.order_through("web:1,db:1");
+
     shop.deploy(&stack("3"), "changed");
     shop.sandbox.runs(&["db", "web", "worker"]);
     assert!(shop.started("worker") > shop.started("web"));
@@ -31,7 +35,7 @@ fn a_held_worker_starts_with_the_run_after_a_kill_whatever_heal_says() {
     let Some(shop) = Shop::open(json!({})) else { return };
     let stack = |tag| json!({ "db": db("1"), "web": shop.web(tag), "worker": worker("worker:1") });
     shop.deploy(&stack("1"), "changed");
-    shop.configure(json!({ "verify": { "timeout": "20m", "soak": "10m" } }));
+    shop.configure(long_soak());
     shop.push(&stack("2"));
     let cut_off = shop.sandbox.start_renew(["sync"]);
     wait_for("version 2", 240, || shop.try_order().filter(|row| row.contains("web:2")));
@@ -60,6 +64,36 @@ fn the_data_of_a_reachable_database_stays_unless_a_rollback_is_demanded() {
     shop.configure(json!({ "on_failure": "rollback" }));
     shop.deploy(&stack("3-bad"), "rolled_back");
     shop.order_through("web:1,db:1");
+}
+
+#[test]
+fn the_data_of_an_owner_stays_if_only_the_configuration_of_a_proxy_names_it() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    shop.sandbox.commit(&[("routes/shop", "export UPSTREAM=db:80\n")], "A route");
+    let proxy = shop.in_front(till("caddy:1", &[". /etc/caddy/shop", "listen"]));
+    let proxy = with(proxy, json!({ "volumes": ["./routes:/etc/caddy:ro"] }));
+    let stack = |backup| json!({ "db": db("1"), "proxy": proxy, "backup": client(backup, &[]) });
+    shop.deploy(&stack("backup:1"), "changed");
+    let before = shop.started("proxy");
+    shop.deploy(&stack("backup:2-bad"), "rolled_back").shows(&["through proxy"]);
+    shop.assert_data_stayed();
+    assert_eq!(shop.started("proxy"), before);
+}
+
+#[test]
+fn the_copy_of_a_killed_change_does_not_stand_in_for_other_data() {
+    let listed = json!({ "snapshot": ["./data", "./other"] });
+    let Some(shop) = Shop::open(listed.clone()) else { return };
+    let stack = |web, tag| json!({ "web": shop.web_with_data(web), "db": with(db(tag), json!({ "volumes": ["./other:/data"] })) });
+    shop.deploy(&stack("1", "1"), "changed");
+    shop.configure(with(listed.clone(), long_soak()));
+    shop.push(&stack("1", "2"));
+    let cut_off = shop.sandbox.start_renew(["sync"]);
+    await_db(&shop.sandbox, "2", "/State/Status", "running");
+    cut_off.kill_alone();
+    shop.configure(listed);
+    shop.deploy(&stack("2-bad", "2"), "rolled_back");
+    shop.order_through("web:1");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::chaos::{Call, Moment, Point, Route, Source, Traps, Victim};
 use crate::support::{Output, Random, label, text};
 
 const STEPS: usize = 8;
+const LANES: usize = 3;
 
 /// The parts that a stack may have beside `web`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -303,7 +304,7 @@ fn no_history_loses_a_confirmed_write() {
     let seeds = std::sync::Mutex::new(first..first + number("SEEDS").unwrap_or(3));
     let failed = std::sync::Mutex::new(Vec::new());
     std::thread::scope(|threads| {
-        for _ in 0..6 {
+        for _ in 0..LANES {
             threads.spawn(|| {
                 for seed in std::iter::from_fn(|| seeds.lock().expect("the seeds").next()) {
                     match std::panic::catch_unwind(|| History::draw(seed).map(History::live)) {

@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::store::{
-    assert_copies, assert_runs_on, await_db, configure, copies, copies_on_disk, lives, published,
-    push, running, stack, sync, write,
+    assert_copies, assert_runs_on, await_db, configure, copies, copies_on_disk, lives, long_soak,
+    published, push, running, stack, sync, write,
 };
 use crate::support::{Sandbox, wait_for};
 
@@ -110,7 +110,7 @@ fn a_rollback_by_hand_takes_the_data_only_on_request_and_snapshots_go_with_their
 fn after_a_kill_the_data_goes_back_unless_the_new_version_has_served() {
     let Some(sandbox) = running("") else { return };
     let kill_and_fail = |tag: &str, health: &str| {
-        configure(&sandbox, &json!({ "verify": { "timeout": "20m", "soak": "10m" } }));
+        configure(&sandbox, &long_soak());
         push(&sandbox, tag, "");
         let cut_off = sandbox.start_renew(["sync"]);
         await_db(&sandbox, tag, "/State/Health/Status", health);

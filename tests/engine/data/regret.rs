@@ -5,8 +5,8 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::shop::{Shop, db, with};
-use super::store::{copies, lives, sync};
-use crate::support::text;
+use super::store::{copies, lives, long_soak, sync};
+use crate::support::{text, wait_for};
 
 fn stack(shop: &Shop, tag: &str) -> Value {
     json!({ "web": shop.web_with_data(tag) })
@@ -79,6 +79,20 @@ fn an_order_that_was_called_off_changes_neither_data_nor_releases() {
 }
 
 #[test]
+fn an_order_that_was_cut_off_is_finished_before_another() {
+    let Some(shop) = upgraded() else { return };
+    shop.configure(long_soak());
+    let cut_off = shop.sandbox.start_renew(["rollback", "app", "--with-data"]);
+    wait_for("version 1", 240, || shop.try_order().filter(|row| row.contains("web:1")));
+    cut_off.kill_alone();
+    shop.configure(json!({}));
+    let refused = shop.renew("restore app --json").expect(1).shows(&["rollback_open"]);
+    shop.follow_advice(&refused, "sync").expect(0);
+    shop.order_through("web:1");
+    assert!(shop.status()["order"].is_null());
+}
+
+#[test]
 fn nothing_stops_if_pre_script_objects_or_the_old_image_is_gone() {
     let Some(shop) = upgraded() else { return };
     let (sandbox, before) = (&shop.sandbox, lives(&shop.sandbox));
@@ -141,6 +155,13 @@ fn a_rollback_keeps_an_accepted_move_of_the_data() {
     shop.assert_set_aside_only("web:2-bad");
     shop.deploy(&stack(&shop, "3"), "changed");
     assert!(!sandbox.host.join("old").exists());
+
+    // The place that the data has left is free for others.
+    for (tag, result) in [("1", "changed"), ("2-bad", "rolled_back")] {
+        let db = with(db(tag), json!({ "volumes": ["./old:/data"] }));
+        shop.deploy(&with(stack(&shop, "3"), json!({ "db": db })), result);
+    }
+    assert!(text(&sandbox.container("db"), "/Mounts/0/Source").ends_with("/old"));
 }
 
 #[test]

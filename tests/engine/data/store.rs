@@ -62,6 +62,11 @@ pub fn configure(sandbox: &Sandbox, settings: &Value) {
     sandbox.config(json!([service]));
 }
 
+/// Settings with which a change lasts until the test kills it.
+pub fn long_soak() -> Value {
+    json!({ "verify": { "timeout": "20m", "soak": "10m" } })
+}
+
 /// A sandbox in which nothing runs yet.
 pub fn published() -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
