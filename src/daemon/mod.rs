@@ -247,6 +247,7 @@ impl Daemon<'_> {
             "daemon_started",
             &format!("renew {version} runs: {services}, at most {workers} at once"),
         );
+        healing::cut_off(&self.config).into_iter().for_each(|it| self.handle(Message::Fault(it)));
         self.publish();
         self.systemd.ready();
         Ok(())

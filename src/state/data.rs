@@ -117,10 +117,10 @@ impl DataRecord {
         self.copies.iter_mut().filter(|copy| copy.stage == from).for_each(|copy| copy.stage = to);
     }
 
-    /// The parts of the listed copy with this id, or that has a part at this path.
+    /// All parts of the listed copy with this id, or that has a part at this path.
     pub(crate) fn named(&self, name: &str) -> Vec<&DataCopy> {
         let found = self.listed().find(|copy| copy.id() == name || copy.path == Path::new(name));
-        self.listed().filter(|copy| found.is_some_and(|it| it.is_beside(copy))).collect()
+        self.copies.iter().filter(|copy| found.is_some_and(|it| it.is_beside(copy))).collect()
     }
 
     /// Gives up the snapshots that `is_kept` does not keep, except the newest of each place for a week,
@@ -133,19 +133,22 @@ impl DataRecord {
         now: DateTime<Utc>,
     ) -> Vec<DataCopy> {
         let (all, mut expired) = (Vec::from_iter(self.at(CopyStage::Kept).cloned()), Vec::new());
+        let is_between = |copy: &DataCopy| {
+            let kind = |it: &DataCopy| (it.place.clone(), it.release, it.after_failure);
+            let mut alike = all.iter().filter(|it| kind(it) == kind(copy));
+            ![alike.next(), alike.next_back()].contains(&Some(copy))
+        };
+        let is_recent = |copy: &DataCopy| {
+            let newest = all.iter().rfind(|it| it.place == copy.place);
+            newest.is_some_and(|it| it.release == copy.release && now - it.taken < REGRET)
+        };
         for copy in self.copies.iter_mut().filter(|copy| copy.stage == CopyStage::Kept) {
-            let of_place = || all.iter().filter(|it| it.place == copy.place);
-            let alike = || {
-                of_place().filter(|it| {
-                    (it.release, it.after_failure) == (copy.release, copy.after_failure)
-                })
-            };
-            let is_between = ![alike().next(), alike().next_back()].contains(&Some(copy));
-            let is_recent = of_place()
-                .next_back()
-                .is_some_and(|it| it.release == copy.release && now - it.taken < REGRET);
             copy.is_spare = !is_kept(copy);
-            if is_between || copy.is_spare && !(is_recent && has_room(copy)) {
+            // Half of a snapshot is of no use.
+            let parts = || all.iter().filter(|it| it.is_beside(copy));
+            if parts().all(is_between)
+                || copy.is_spare && !(parts().any(is_recent) && parts().all(&has_room))
+            {
                 copy.stage = CopyStage::Unused;
                 expired.push(copy.clone());
             }
@@ -165,15 +168,17 @@ impl DataRecord {
 }
 
 impl DataCopy {
-    /// Its name for commands: the end of the name of its folder.
-    pub(crate) fn id(&self) -> &str {
+    /// Its name for commands: the end of the name of its folder, or the time at which it was set aside.
+    /// So a command from before a restore cannot hit the data that the folder has since.
+    pub(crate) fn id(&self) -> String {
         let name = self.path.to_str().unwrap_or_default();
-        name.rmatch_indices('.').nth(1).map_or(name, |(at, _)| &name[at + 1..])
+        let end = name.rmatch_indices('.').nth(1).map_or(name, |(at, _)| &name[at + 1..]);
+        self.set_aside_at().map_or(end.to_owned(), stamp)
     }
 
     /// Returns true if both are parts of the data of one moment.
     pub(crate) fn is_beside(&self, other: &DataCopy) -> bool {
-        (self.taken, self.stage) == (other.taken, other.stage)
+        self.stage == other.stage && (self.taken == other.taken || self.set_aside_at().is_some())
     }
 
     /// Its entry among chosen copies; `None` unless its folder is in place, and can be exchanged.
@@ -209,7 +214,7 @@ impl DataCopy {
         let (size, path, taken) = (bytes(self.bytes), self.path.display(), second(self.taken));
         match self.set_aside_at().map(second) {
             Some(until) => format!(
-                "{of} went back to {taken}; the data with the writes from then until {until} is set \
+                "{of} went back; the data with writes from {taken} until {until} is set \
                  aside in {path} ({size}); `renew restore {service} --copy {0}` brings it back, \
                  and `renew discard {service} --copy {0}` deletes it",
                 self.id()
@@ -219,6 +224,11 @@ impl DataCopy {
             }
         }
     }
+}
+
+/// A time as part of the name of a copy.
+pub(crate) fn stamp(at: DateTime<Utc>) -> String {
+    at.format("%Y%m%dT%H%M%S%.3fZ").to_string()
 }
 
 fn second(at: DateTime<Utc>) -> String {

@@ -25,7 +25,7 @@ impl From<&DataCopy> for DataPart {
         let (DataCopy { of, path, bytes, release, taken, .. }, until) =
             (copy.clone(), copy.set_aside_at());
         let kind = if until.is_some() { "set_aside" } else { "snapshot" };
-        DataPart { id: copy.id().to_owned(), of, path, kind, bytes, release, taken, until }
+        DataPart { id: copy.id(), of, path, kind, bytes, release, taken, until }
     }
 }
 

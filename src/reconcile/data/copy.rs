@@ -12,6 +12,7 @@ use super::users::Users;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
+use crate::state::data::stamp;
 use crate::state::{CopyStage, DataCopy};
 use crate::sys::exec::Job;
 use crate::sys::exec::background::Background;
@@ -24,7 +25,7 @@ const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 /// The entry of a copy that is yet to be made.
 pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
     let name = part.place.file_name().unwrap_or_default().to_string_lossy();
-    let name = format!("{name:.60}.{}", now.format("%Y%m%dT%H%M%S%.3fZ"));
+    let name = format!("{name:.60}.{}", stamp(now));
     DataCopy {
         of: part.of.clone(),
         place: part.place.clone(),

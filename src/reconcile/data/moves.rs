@@ -115,6 +115,23 @@ pub fn follow(record: &mut Record, go_back: impl Fn(&ServiceKey) -> bool) {
     }
 }
 
+/// Names each mount that leaves its data behind when a service goes from one record to another.
+pub fn left_behind(from: &Record, to: &Record) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (key, present) in from.services() {
+        for (target, left) in written(present) {
+            let mut next = to.service(&key).into_iter().flat_map(written);
+            if let Some((_, other)) = next.find(|(at, it)| *at == target && *it != left) {
+                notes.push(format!(
+                    "{} goes back to {other}; its later writes stay in {left}",
+                    key.service
+                ));
+            }
+        }
+    }
+    notes
+}
+
 /// Gives the mount at `target` another source. The containers that had the old one no longer count.
 fn redirect(service: &mut ServiceRecord, target: &str, to: &str) {
     let (mut whole, is_bind) = (service.definition.clone(), Path::new(to).is_absolute());

@@ -153,7 +153,8 @@ pub(crate) fn discard(
         None => record.data.listed().filter(|it| it.set_aside_at().is_some()).cloned().collect(),
     };
     if let Some(path) = wanted.map(Path::new).filter(|path| path.is_absolute()) {
-        doomed.retain(|copy| copy.path == path);
+        // Half of a snapshot must not be restored.
+        doomed.retain(|copy| copy.path == path || copy.is_snapshot());
     }
     if wanted.is_some() && doomed.is_empty() {
         return Err(no_copy(name, wanted));
@@ -205,7 +206,7 @@ fn check_unused(
     {
         return refuse(
             "an unfinished change or restore",
-            format!("`renew sync {name}` finishes that"),
+            format!("`renew sync {name}` finishes that, unless the service is paused"),
         );
     }
     if let Some(user) = Users::running_in(engine, &[&copy.path])?.first() {

@@ -159,7 +159,7 @@ pub(super) fn expire(
     new.images.for_snapshots = images.filter(|id| !id.is_empty()).collect();
 }
 
-/// Deletes the snapshots at some `paths`, to make room for a new one.
+/// Deletes the snapshots that have a part at one of the `paths`, to make room for a new one.
 ///
 /// # Errors
 /// Fails if the record cannot be stored.
@@ -170,7 +170,8 @@ pub(super) fn give_up(
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let mut rest = record.clone();
-    for copy in rest.data.copies.iter_mut().filter(|copy| paths.contains(&copy.path)) {
+    let named = || record.data.copies.iter().filter(|copy| paths.contains(&copy.path));
+    for copy in rest.data.copies.iter_mut().filter(|copy| named().any(|it| it.is_beside(copy))) {
         announce_deletion(scope, copy, report);
         copy.stage = CopyStage::Unused;
     }

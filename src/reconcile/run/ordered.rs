@@ -173,7 +173,10 @@ pub(super) fn report(
         true => format!(
             "if it refuses the newer data, `renew rollback {name} --to {release} --with-data` restores its snapshot too"
         ),
-        false => "push a fix".to_owned(),
+        false if copies.is_empty() => "push a fix".to_owned(),
+        false => {
+            format!("that copy needs another version, and `renew status {name}` still lists it")
+        }
     };
     let resolution =
         format!("{way_out}; `renew why {name}` shows the last output of its container");

@@ -15,6 +15,7 @@ use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::vacate;
 use crate::reconcile::data::members::is_of_release;
+use crate::reconcile::data::moves;
 use crate::reconcile::data::survey::check_users;
 use crate::reconcile::data::users::Users;
 use crate::reconcile::observe::local_image::is_here;
@@ -65,6 +66,9 @@ pub(super) fn admit(
     if let (None, Some(clearing), true) = (&obstacle, &clearing, record.is_rehearsal()) {
         todo::run_pre_script(scope, plan, &clearing.actions(plan, record), applied)?;
         obstacle.clone_from(&applied.objection);
+    }
+    if obstacle.is_none() {
+        report.notes.extend(moves::left_behind(&record.before_order(OrderStage::Open), record));
     }
     match (obstacle, clearing) {
         (Some(obstacle), _) => call_off(scope, record, obstacle, report),
@@ -290,7 +294,6 @@ impl Clearing {
             // From now on the entry is about the data that is replaced.
             let users = self.ties.circle(&self.ties.owners(&[copy.place.clone()].into())).members;
             copy.writers = members.writers(&users, &before);
-            copy.taken = copy.set_aside_at().unwrap_or(copy.taken);
             (copy.inode, copy.stage, copy.is_spare) =
                 (chosen.get(&copy.path).copied(), CopyStage::Restoring, false);
         }

@@ -105,6 +105,17 @@ impl SnapshotPlan {
         }
         let ((listed, ties), own) = (data(scope, plan)?, plan.members(scope)?.keys);
         let (circle, changed) = (ties.circle(&due), changed(actions));
+        let owners = ties.owners(&circle.places);
+        if let Some(owner) = plan
+            .actions
+            .iter()
+            .find(|it| it.reason == Reason::Refused && owners.contains(&it.key()))
+        {
+            // It may still run on other data than git declares.
+            let why =
+                format!("the change of {} is refused ({})", owner.compose_service, owner.detail);
+            return Err(impossible(why, "settle that first"));
+        }
         let mut surveys = plan.snapshot.surveys.borrow_mut();
         let survey = surveys.entry(circle.places.clone()).or_insert_with(|| {
             let mut listed = listed.clone();

@@ -86,6 +86,17 @@ fn the_newest_snapshot_outlasts_its_release_by_a_week_if_there_is_room() {
 }
 
 #[test]
+fn the_parts_of_a_snapshot_stay_and_go_together() {
+    for (full, expected) in [("none", ""), ("b", "01")] {
+        let mut data = copies("1a1 1b1 9b2");
+        data.copies[1].taken = data.copies[0].taken;
+        let has_room = |copy: &DataCopy| !copy.place.ends_with(full);
+        let expired = data.expire(|copy| copy.release == 9, has_room, DateTime::UNIX_EPOCH);
+        assert_eq!(positions(&expired), expected);
+    }
+}
+
+#[test]
 fn only_snapshots_expire() {
     for stage in [CopyStage::Fresh, CopyStage::Restoring, CopyStage::SetAside(DateTime::UNIX_EPOCH)]
     {

@@ -31,7 +31,7 @@ fn a_worker_is_held_so_that_only_the_rows_of_the_failed_version_go_back() {
 }
 
 #[test]
-fn a_held_worker_starts_with_the_run_after_a_kill_whatever_heal_says() {
+fn a_held_worker_starts_with_the_daemon_after_a_kill_whatever_heal_says() {
     let Some(shop) = Shop::open(json!({})) else { return };
     let stack = |tag| json!({ "db": db("1"), "web": shop.web(tag), "worker": worker("worker:1") });
     shop.deploy(&stack("1"), "changed");
@@ -43,8 +43,8 @@ fn a_held_worker_starts_with_the_run_after_a_kill_whatever_heal_says() {
     assert_eq!(shop.sandbox.container("worker")["State"]["Running"], false);
     shop.renew("status").shows(&["worker", "snapshot"]);
     shop.configure(json!({ "heal": "none" }));
-    shop.renew("sync").expect(0);
-    shop.sandbox.runs(&["db", "web", "worker"]);
+    let _unscheduled = shop.sandbox.start_listening();
+    shop.sandbox.come_up(&["db", "web", "worker"]);
 }
 
 #[test]

@@ -165,6 +165,20 @@ fn a_rollback_keeps_an_accepted_move_of_the_data() {
 }
 
 #[test]
+fn a_client_waits_for_the_new_place_of_its_database_and_a_rollback_names_both() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    shop.deploy(&json!({ "db": db("1"), "web": shop.web("1") }), "changed");
+    shop.configure(json!({ "snapshot": ["./new"] }));
+    shop.push(&json!({ "db": with(db("2"), json!({ "volumes": ["./new:/data"] })), "web": shop.web("2") }));
+    let refused = shop.renew("sync --json");
+    shop.order_through("web:1,db:1");
+    shop.follow_advice(&refused, "accept").expect(0);
+    sync(&shop.sandbox, 0, "changed");
+    shop.order_through("web:2,db:2");
+    shop.renew("rollback app").expect(0).shows(&["/data; its later writes stay in", "/new"]);
+}
+
+#[test]
 fn a_branch_that_moves_back_after_a_restore_waits_for_accept() {
     let Some(shop) = upgraded() else { return };
     let sandbox = &shop.sandbox;
