@@ -1,5 +1,5 @@
-//! One run of one service. [`begin`] and [`reconcile`] name its steps in order; each step is a child
-//! module. A run is level-triggered: repeated, it does nothing.
+//! One run of one service. [`reconcile`] names its steps in order; each step is a child module. A
+//! run is level-triggered: repeated, it does nothing.
 
 mod applied;
 mod at_work;
@@ -85,30 +85,25 @@ const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// The progress of a run; none before it has a plan.
 type State = Option<Progress>;
 
-/// The steps up to the plan.
-fn begin(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resumable<Progress> {
-    // 1. Review probation
-    data_record::resume(scope, record)?;
-    ordered::rehearse(scope, record)?;
-    let withheld = probation::review(scope, record)?;
-    // 2. Resolve
-    let mut target = Target::resolve(scope, record)?;
-    let report = summary::begin(scope, &target, record);
-    // 3. Observe
-    let observation = settled::observe(scope, &mut target, record)?;
-    // 4. Plan
-    let mut plan = Plan::new(scope, target, observation, record)?;
-    data_record::review(scope, &plan, record)?;
-    way_back::secure(scope, &mut plan, record);
-    let stage = Stage::await_hooks_or_build(scope, &plan, record)?;
-    Ok(Progress::new(plan, stage, record, withheld, report))
-}
-
 /// Takes a run to its next stage. The numbered steps are those of docs/reconcile.md. A step that
 /// has to wait leaves through `?` like an error; its stage stays, and the next call continues it.
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
     let Some(Progress { stage, plan, checks, applied, report }) = run else {
-        *run = Some(begin(scope, record)?);
+        // 1. Review probation
+        data_record::resume(scope, record)?;
+        ordered::rehearse(scope, record)?;
+        let withheld = probation::review(scope, record)?;
+        // 2. Resolve
+        let mut target = Target::resolve(scope, record)?;
+        let report = summary::begin(scope, &target, record);
+        // 3. Observe
+        let observation = settled::observe(scope, &mut target, record)?;
+        // 4. Plan
+        let mut plan = Plan::new(scope, target, observation, record)?;
+        data_record::review(scope, &plan, record)?;
+        way_back::secure(scope, &mut plan, record);
+        let stage = Stage::await_hooks_or_build(scope, &plan, record)?;
+        *run = Some(Progress::new(plan, stage, record, withheld, report));
         return Ok(());
     };
     *stage = match stage {
@@ -173,9 +168,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 15. Clean up
         Stage::CleanUp(end) => {
             revival::follow_addresses(scope, plan, applied);
-            ordered::report(scope, record, end, report);
-            data_record::report(scope, record, applied, report);
-            Stage::Done(summary::finish(scope, plan, applied, end, report))
+            Stage::Done(summary::finish(scope, plan, record, applied, end, report))
         }
         Stage::Done(_) => return Ok(()),
     };

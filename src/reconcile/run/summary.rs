@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{lease, own_url, sealed_env, skipped_updates, todo};
+use super::{data_record, lease, ordered, own_url, sealed_env, skipped_updates, todo};
 use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
@@ -66,10 +66,13 @@ fn warn_of_values(scope: RunScope<'_>, target: &Target, report: &mut ServiceRepo
 pub(super) fn finish(
     scope: RunScope<'_>,
     plan: &Plan,
+    record: &Record,
     applied: &Applied,
-    result: &Result<Outcome, Problem>,
+    result: &mut Result<Outcome, Problem>,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
+    ordered::report(scope, record, result, report);
+    data_record::report(scope, record, applied, report);
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
     if !scope.is_rollback {
         report.remarks = Some(remarks(scope, plan));
