@@ -146,7 +146,9 @@ fn a_restore_is_announced_and_reported_and_only_a_person_removes_the_failed_data
 
 #[test]
 fn after_a_copy_that_fails_or_is_cut_off_only_what_renew_stopped_starts_again() {
-    let more = format!("{READER}{}", READER.replace("reader", "resting"));
+    // Without a restart policy only the engine's last events show a stop, and other tests displace those.
+    let resting = READER.replace("reader: {", "resting: { restart: unless-stopped,");
+    let more = format!("{READER}{resting}");
     let Some(sandbox) = running(&more) else { return };
     configure(&sandbox, &json!({ "heal": "crashed" }));
     let old = sandbox.ids();
