@@ -104,7 +104,7 @@ fn fetch_into(
     // Several services may miss the same commit at once.
     static FETCHING: Mutex<()> = Mutex::new(());
     let _turn = locked(&FETCHING);
-    let module = connected::open_store(git, store);
+    let mut module = connected::open_store(git, store);
     if module.commit(id)?.is_some() {
         return Ok(Ok(()));
     }
@@ -122,6 +122,10 @@ fn fetch_into(
         module.check(&["config", "core.bare", "false"])?;
         module.check(&["config", "remote.origin.url", address])?;
         module.check(&["config", "remote.origin.fetch", all])?;
+    }
+    // Git has this default only since the fix for CVE-2022-39253.
+    if !module.run(&["config", "--get-regexp", r"^protocol\.(file\.)?allow$"])?.ok() {
+        module.credentials.settings.push("protocol.file.allow=user".to_owned());
     }
     let fetch = |options: &[&str], what: &str| {
         module.run(&[&FETCH[..], options, &["--", address, what]].concat())
