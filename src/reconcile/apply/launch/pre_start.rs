@@ -41,8 +41,11 @@ impl Launcher<'_> {
         for (index, declared) in hooks::pre_start(&version.definition["service"]).iter().enumerate()
         {
             let name = hook_name(container, version, index);
-            let Some(hook) = self.find_hook(&name)?.or(self.unrecorded_failure(&name, version)?)
-            else {
+            let mut found = self.find_hook(&name)?;
+            if found.is_none() {
+                found = self.unrecorded_failure(&name, version)?;
+            }
+            let Some(hook) = found else {
                 log::info!(target: STEP_LOG, "{}: run pre_start[{index}] of {service} ({name})", self.service.name);
                 let started =
                     self.start_hook(container, version, declared, NewHook { name, aliases });
