@@ -59,11 +59,10 @@ fn owners(config: &Config, faulty: &BTreeSet<ServiceKey>) -> Vec<String> {
     owners
 }
 
-/// The services that a killed run has left stopped for a snapshot or a restore. No event wakes them.
+/// The services that a killed run has left stopped for a snapshot, a restore or `renew rollback`. No
+/// event wakes them.
 pub fn cut_off(config: &Config) -> Vec<String> {
     let state = StateDir::at(&config.state_dir);
-    let with_data = config.here().filter(|service| !service.snapshot.data.is_empty());
-    let is_cut_off =
-        |name: &String| state.record(name).is_ok_and(|record| record.is_down_for_data());
-    with_data.map(|service| service.name.to_string()).filter(is_cut_off).collect()
+    let is_cut_off = |name: &String| state.record(name).is_ok_and(|record| record.has_open_stop());
+    config.here().map(|service| service.name.to_string()).filter(is_cut_off).collect()
 }

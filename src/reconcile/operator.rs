@@ -132,17 +132,27 @@ pub fn rollback(
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
     let (state, lock) = lock_service(config, service)?;
-    let record = open_for_order(&state, service)?;
+    let record = state.record(service)?;
+    if begun_order(&record, to).is_some_and(|order| order.copies.is_empty()) {
+        return Ok(Release::of(&record));
+    }
+    refuse_beside_order(service, &record)?;
     let release = find_release(&state, service, &record, to)?;
     store_order((&state, &lock), record, order_for(&release, now))?;
     Ok(release)
 }
 
-/// Loads a record for a new order. One that has begun must end first: it holds the way to undo it.
-fn open_for_order(state: &StateDir, service: &str) -> Result<Record, Problem> {
-    let record = state.record(service)?;
+/// The rollback to the release `to` that a killed run has begun. A script that repeats its command
+/// finishes it.
+fn begun_order(record: &Record, to: Option<u64>) -> Option<&RollbackOrder> {
+    let begun = record.order.as_ref().filter(|it| matches!(it.stage, OrderStage::Begun(_)));
+    begun.filter(|order| order.hold.is_some() && to.is_none_or(|to| to == order.release))
+}
+
+/// Refuses a new order until one that has begun has ended: that one holds the way to undo it.
+fn refuse_beside_order(service: &str, record: &Record) -> Result<(), Problem> {
     match record.order.as_ref().filter(|order| order.stage != OrderStage::Open) {
-        None => Ok(record),
+        None => Ok(()),
         Some(order) => Err(Problem::setup(
             Cause::RollbackOpen,
             format!("{} has begun, and is not finished", order.describe()),

@@ -44,7 +44,7 @@ pub struct DataRecord {
     #[serde(skip_serializing_if = "is_zero")]
     pub last_resort: ChosenCopies,
     /// For each compose service, the sources of its mounts whose data a person has moved, each with its
-    /// new place. A volume goes by its name.
+    /// new place. A volume goes by its name. The project is left out, since a move may rename it.
     #[serde(skip_serializing_if = "is_zero")]
     pub moves: BTreeMap<String, BTreeMap<String, String>>,
     /// The new sources of mounts that began without the old data.

@@ -36,10 +36,12 @@ impl Record {
         self.order.as_ref().map(|order| &order.stage)
     }
 
-    /// Returns true from the stop for a snapshot or a restore until the end of its run.
-    pub(crate) fn is_down_for_data(&self) -> bool {
+    /// Returns true from the stop for a snapshot, a restore or an order until the end of its run.
+    pub(crate) fn has_open_stop(&self) -> bool {
         let lasts = |key| self.service(key).is_none_or(|past| !past.completed);
-        !self.data.due.is_empty() || self.data.stopped.iter().any(lasts)
+        !self.data.due.is_empty()
+            || self.data.stopped.iter().any(lasts)
+            || self.order_stage().is_some_and(|stage| *stage != OrderStage::Open)
     }
 
     /// Returns true while a run checks the way back of an order.

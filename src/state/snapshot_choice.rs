@@ -12,9 +12,7 @@ impl DataRecord {
     pub(crate) fn snapshots_of(&self, release: &Release) -> Vec<Vec<&DataCopy>> {
         let suits = |copy: &&DataCopy| match copy.release == release.id {
             true => !copy.after_failure || copy.is_written_by(release),
-            false => {
-                copy.release > release.id && !copy.writers.is_empty() && copy.is_written_by(release)
-            }
+            false => copy.release > release.id && copy.is_written_by(release),
         };
         let mut all: Vec<_> =
             self.copies.iter().filter(|it| it.is_snapshot()).filter(suits).collect();
@@ -57,6 +55,10 @@ impl DataRecord {
 impl DataCopy {
     /// Returns true if a release has all the images that are known to have written it.
     pub(crate) fn is_written_by(&self, release: &Release) -> bool {
+        if self.writers.is_empty() && self.is_snapshot() {
+            // An earlier renew noted only the number of the release.
+            return self.release == release.id;
+        }
         self.writers
             .iter()
             .all(|(key, id)| release.service(key).map_or("", |it| &it.image_id) == id)

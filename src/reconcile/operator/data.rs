@@ -5,7 +5,10 @@ use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
-use super::{find_release, has_gone_back, lock_service, open_for_order, order_for, store_order};
+use super::{
+    begun_order, find_release, has_gone_back, lock_service, order_for, refuse_beside_order,
+    store_order,
+};
 use crate::config::Config;
 use crate::docker::engine::Engine;
 use crate::problem::{Cause, Problem};
@@ -29,7 +32,12 @@ pub(crate) fn rollback_with_data(
     now: DateTime<Utc>,
 ) -> Result<(Release, Vec<DataCopy>), Problem> {
     let (state, lock) = lock_service(config, name)?;
-    let record = open_for_order(&state, name)?;
+    let record = state.record(name)?;
+    if let Some(order) = begun_order(&record, to).filter(|order| !order.copies.is_empty()) {
+        let parts = record.data.copies.iter().filter(|it| order.copies.contains_key(&it.path));
+        return Ok((Release::of(&record), parts.cloned().collect()));
+    }
+    refuse_beside_order(name, &record)?;
     let stays_on = || reverted_to(&record, releases::load(&state, name)).unwrap_or(record.release);
     let to = to.or_else(|| has_gone_back(&record).then(stays_on));
     let release = find_release(&state, name, &record, to)?;
@@ -78,7 +86,8 @@ pub(crate) fn restore(
     now: DateTime<Utc>,
 ) -> Result<(RollbackOrder, Vec<DataCopy>), Problem> {
     let (state, lock) = lock_service(config, name)?;
-    let record = open_for_order(&state, name)?;
+    let record = state.record(name)?;
+    refuse_beside_order(name, &record)?;
     let last = record.data.listed().filter_map(DataCopy::set_aside_at).max();
     let parts: Vec<DataCopy> = match wanted {
         Some(wanted) => record.data.named(wanted).into_iter().cloned().collect(),
@@ -90,12 +99,7 @@ pub(crate) fn restore(
     check_writers(clients, config, name, &record, &parts)?;
     let mut all =
         [Release::of(&record)].into_iter().chain(releases::load(&state, name).into_iter().rev());
-    let is_of =
-        |copy: &DataCopy, release: &Release| match copy.writers.is_empty() && copy.is_snapshot() {
-            true => copy.release == release.id,
-            false => copy.is_written_by(release),
-        };
-    let writer = all.find(|release| parts.iter().all(|copy| is_of(copy, release)));
+    let writer = all.find(|release| parts.iter().all(|copy| copy.is_written_by(release)));
     let mut order =
         RollbackOrder { copies, ..order_for(&writer.unwrap_or(Release::of(&record)), now) };
     if order.release == record.release {

@@ -169,14 +169,22 @@ pub(super) fn report(
     let name = scope.name();
     let ordered = releases::load(&scope.cx.state, name).into_iter().find(|it| it.id == *release);
     let has_snapshot = ordered.is_some_and(|it| !record.data.going_back(record, &it).is_empty());
-    let way_out = match has_snapshot && copies.is_empty() {
-        true => format!(
-            "if it refuses the newer data, `renew rollback {name} --to {release} --with-data` restores its snapshot too"
+    // The folder of a copy has another inode for as long as it holds the data that was replaced.
+    let replaced = record.data.copies.iter().find(|copy| {
+        copy.choice().is_some_and(|(path, inode)| copies.get(&path).is_some_and(|it| *it != inode))
+    });
+    let way_out = match replaced.map(DataCopy::id) {
+        Some(id) => format!(
+            "the restored data stays, since it may have taken writes; \
+             `renew restore {name} --copy {id}` brings back the data that it replaced"
         ),
-        false if copies.is_empty() => "push a fix".to_owned(),
-        false => {
+        None if !copies.is_empty() => {
             format!("that copy needs another version, and `renew status {name}` still lists it")
         }
+        None if has_snapshot => format!(
+            "if it refuses the newer data, `renew rollback {name} --to {release} --with-data` restores its snapshot too"
+        ),
+        None => "push a fix".to_owned(),
     };
     let resolution =
         format!("{way_out}; `renew why {name}` shows the last output of its container");

@@ -4,8 +4,8 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::shop::{Shop, db, with};
-use super::store::{copies, lives, long_soak, sync};
+use super::shop::{Shop, db, till, with};
+use super::store::{self, copies, lives, long_soak, sync};
 use crate::support::{text, wait_for};
 
 fn stack(shop: &Shop, tag: &str) -> Value {
@@ -78,18 +78,105 @@ fn an_order_that_was_called_off_changes_neither_data_nor_releases() {
     shop.order_through("web:1");
 }
 
-#[test]
-fn an_order_that_was_cut_off_is_finished_before_another() {
-    let Some(shop) = upgraded() else { return };
+/// Kills a command while version 1 soaks.
+fn cut_off<const N: usize>(shop: &Shop, command: [&str; N]) {
     shop.configure(long_soak());
-    let cut_off = shop.sandbox.start_renew(["rollback", "app", "--with-data"]);
+    let run = shop.sandbox.start_renew(command);
     wait_for("version 1", 240, || shop.try_order().filter(|row| row.contains("web:1")));
-    cut_off.kill_alone();
+    run.kill_alone();
     shop.configure(json!({}));
-    let refused = shop.renew("restore app --json").expect(1).shows(&["rollback_open"]);
-    shop.follow_advice(&refused, "sync").expect(0);
+}
+
+#[test]
+fn an_order_that_was_cut_off_can_be_repeated_and_ends_before_another() {
+    let Some(shop) = upgraded() else { return };
+    cut_off(&shop, ["rollback", "app", "--with-data"]);
+    for other in ["restore app --json", "rollback app --to 2 --json"] {
+        shop.renew(other).expect(1).shows(&["rollback_open", "`renew sync app`"]);
+    }
+    shop.renew("rollback app --to 1 --with-data").expect(0);
     shop.order_through("web:1");
+    shop.assert_set_aside_only("web:2");
     assert!(shop.status()["order"].is_null());
+}
+
+#[test]
+fn a_daemon_finishes_a_rollback_that_was_cut_off() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    for image in ["web:1", "web:2"] {
+        let web =
+            with(shop.in_front(till(image, &["listen"])), json!({ "volumes": ["./data:/data"] }));
+        shop.deploy(&json!({ "web": web }), "changed");
+    }
+    cut_off(&shop, ["rollback", "app"]);
+    let _unscheduled = shop.sandbox.start_listening();
+    wait_for("the end of the order", 120, || shop.status()["order"].is_null().then_some(()));
+    shop.order_through("web:1");
+}
+
+#[test]
+fn restored_data_that_has_served_for_long_stays_if_its_version_fails() {
+    let Some(shop) = upgraded() else { return };
+    cut_off(&shop, ["rollback", "app", "--with-data"]);
+    let (late, mut record) = (shop.order_through("web:1"), shop.sandbox.record());
+    record["data"]["copies"][0]["stage"]["set_aside"] = json!("2020-01-01T00:00:00Z");
+    shop.sandbox.store_record(&record);
+    let await_health = |word: &str| {
+        wait_for(word, 120, || {
+            (shop.sandbox.container("web")["State"]["Health"]["Status"] == word).then_some(())
+        });
+    };
+    await_health("healthy");
+    shop.sandbox.docker(["exec", &shop.sandbox.ids()["web"][0], "rm", "/ready"]);
+    await_health("unhealthy");
+    shop.configure(json!({ "verify": { "timeout": "20s", "soak": "0s" } }));
+    let failed = shop.renew("sync --json").expect(2).shows(&["the restored data stays"]);
+    shop.order_through("web:2");
+    assert!(!shop.missing().contains(&late));
+    shop.follow_advice(&failed, "restore").expect(0);
+    assert!(shop.in_copies().contains(&late));
+}
+
+#[test]
+fn a_rollback_waits_for_the_image_of_a_compose_service_that_was_dropped() {
+    let Some(shop) = Shop::open(json!({ "remove_orphans": true })) else { return };
+    let (sandbox, side) = (&shop.sandbox, json!({ "side": till("side:1", &["listen"]) }));
+    shop.deploy(&with(stack(&shop, "1"), side), "changed");
+    let image = text(&sandbox.container("side"), "/Image").to_owned();
+    shop.deploy(&stack(&shop, "2"), "changed");
+    for holder in sandbox.holders().iter().filter(|it| it["Image"] == *image) {
+        sandbox.docker(["rm", text(holder, "/Id")]);
+    }
+    sandbox.docker(["rmi", "-f", &image]);
+    sandbox.registry_down();
+    let before = lives(sandbox);
+    shop.renew("rollback app --json").expect(2).shows(&["side", "nothing has changed"]);
+    assert_eq!(lives(sandbox), before);
+}
+
+#[test]
+fn a_rollback_keeps_the_data_in_a_folder_that_was_renamed() {
+    let Some(sandbox) = store::published() else { return };
+    sandbox
+        .config(json!([{ "discover": "apps/*", "on_removed": "down", "snapshot": ["./files"] }]));
+    let push =
+        |file, tag| sandbox.commit(&[(file, &*store::stack(tag, "name: SANDBOX\n"))], "A version");
+    push("apps/wiki/compose.yaml", "1");
+    sync(&sandbox, 0, "changed");
+    sandbox.author("mv apps/wiki apps/app");
+    push("apps/app/compose.yaml", "bad");
+    sandbox.renew(["sync"]).expect(3);
+    let [old, new] = ["apps/wiki/files", "apps/app/files"].map(|path| sandbox.host.join(path));
+    sandbox.docker(["stop", &sandbox.ids()["db"][0]]);
+    fs::create_dir_all(sandbox.host.join("apps/app"))
+        .and_then(|()| fs::rename(&old, &new))
+        .expect("a move");
+    sandbox.renew(["accept", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(2);
+    let db = sandbox.container("db");
+    assert_eq!(db["State"]["Running"], true);
+    assert!(db["Mounts"].to_string().contains("apps/app/files") && !old.exists(), "{db}");
+    assert_eq!(store::names(&new), "1");
 }
 
 #[test]
