@@ -139,6 +139,7 @@ mod preflight {
     pub mod disk_floor;
     pub mod disk_full;
     pub mod host_resources;
+    pub mod pairs;
     pub mod unresolved;
 }
 mod push;
