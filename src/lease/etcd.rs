@@ -90,6 +90,16 @@ impl Etcd<'_> {
         self.on_any_member(|member| self.check_room(&self.read(member)?.1, slots))
     }
 
+    /// Checks that this holder has a slot, or would get one once it has freed those of its `own` ids.
+    pub fn foresee(&self, slots: usize, own: &[&str]) -> Result<(), SlotError> {
+        self.on_any_member(|member| {
+            let (_, mut holders) = self.read(member)?;
+            let has_one = holders.iter().any(|holder| holder.id == self.entry.id);
+            holders.retain(|holder| !own.contains(&holder.id.as_str()));
+            if has_one { Ok(()) } else { self.check_room(&holders, slots) }
+        })
+    }
+
     fn check_room(&self, holders: &[SlotHolder], slots: usize) -> Result<(), SlotError> {
         if holders.len() >= slots {
             return Err(SlotError::Full(Blocker::among(holders, self.clock.now())));

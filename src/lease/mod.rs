@@ -177,6 +177,27 @@ impl Slot<'_> {
         Ok(format!("{} answers; group {}, id {}", entry.server, entry.group, entry.id))
     }
 
+    /// Predicts [`Slot::take`], and changes nothing. Adds a note if the server cannot tell.
+    ///
+    /// # Errors
+    /// Fails if the server cannot be asked, or etcd shows that others have all slots.
+    pub(crate) fn foresee(&self, notes: &mut Vec<String>) -> Result<(), Problem> {
+        let (lease, journal) = (self.configured()?, self.journal()?);
+        let entry = self.entry(lease);
+        let former = journal.slots.iter().filter(|old| old.group == entry.group);
+        let own: Vec<&str> = former.chain([&entry]).map(|it| it.id.as_str()).collect();
+        let answer = self.server(&entry).and_then(|server| match server {
+            SlotServer::Etcd(etcd) => etcd.foresee(lease.slots, &own),
+            SlotServer::FleetLock(server) => server.probe().map(|()| {
+                notes.push(format!(
+                    "{}: a FleetLock server cannot tell a plan if a slot is free",
+                    self.name
+                ));
+            }),
+        });
+        answer.map_err(|error| error.problem(self.name, &entry))
+    }
+
     fn configured(&self) -> Result<&Lease, Problem> {
         self.lease.ok_or_else(|| {
             let message = format!("{} has no lease", self.name);

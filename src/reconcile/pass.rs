@@ -21,6 +21,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Commits, Report, ServiceReport};
 use crate::reconcile::run;
+use crate::reconcile::run::scope::{RunKind, RunScope};
 use crate::reconcile::source::open::open_for_plan;
 use crate::reconcile::source::pushed;
 use crate::reconcile::source::repository::{Repository, with_repair_hint};
@@ -86,10 +87,12 @@ fn stopped(request: &PassRequest<'_>, problem: Problem) -> Report {
 }
 
 fn try_plan(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Report, Problem> {
-    with_preview_context(clients, request, |cx, fetch_error| preview(cx, request, fetch_error))
+    with_preview_context(clients, request, |cx, fetch_error| {
+        preview(cx, request, RunKind::Plan, fetch_error)
+    })
 }
 
-/// Like [`plan`], for a target that the caller has chosen and that `git` can read.
+/// Like [`plan`], for a pushed target that `git` can read. It also looks at the lease.
 ///
 /// # Errors
 /// Fails if the state or compose is not available.
@@ -102,17 +105,22 @@ pub fn plan_choice(
     let state = removed_services::under_former_names(request.config)?;
     let compose = clients.compose()?;
     let worktree = Worktree::new(clients, request.config, &state, git, None, choice);
-    Ok(preview(&Context::new(worktree, &compose), request, None))
+    Ok(preview(&Context::new(worktree, &compose), request, RunKind::PushPlan, None))
 }
 
-fn preview(cx: &Context<'_>, request: &PassRequest<'_>, fetch_error: Option<Problem>) -> Report {
+fn preview(
+    cx: &Context<'_>,
+    request: &PassRequest<'_>,
+    kind: RunKind,
+    fetch_error: Option<Problem>,
+) -> Report {
     let clients = cx.clients;
     clients.remember_silence(silent_registries::load(&cx.state));
     let mut report = cx.report(fetch_error);
     cx.queue.set_pending(&request.services);
     let mut pulled = BTreeSet::new();
     for service in &request.services {
-        let (preview, images) = run::preview(cx, service);
+        let (preview, images) = run::preview(RunScope { kind, ..RunScope::preview(cx, service) });
         pulled.extend(images);
         let error = preview.error.map(with_repair_hint);
         report.services.push(ServiceReport { error, ..preview });

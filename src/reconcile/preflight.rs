@@ -10,6 +10,7 @@ pub mod overlap;
 pub mod quorum_gate;
 pub mod values;
 pub mod vanished;
+pub mod vetoes;
 pub mod window;
 
 mod addresses;

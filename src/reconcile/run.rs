@@ -1,16 +1,23 @@
 //! One run of one service. [`reconcile`] names its steps in order; each step is a child module. A
 //! run is level-triggered: repeated, it does nothing.
 
+mod admit;
 mod applied;
+mod archive;
 mod at_work;
 mod backoff;
+mod blocked;
 mod build;
 mod change;
+mod check;
 mod checks;
+mod clearing;
 mod comparison;
 mod data_back;
 mod data_record;
 mod denied;
+mod down;
+mod early;
 mod evidence;
 mod failure;
 mod fallback;
@@ -27,6 +34,7 @@ mod overlap;
 mod own_url;
 pub mod pause;
 mod plan;
+mod pre_script;
 mod preview;
 mod probation;
 mod progress;
@@ -42,6 +50,7 @@ mod sealed_env;
 mod settled;
 mod shared_files;
 mod skipped_updates;
+mod slot_return;
 mod snapshot;
 mod snapshot_need;
 mod soak;
@@ -69,9 +78,11 @@ use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::secrets::{self, RunSecrets};
 use crate::state::{Record, ServiceLock, commits, skipped};
 use crate::sys::child_record::ChildRecord;
-use checks::Checks;
+use admit::Admission;
+use applied::Applied;
 use plan::Plan;
-use progress::{Locks, Progress, Stage};
+use preview::predict_run;
+use progress::{Progress, Stage};
 use scope::{LockedRecord, RunScope};
 use target::Target;
 use todo::Todo;
@@ -88,7 +99,7 @@ type State = Option<Progress>;
 /// Takes a run to its next stage. The numbered steps are those of docs/reconcile.md. A step that
 /// has to wait leaves through `?` like an error; its stage stays, and the next call continues it.
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
-    let Some(Progress { stage, plan, checks, applied, report }) = run else {
+    let Some(Progress { stage, plan, applied, report }) = run else {
         // 1. Review probation
         data_record::resume(scope, record)?;
         ordered::rehearse(scope, record)?;
@@ -99,11 +110,14 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 3. Observe
         let observation = settled::observe(scope, &mut target, record)?;
         // 4. Plan
-        let mut plan = Plan::new(scope, target, observation, record)?;
+        let mut plan = Plan::draft(scope, target, observation, record);
+        // 5. Ask the gate
+        plan.ask_gate(scope)?;
         data_record::review(scope, &plan, record)?;
         way_back::secure(scope, &mut plan, record);
-        let stage = Stage::await_hooks_or_build(scope, &plan, record)?;
-        *run = Some(Progress::new(plan, stage, record, withheld, report));
+        let stage = Stage::first(scope, &plan, record)?;
+        let applied = Applied { withheld, ..Applied::new(&plan.observation, record) };
+        *run = Some(Progress { stage, plan, applied, report });
         return Ok(());
     };
     *stage = match stage {
@@ -112,7 +126,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             build::replan(scope, plan, record, applied)?;
             Stage::build(scope, plan, record)?
         }
-        // 5. Build
+        // 6. Build
         Stage::Build(building, meanwhile, inner) => {
             if inner.is_some() || building.is_waiting && meanwhile.needs_healing(scope, record) {
                 let healed = advance(scope.beside_build(), record, inner);
@@ -120,52 +134,51 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             }
             building.advance(scope, plan, record, applied)?;
             handover::yield_to_provider(scope, plan)?;
-            Stage::Pull(Box::default())
+            Stage::pull(scope, plan, record)?
         }
-        // 6. Pull
-        Stage::Pull(pulling) => {
-            pulling.advance(scope, plan, record, applied, report)?;
-            Stage::Check(Locks::default())
+        // 7. Pull
+        Stage::Pull(early_starts, pulling) => {
+            revival::apply(early_starts, scope, plan, record, applied, report)?;
+            pulling.advance(scope, plan, record, &applied.tried)?;
+            Stage::Admit(Admission::default())
         }
-        // 7. Preflight
-        Stage::Check(locks) => {
-            let impossible = locks.negotiate(scope, plan, &applied.tried)?;
-            *checks = Checks::new(scope, plan, record, &applied.tried, impossible, report);
-            // 8. Ask pre_script
-            Stage::go_back_or_ahead(scope, plan, record, (checks, applied), report)?
+        // 8. Admit
+        Stage::Admit(checks) => {
+            let course =
+                checks.advance(scope, plan, (record, applied), &mut report.notes, predict_run)?;
+            // 9. Go back
+            Stage::go_back_or_ahead(course, scope, plan, record, (applied, report))?
         }
-        // 9. Take a snapshot
+        // 10. Take a snapshot
         Stage::Snapshot(snapshotting) => {
-            snapshotting.advance(scope, plan, record, (checks, applied), report)?;
-            // 10. Move the files
-            let moved = files::move_for(scope, &plan.target, record, checks, applied)?;
-            let todo = Todo::select(plan, checks, &moved, applied, report);
+            snapshotting.advance(scope, plan, record, applied, report)?;
+            // 11. Move the files
+            applied.unmoved = files::move_for(scope, plan, record)?;
+            let todo = Todo::select(plan, applied, &mut report.notes);
             Stage::apply_or_give_up(scope, plan, record, todo, applied)?
         }
-        // 11. Apply
+        // 12. Apply
         Stage::Apply(phases) => {
             revival::apply(phases, scope, plan, record, applied, report)?;
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
-        // 12. Verify
+        // 13. Verify
         Stage::Verify(verifying) => {
-            verifying.advance(scope, plan, record, checks, applied)?;
-            Stage::record_or_roll_back(scope, plan, record, checks, applied)?
+            verifying.advance(scope, plan, record, applied)?;
+            Stage::record_or_roll_back(scope, plan, record, applied)?
         }
-        // 13. Roll back
+        // 14. Roll back
         Stage::RollBack(turn, inner) => {
             let restored = advance(scope.for_rollback(), record, inner)?;
             Stage::CleanUp(Ok(turn.conclude(restored, record, applied, report)))
         }
-        // 14. Record
+        // 15. Record
         Stage::Record(owed) => {
             revival::apply(owed, scope, plan, record, applied, report)?;
             revival::start_unreached(scope, plan, record, applied)?;
-            outcome::find_error(scope, plan, record, checks, applied, report)?;
-            release::store(scope, plan, record, applied, report);
-            Stage::CleanUp(Ok(outcome::result(plan, record, checks, applied, report)))
+            Stage::CleanUp(Ok(outcome::record(scope, plan, record, applied, report)?))
         }
-        // 15. Clean up
+        // 16. Clean up
         Stage::CleanUp(end) => {
             revival::follow_addresses(scope, plan, applied);
             Stage::Done(summary::finish(scope, plan, record, applied, end, report))

@@ -349,6 +349,20 @@ fn the_documented_steps_of_a_run_match_the_code() {
 }
 
 #[test]
+fn the_documented_checks_of_a_plan_match_the_code() {
+    let between = |file, start, end| {
+        let text = read(file).to_lowercase();
+        let (part, _) =
+            text.split_once(start).and_then(|(_, rest)| rest.split_once(end)).expect(start);
+        part.replace([' ', '-'], "")
+    };
+    let coded = between("src/reconcile/run/check.rs", "all: &[check] = &[", "];");
+    let table = between("docs/reconcile.md", "| not in |\n|---|---|---|\n", "\n\n");
+    let documented = Vec::from_iter(table.lines().filter_map(|row| row.split('|').nth(1)));
+    assert_eq!(Vec::from_iter(coded.split([',', '\n']).filter(|it| !it.is_empty())), documented);
+}
+
+#[test]
 fn every_cited_source_or_test_file_exists() {
     let (mut cited, mut missing) = (0, Vec::new());
     for page in pages() {

@@ -87,7 +87,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     if let Some(problem) = &target.stacks.fallen_back {
         return Err(problem.clone());
     }
-    let observation = target.observe(scope, &record)?;
+    let observation = target.observe(scope, &record, &[].into())?;
     let memory = target.stacks.memory(&observation.record);
     let actions = wanted(&target.desired, &memory, &observation.observed);
     let mut found = dangers(&target.desired, &memory, &observation.observed);

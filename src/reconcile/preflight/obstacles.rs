@@ -3,24 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Blocked;
+use super::vetoes::Vetoes;
 use crate::decide::plan::{
     Action, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits, together,
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
-use crate::problem::Cause;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::Record;
 
 /// Everything that can keep an action from being carried out.
 pub struct Obstacles<'a> {
-    /// Images that are not available.
-    pub failed: &'a UnavailableImages,
-    /// Compose services that failed the preflight.
-    pub blocked: &'a Blocked,
-    /// Compose services that failed earlier and wait for their back-off.
-    pub delayed: &'a Blocked,
+    /// The vetoes of the run.
+    pub vetoes: &'a Vetoes,
     /// Files that did not move.
     pub unmoved: &'a Unmoved,
     /// The state that the stacks declare.
@@ -36,22 +31,9 @@ pub struct Obstacles<'a> {
 impl Obstacles<'_> {
     /// Returns true if no obstacle stands in the way of the action itself.
     pub fn allow(&self, action: &Action) -> bool {
-        let image = action.image.declared.as_deref().unwrap_or_default();
-        let lost = action.pull && self.failed.contains_key(image);
-        match action.step {
-            Step::Nothing => false,
-            Step::Start | Step::Recreate if self.delayed.contains_key(&action.key()) => false,
-            // Docker would make an empty folder in place of the missing one.
-            _ if action.starts_again() => {
-                let obstacle = self.blocked.get(&action.key());
-                obstacle.is_none_or(|problem| problem.cause != Cause::MountMissing)
-            }
-            Step::Signal => !self.waits_for_files(action),
-            Step::Recreate | Step::Start | Step::Remove => {
-                let blocked = self.blocked.contains_key(&action.key());
-                !lost && !blocked && !self.waits_for_files(action)
-            }
-        }
+        action.step != Step::Nothing
+            && self.vetoes.against(action).is_none()
+            && (action.starts_again() || !self.waits_for_files(action))
     }
 
     /// Returns true if the action restores the current release.
@@ -233,4 +215,4 @@ fn find<'a>(actions: &'a [Action], key: &ServiceKey) -> Option<&'a Action> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -38,20 +38,20 @@ pub struct QuorumGate<'a> {
 }
 
 /// The answers that the gate of a run has had so far.
+#[derive(Default)]
 pub struct GateMemory {
     answered: RefCell<Option<String>>,
     judgement: RefCell<Option<Judgement>>,
     own_url_silent: Cell<bool>,
     is_expected: Cell<bool>,
+    is_outdated: Cell<bool>,
     decision: Cell<Gate>,
 }
 
 impl GateMemory {
     /// No answers yet. `answered` is a `local_url` known to have answered.
     pub fn new(answered: Option<String>) -> GateMemory {
-        let (answered, judgement) = (RefCell::new(answered), RefCell::new(None));
-        let (own_url_silent, decision) = (Cell::new(false), Cell::new(Gate::Unasked));
-        GateMemory { answered, judgement, own_url_silent, is_expected: Cell::new(false), decision }
+        GateMemory { answered: RefCell::new(answered), ..GateMemory::default() }
     }
 }
 
@@ -125,12 +125,15 @@ impl<'a> QuorumGate<'a> {
         Ok(self.memory.own_url_silent.get() || self.decision() == Gate::Bypassed)
     }
 
-    /// Makes the next check ask the peers again. A refusal stays, because its image was not pulled.
-    pub fn forget_consent(&self) {
-        let mut judgement = self.memory.judgement.borrow_mut();
-        if !matches!(*judgement, Some(Judgement::Refused { .. })) {
-            *judgement = None;
-        }
+    /// Notes that much time has passed since the peers have consented, if they have. A refusal stays,
+    /// because its image was not pulled.
+    pub fn outdate_consent(&self) {
+        self.memory.is_outdated.set(matches!(self.decision(), Gate::Open | Gate::Bypassed));
+    }
+
+    /// Returns true if the consent was outdated. The next check then asks the peers again.
+    pub fn forget_outdated_consent(&self) -> bool {
+        self.memory.is_outdated.take() && self.memory.judgement.take().is_some()
     }
 
     /// Lists the containers that would be stopped, each with its health.

@@ -13,11 +13,12 @@ use crate::reconcile::preflight::Blocked;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::state::Record;
 use crate::state::history::ContainerEvidence;
 
 /// The fate of the actions of a plan.
 #[derive(Default)]
-pub(super) struct Applied {
+pub struct Applied {
     /// The commit of the release before the run; empty before the first.
     pub previous_commit: String,
     /// Containers that were running before the run changed anything.
@@ -26,10 +27,8 @@ pub(super) struct Applied {
     pub tried: Vec<Action>,
     /// Actions that were left for a later run, because something failed or is undecided.
     pub postponed: Vec<Action>,
-    /// Compose services whose action was not possible, with the obstacle of each.
+    /// The compose services that a veto has kept from changing, also by way of another or of a file.
     pub blocked: Blocked,
-    /// The objection of `pre_script`, which kept all running containers as they are.
-    pub objection: Option<Problem>,
     /// True if `pre_script` ran and did not object. Then `clean_script` runs in any case.
     pub script_agreed: bool,
     /// The containers that were stopped for the snapshot, in that order.
@@ -39,14 +38,10 @@ pub(super) struct Applied {
     pub vacated: Option<(DataTies, Vec<Container>)>,
     /// The reason why the data of a failed change stays.
     pub other_writer: Option<Writer>,
-    /// The reason why the snapshot was begun and not taken.
-    pub failed_snapshot: Option<Problem>,
     /// Files that are not as the target has them after the move.
     pub unmoved: Unmoved,
     /// Notices an outage of the engine between the apply and its verdicts.
     pub outage_watch: Option<OutageWatch>,
-    /// The refusal of a lease slot, because of which the run only heals.
-    pub lease_refusal: Option<Problem>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
     /// The compose services that were good before their soak.
@@ -67,10 +62,11 @@ pub(super) struct Applied {
 
 impl Applied {
     /// No effects yet, after the first observation of a run.
-    pub fn new(observation: &Observation) -> Applied {
+    pub fn new(observation: &Observation, record: &Record) -> Applied {
         let all = observation.containers.iter().chain(&observation.outgoing);
         let running = all.filter(|c| c.state == State::Running);
-        Applied { ran_before: running.map(|c| c.id.clone()).collect(), ..Applied::default() }
+        let ran_before = running.map(|c| c.id.clone()).collect();
+        Applied { ran_before, previous_commit: record.commit.clone(), ..Applied::default() }
     }
 
     /// The action that was tried on a compose service.

@@ -28,7 +28,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 const WINDOW_MIN: Duration = Duration::from_secs(3);
 
 /// The measurement of the containers whose work a rollback would cut off.
-pub(super) struct WorkCheck {
+pub struct WorkCheck {
     /// The meters, each with the compose service that it speaks for and the name of its container.
     meters: Vec<(ServiceKey, String, Meter)>,
     /// The containers whose health check has not passed in time.

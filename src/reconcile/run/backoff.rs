@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::applied::Applied;
+use super::check::Check;
 use super::plan::Plan;
 use super::scope::RunScope;
 use crate::decide::plan::{Action, BuildFact, Reason, ServiceKey, Step};
@@ -13,6 +14,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Blocked;
+use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Awaited, Delay, DelayKey, Delays, Record};
 use crate::sys::fs::free_bytes;
@@ -22,7 +24,7 @@ use crate::sys::sha256::sha256;
 const FREED_BYTES_MIN: u64 = 4 * 1024 * 1024;
 
 /// The images that a run does not pull or build because they failed before.
-pub(super) struct SkippedImages {
+pub struct SkippedImages {
     /// All of them, each with its latest problem.
     pub all: UnavailableImages,
     /// The images among them of which the registry has said nothing new.
@@ -30,7 +32,7 @@ pub(super) struct SkippedImages {
 }
 
 /// Finds those of the `images` to pull or build whose back-off has not ended.
-pub(super) fn skipped_images<'i>(
+pub fn skipped_images<'i>(
     scope: RunScope<'_>,
     record: &Record,
     images: impl Iterator<Item = &'i String>,
@@ -56,7 +58,7 @@ pub(super) fn skipped_images<'i>(
 
 /// Finds the compose services of `actions` whose back-off has not ended. A compose service is
 /// retried as soon as a dependency is acted on; a `blocked` dependency does not count.
-pub(super) fn delayed_services(
+pub fn delayed_services(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
@@ -86,35 +88,40 @@ pub(super) fn delayed_services(
 
 /// Returns true unless the run is a rollback, or a person waits for it.
 fn may_wait(scope: RunScope<'_>) -> bool {
-    !scope.is_rollback && !scope.cx.clients.urgency.skips_backoff()
+    Check::BackOff.applies_to(scope.kind) && !scope.cx.clients.urgency.skips_backoff()
 }
 
-/// Notes that say when the skipped `images` and `services` are tried again.
-pub(super) fn notes(
+/// Vetoes the compose services that are in back-off. Returns notes that say when they, and the images
+/// in back-off, are tried again.
+pub fn veto(
     scope: RunScope<'_>,
+    plan: &mut Plan,
     record: &Record,
-    images: &UnavailableImages,
-    services: &Blocked,
+    tried: &[Action],
 ) -> Vec<String> {
-    let images = images.keys().filter_map(|image| record.delays.find(DelayKey::Image(image)));
-    let services = services.keys().filter_map(|key| record.delays.find(DelayKey::Service(key)));
-    images.chain(services).map(|delay| delay.note(scope.name())).collect()
+    let remaining = plan.remaining(tried);
+    let mut delayed = delayed_services(scope, plan, record, &remaining, &plan.vetoed(&remaining));
+    // A preview has not pulled. The pull may bring another image, which is tried at once.
+    for action in remaining.iter().filter(|action| action.pull && scope.is_preview()) {
+        delayed.remove(&action.key());
+    }
+    plan.vetoes.add_services(Source::Delay, delayed.clone());
+    let images = plan.vetoes.images_of(Source::NotRequested);
+    let keys =
+        images.iter().map(|it| DelayKey::Image(it)).chain(delayed.keys().map(DelayKey::Service));
+    keys.filter_map(|key| record.delays.find(key)).map(|delay| delay.note(scope.name())).collect()
 }
 
 /// The back-offs after a run: longer for each try that failed, unchanged where nothing was tried.
-pub(super) fn after_run(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    record: &Record,
-    applied: &Applied,
-) -> Delays {
+pub fn after_run(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Delays {
     let (mut delays, now) = (Vec::new(), scope.now());
-    for (image, problem) in &plan.unavailable {
+    let not_requested = plan.vetoes.images_of(Source::NotRequested);
+    for (image, problem) in &plan.vetoes.images() {
         if problem.cause.retry() == Retry::NextRun {
             continue;
         }
         let before = record.delays.find(DelayKey::Image(image));
-        if problem.trouble == Trouble::Interrupted || plan.not_requested.contains_key(image) {
+        if problem.trouble == Trouble::Interrupted || not_requested.contains(image) {
             delays.extend(before.cloned());
         } else {
             let version = version_of(image, plan, &problem.cause);
@@ -125,8 +132,8 @@ pub(super) fn after_run(
             delays.push(delay);
         }
     }
-    if scope.is_beside_build {
-        let untried = |it: &&Delay| !plan.unavailable.contains_key(it.name());
+    if scope.is_beside_build() {
+        let untried = |it: &&Delay| plan.vetoes.image(it.name()).is_none();
         delays.extend(record.delays.of_images().filter(untried).cloned());
     }
     for action in plan.actions.iter().filter(|action| counts_as_try(action, &plan.observation)) {
@@ -135,7 +142,7 @@ pub(super) fn after_run(
         let hash = target_hash(plan, &key);
         // Each try of a snapshot stops containers.
         if let Some(problem) =
-            applied.failed_snapshot.as_ref().filter(|_| applied.blocked.contains_key(&key))
+            plan.vetoes.of(Source::Snapshot).filter(|_| applied.blocked.contains_key(&key))
         {
             delays.push(Delay::after(before, DelayKey::Service(&key), &hash, problem, now));
             continue;

@@ -9,18 +9,19 @@ use super::applied::Applied;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::target::Target;
-use super::{backoff, checks, pause};
+use super::{backoff, pause};
 use crate::decide::plan::Action;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::prune::prune;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::Record;
 use one_image::{Order, Phase};
 
 /// The state of the build step.
-pub(super) struct Building {
+pub struct Building {
     /// The references that remain, beginning with the present one.
     queue: VecDeque<String>,
     present: Phase,
@@ -44,7 +45,7 @@ impl Building {
             .filter(|a| !plan.builds_for(scope, a).is_empty())
             .cloned()
             .collect();
-        let blocked = checks::bad_values(scope, plan, &wanted)?;
+        let blocked = plan.bad_values(scope, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
         let references = wanted.iter().flat_map(|action| plan.builds_for(scope, action));
         let in_backoff = backoff::skipped_images(scope, record, references.clone(), plan).all;
@@ -91,10 +92,10 @@ impl Building {
         if self.is_waiting {
             replan(scope, plan, record, applied)?;
         }
-        plan.not_requested.clone_from(&self.in_backoff);
-        plan.unavailable.clone_from(&self.in_backoff);
-        for (reference, result) in &self.results {
-            plan.unavailable.extend(result.clone().err().map(|it| (reference.clone(), it)));
+        plan.vetoes.add_images(Source::NotRequested, self.in_backoff.clone());
+        plan.vetoes.add_images(Source::Image, self.in_backoff.clone());
+        for (reference, result) in self.results.clone() {
+            plan.vetoes.add(Source::Image, Extent::Image(reference), result.err());
         }
         Ok(())
     }
@@ -102,7 +103,7 @@ impl Building {
 
 /// Plans from the start. A build or a hook takes long, so a window, the gate and the containers may
 /// be different by now.
-pub(super) fn replan(
+pub fn replan(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &mut LockedRecord<'_>,
@@ -112,9 +113,19 @@ pub(super) fn replan(
     if pause::paused(scope.cx, scope.service)?.is_some() {
         target.defer(scope, record, "the pause has ended")?;
     }
-    let observation = target.observe(scope, record)?;
+    let observation = target.observe(scope, record, &[].into())?;
     prune(scope.cx, scope.service, record, &observation);
-    *plan = Plan::new(scope, target, observation, record)?;
-    applied.ran_before = Applied::new(&plan.observation).ran_before;
-    Ok(())
+    applied.ran_before = Applied::new(&observation, record).ran_before;
+    *plan = Plan::draft(scope, target, observation, record);
+    plan.ask_gate(scope)
+}
+
+/// Vetoes the builds that have become due since the build step, as when a pull moved a base image.
+pub fn veto_unbuilt(scope: RunScope<'_>, plan: &mut Plan) {
+    let due = plan.actions.iter().flat_map(|action| plan.builds_for(scope, action));
+    for image in due.cloned().collect::<Vec<String>>() {
+        let message = format!("the image {image} is not built yet");
+        let problem = Problem::engine(Cause::NotReached, message, "the next run builds it");
+        plan.vetoes.add(Source::Image, Extent::Image(image), problem);
+    }
 }

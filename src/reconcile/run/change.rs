@@ -8,7 +8,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
-use super::{evidence, lease, overlap, release, ties, way_back};
+use super::{archive, evidence, lease, overlap, ties, way_back};
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::apply::set_aside::restore_names;
@@ -17,6 +17,7 @@ use crate::reconcile::data::moves;
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::images::tags;
 use crate::reconcile::observe::engine_outage::OutageWatch;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::record::attempt;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::subject::Outset;
@@ -27,7 +28,7 @@ use crate::reconcile::wait::Resumable;
 ///
 /// # Errors
 /// Fails if renew is asked to stop, or the engine does not answer.
-pub(super) fn prepare(
+pub fn prepare(
     scope: RunScope<'_>,
     plan: &Plan,
     todo: &Todo,
@@ -48,23 +49,46 @@ pub(super) fn prepare(
 }
 
 /// Actions that are being carried out.
-pub(super) struct Applying {
+pub struct Applying {
     todo: Todo,
     /// The rest of the work, once it has begun.
     remaining: Option<Remaining>,
-    /// False if another phase of the run verifies the changes of earlier runs.
-    verifies_earlier: bool,
+    part: Part,
+}
+
+/// The part of a run's work that some actions are.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Part {
+    /// The starts that need not wait for the pulls.
+    EarlyStarts,
+    /// The change itself.
+    Change,
+    /// Starts of containers that a snapshot has stopped. Another part verifies what earlier runs left.
+    Revival,
 }
 
 impl Applying {
     /// Takes the actions, and changes nothing yet.
-    pub fn new(todo: Todo) -> Applying {
-        Applying { todo, remaining: None, verifies_earlier: true }
+    pub fn new(part: Part, todo: Todo) -> Applying {
+        Applying { todo, remaining: None, part }
     }
 
-    /// Takes some starts of existing containers, and verifies nothing else.
-    pub fn only(actions: Vec<Action>) -> Applying {
-        Applying { verifies_earlier: false, ..Applying::new(Todo { actions, ..Todo::default() }) }
+    /// Takes some starts of containers that a snapshot has stopped.
+    pub fn revival(actions: Vec<Action>) -> Applying {
+        Applying::new(Part::Revival, Todo { actions, ..Todo::default() })
+    }
+
+    /// Keeps only the actions that `remain` possible if a preparation has failed.
+    fn give_up(
+        &mut self,
+        plan: &mut Plan,
+        prepared: Result<(), Problem>,
+        remain: fn(&Action) -> bool,
+    ) {
+        let source =
+            if self.part == Part::EarlyStarts { Source::EarlyStart } else { Source::Attempt };
+        self.todo.actions.retain(|action| prepared.is_ok() || remain(action));
+        plan.vetoes.add(source, Extent::LeftOut, prepared.err());
     }
 
     /// Carries out the actions and observes the result. If the attempt cannot be stored first, or a
@@ -83,7 +107,7 @@ impl Applying {
         let postponed = if self.remaining.is_some() {
             self.run_waves(scope, plan, applied)?
         } else {
-            plan.observation.unproven.retain(|_| self.verifies_earlier);
+            plan.observation.unproven.retain(|_| self.part != Part::Revival);
             restore_names(scope.cx.clients, &plan.observation);
             let Todo { actions, turns, .. } = &self.todo;
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
@@ -97,14 +121,12 @@ impl Applying {
                 applied.outset =
                     Outset::observe(scope.cx.clients, observation, actions, dependencies)?;
             }
-            let outgoing =
-                store_attempt(scope, plan, record, &mut self.todo, &applied.outset, report);
+            let (outgoing, stored) =
+                store_attempt(scope, plan, record, &self.todo, &applied.outset);
+            self.give_up(plan, stored, Action::starts_again);
             let (desired, actions) = (&plan.target.desired, &self.todo.actions);
             let named = tags::publish(scope.cx, scope.service, desired, &plan.observation, actions);
-            if let Err(problem) = named {
-                self.todo.actions.retain(Action::starts_again);
-                report.add_error(Some(problem));
-            }
+            self.give_up(plan, named, Action::starts_again);
             if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
                 return Ok(());
             }
@@ -113,15 +135,13 @@ impl Applying {
             if !scope.cx.clients.stop.may_change() {
                 return Err(Problem::interrupted().into());
             }
-            if !scope.is_rollback && applied.stopped.is_empty() {
+            if !scope.is_rollback() && applied.stopped.is_empty() {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
             applied.remember_addresses(&plan.observation, &self.todo.actions);
             while_retaining(scope, record, &outgoing, |record| {
-                if let Err(problem) = remove_networks(scope, plan, record, &self.todo) {
-                    self.todo.actions.retain(|action| !action.makes());
-                    report.add_error(Some(problem));
-                }
+                let removed = remove_networks(scope, plan, record, &self.todo);
+                self.give_up(plan, removed, |action| !action.makes());
                 self.run_waves(scope, plan, applied)
             })?
         };
@@ -181,15 +201,14 @@ fn while_retaining<T>(
 }
 
 /// Stores the changes under the lease, the attempt and the release to go back to. Returns the
-/// images to retain. Cuts `todo` down to plain starts if one of the three cannot be stored.
+/// images to retain, and whether all three are stored.
 fn store_attempt(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut LockedRecord<'_>,
-    todo: &mut Todo,
+    todo: &Todo,
     outset: &Outset,
-    report: &mut ServiceReport,
-) -> Retainers {
+) -> (Retainers, Result<(), Problem>) {
     let Plan { target, observation, .. } = plan;
     let (stacks, desired) = (target.effective_stacks(), target.effective());
     let mut begun =
@@ -197,19 +216,14 @@ fn store_attempt(
     begun.local_url_answered = plan.gate(scope).answered();
     let comparison = Comparison::new(plan, record);
     let changes: Vec<_> =
-        todo.actions.iter().filter(|it| !scope.is_rollback && comparison.is_change(it)).collect();
+        todo.actions.iter().filter(|it| !scope.is_rollback() && comparison.is_change(it)).collect();
     let outgoing = retain::outgoing(record, changes.iter().copied(), observation);
     begun.images.retained.extend(outgoing.clone());
     let stored = (scope.cx.clients.engine())
         .and_then(|engine| moves::note(engine, (desired, scope.top()), &changes, &mut begun))
         .and_then(|()| lease::cover(scope, plan, record, &todo.actions))
         .and_then(|()| record.replace(begun));
-    if let Err(problem) = stored.and_then(|()| release::archive(scope, plan, record, &todo.actions))
-    {
-        todo.actions.retain(Action::starts_again);
-        report.add_error(Some(problem));
-    }
-    outgoing
+    (outgoing, stored.and_then(|()| archive::add(scope, plan, record, &todo.actions)))
 }
 
 /// Removes the networks that are to be recreated, from the engine and from the record.

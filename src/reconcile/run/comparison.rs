@@ -13,7 +13,7 @@ use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::{Record, ServiceRecord};
 
 /// The target of a run beside the current release.
-pub(super) struct Comparison<'a> {
+pub struct Comparison<'a> {
     target: &'a Target,
     observation: &'a Observation,
     record: &'a Record,

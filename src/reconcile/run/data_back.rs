@@ -19,7 +19,7 @@ use crate::state::{CopyStage, DataCopy, Record};
 
 /// The snapshot that a failed change has run on.
 #[derive(Default)]
-pub(super) struct DataBack {
+pub struct DataBack {
     /// Its copies.
     pub copies: ChosenCopies,
     /// The changed owners and clients of that data.
@@ -29,7 +29,7 @@ pub(super) struct DataBack {
 }
 
 /// A change, as far as it has been judged.
-pub(super) struct Change<'a> {
+pub struct Change<'a> {
     pub changed: &'a Keys,
     pub failed: &'a Keys,
 }
@@ -39,7 +39,7 @@ pub(super) struct Change<'a> {
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn find(
+pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,

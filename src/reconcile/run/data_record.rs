@@ -25,7 +25,7 @@ use crate::sys::fs::free_bytes;
 ///
 /// # Errors
 /// Fails if the restore does. No container may be created then.
-pub(super) fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), Problem> {
+pub fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), Problem> {
     if delete_unused(&mut record.data)
         && let Err(problem) = record.store()
     {
@@ -47,7 +47,7 @@ pub(super) fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resu
 ///
 /// # Errors
 /// Fails if the engine does not answer, or the record cannot be stored.
-pub(super) fn review(
+pub fn review(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut LockedRecord<'_>,
@@ -88,7 +88,7 @@ pub(super) fn review(
 }
 
 /// Ends the run's claim on its snapshot in the `new` record, and forgets the stops that are over.
-pub(super) fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Record) {
+pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Record) {
     let is_owed = |key: &ServiceKey| {
         let mut actions = applied.tried.iter().chain(&plan.actions);
         !applied.verdicts.contains_key(key)
@@ -113,7 +113,7 @@ pub(super) fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &
 
 /// Lets the data go back after all if `on_failure` demands a rollback, whose old version has failed
 /// without it. Returns false if no copy is meant for that.
-pub(super) fn use_last_resort(record: &mut Record) -> bool {
+pub fn use_last_resort(record: &mut Record) -> bool {
     record.data.due = std::mem::take(&mut record.data.last_resort);
     if record.data.due.is_empty() {
         return false;
@@ -123,17 +123,18 @@ pub(super) fn use_last_resort(record: &mut Record) -> bool {
 }
 
 /// Gives up the snapshots that the `new` record no longer keeps, with `n_kept` earlier releases.
-pub(super) fn expire(
+/// Returns a note on each.
+pub fn expire(
     scope: RunScope<'_>,
+    plan: &Plan,
     (old, n_kept): (&Record, usize),
     new: &mut Record,
-    report: &mut ServiceReport,
-) {
+) -> Vec<String> {
     // An order may need any of them.
     if new.order.is_some()
         || new.data.at(CopyStage::Kept).count() + new.images.for_snapshots.len() == 0
     {
-        return;
+        return Vec::new();
     }
     let (earlier, current) = (releases::load(&scope.cx.state, scope.name()), new.release);
     let is_kept = |copy: &DataCopy| match current == old.release {
@@ -142,28 +143,27 @@ pub(super) fn expire(
         false => earlier.iter().rev().take(n_kept).any(|release| release.id == copy.release),
     };
     // A pull needs room on the disk of the images.
-    let is_short = report.error.as_ref().is_some_and(|error| error.cause == Cause::DiskLow);
+    let is_short = plan.vetoes.error().is_some_and(|error| error.cause == Cause::DiskLow);
     let short =
         is_short.then(|| folders::device(&scope.cx.clients.info()?.image_folder())).flatten();
     let has_room = |copy: &DataCopy| {
         free_bytes(&copy.path).is_ok_and(|free| free >= scope.cx.config.disk_floor_bytes)
             && folders::device(&copy.path) != short
     };
-    for copy in new.data.expire(is_kept, has_room, scope.now()) {
-        announce_deletion(scope, &copy, report);
-    }
+    let expired = new.data.expire(is_kept, has_room, scope.now());
     let spare = earlier.iter().filter(|it| {
         new.data.at(CopyStage::Kept).any(|copy| copy.is_spare && copy.release == it.id)
     });
     let images = spare.flat_map(Release::services).map(|(_, past)| past.image_id.clone());
     new.images.for_snapshots = images.filter(|id| !id.is_empty()).collect();
+    expired.iter().map(|copy| announce_deletion(scope, copy)).collect()
 }
 
 /// Deletes the snapshots that have a part at one of the `paths`, to make room for a new one.
 ///
 /// # Errors
 /// Fails if the record cannot be stored.
-pub(super) fn give_up(
+pub fn give_up(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
     paths: &BTreeSet<PathBuf>,
@@ -172,7 +172,7 @@ pub(super) fn give_up(
     let mut rest = record.clone();
     let named = || record.data.copies.iter().filter(|copy| paths.contains(&copy.path));
     for copy in rest.data.copies.iter_mut().filter(|copy| named().any(|it| it.is_beside(copy))) {
-        announce_deletion(scope, copy, report);
+        report.notes.push(announce_deletion(scope, copy));
         copy.stage = CopyStage::Unused;
     }
     // A half deleted copy must not pass for a snapshot.
@@ -181,7 +181,7 @@ pub(super) fn give_up(
     Ok(())
 }
 
-fn announce_deletion(scope: RunScope<'_>, copy: &DataCopy, report: &mut ServiceReport) {
+fn announce_deletion(scope: RunScope<'_>, copy: &DataCopy) -> String {
     let message = format!(
         "the snapshot of {} for release {} is deleted: {}",
         copy.of,
@@ -191,16 +191,11 @@ fn announce_deletion(scope: RunScope<'_>, copy: &DataCopy, report: &mut ServiceR
     let event =
         Event::Note { reason: "snapshot_deleted", service: Some(scope.name()), message: &message };
     publish::event(scope.cx.clients, scope.cx.config, event);
-    report.notes.push(message);
+    message
 }
 
 /// Says in the report of a failed change or a rollback what became of the data.
-pub(super) fn report(
-    scope: RunScope<'_>,
-    record: &Record,
-    applied: &Applied,
-    report: &mut ServiceReport,
-) {
+pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &mut ServiceReport) {
     let (name, data) = (scope.name(), &record.data);
     if scope.is_inner() || data.copies.is_empty() {
         return;

@@ -9,15 +9,19 @@ use super::scope::RunScope;
 use crate::decide::plan::{Action, ServiceKey};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::source::unmoved::Unmoved;
 
-/// The problem of the first such file that the service uses.
-pub(super) fn first(scope: RunScope<'_>, plan: &Plan) -> Option<Problem> {
-    paths(scope, plan).first().map(|path| problem(scope, plan, path))
+/// Reports the first such file that the service uses, if its files are about to move.
+pub fn veto(scope: RunScope<'_>, plan: &mut Plan) {
+    if plan.vetoes.files_may_move() {
+        let first = paths(scope, plan).first().map(|path| problem(scope, plan, path));
+        plan.vetoes.add(Source::DeniedFile, Extent::LeftOut, first);
+    }
 }
 
 /// The `actions` that would give such a file to a new version. Healing is never among them.
-pub(super) fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked {
+pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked {
     let mut blocked = Blocked::new();
     for action in actions.iter().filter(|action| action.follows()) {
         let key = action.key();

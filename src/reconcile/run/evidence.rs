@@ -21,11 +21,7 @@ const CONTAINERS_MAX: usize = 5;
 const TAIL_BYTES_MAX: usize = 256 << 10;
 
 /// Collects the output of the compose services with a bad verdict.
-pub(super) fn collect_from_failed(
-    scope: RunScope<'_>,
-    observation: &Observation,
-    applied: &mut Applied,
-) {
+pub fn collect_from_failed(scope: RunScope<'_>, observation: &Observation, applied: &mut Applied) {
     let failed: Vec<ServiceKey> = applied.failed().into_keys().collect();
     // The output of a predecessor does not explain this failure.
     for key in failed.iter().filter(|key| observation.containers_of(key).next().is_some()) {
@@ -37,7 +33,7 @@ pub(super) fn collect_from_failed(
 
 /// Collects the output of the compose services that failed before this run and are about to be
 /// replaced or removed.
-pub(super) fn collect_from_leaving(
+pub fn collect_from_leaving(
     scope: RunScope<'_>,
     plan: &Plan,
     todo: &[Action],

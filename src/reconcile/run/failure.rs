@@ -17,7 +17,7 @@ use crate::decide::rollback::{ChangedServices, tied_to};
 use crate::docker::engine::State;
 use crate::problem::{Blame, Cause, Problem};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::handover_order::{Turn, bound_to};
+use crate::reconcile::preflight::handover_order::bound_to;
 use crate::state::Record;
 
 /// A change that was cut off this often counts as failed.
@@ -25,7 +25,7 @@ const CUT_OFF_MAX: u32 = 3;
 
 /// A change that has to be rolled back.
 #[derive(Default)]
-pub(super) struct Failure {
+pub struct Failure {
     /// The compose services that failed by themselves, with their problems.
     pub culprits: BTreeMap<ServiceKey, Problem>,
     /// The compose services that go back with them.
@@ -38,7 +38,7 @@ pub(super) struct Failure {
 
 /// The consequences of the verdicts of a run.
 #[derive(Default)]
-pub(super) struct Consequences {
+pub struct Consequences {
     /// The change to roll back.
     pub failure: Option<Failure>,
     /// The changes that stay in place although they are not good.
@@ -53,18 +53,17 @@ pub(super) struct Consequences {
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn find(
+pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
     applied: &Applied,
-    turns: &[Turn],
 ) -> Result<Consequences, Problem> {
     let mut failed = against_change(plan, record, applied);
-    if applied.undecided().next().is_none() && (failed.is_empty() || scope.is_rollback) {
+    if applied.undecided().next().is_none() && (failed.is_empty() || scope.is_rollback()) {
         return Ok(Consequences::default());
     }
-    let mut run = verdicts(scope, plan, record, applied, (&failed, turns));
+    let mut run = verdicts(scope, plan, record, applied, &failed);
     let (changed, faulty): (Keys, Keys) =
         (run.changed.keys().cloned().collect(), run.faults.keys().cloned().collect());
     let mut blamed = &faulty & &changed;
@@ -89,9 +88,9 @@ fn verdicts(
     plan: &Plan,
     record: &Record,
     applied: &Applied,
-    (failed, turns): (&BTreeMap<ServiceKey, Problem>, &[Turn]),
+    failed: &BTreeMap<ServiceKey, Problem>,
 ) -> Verdicts {
-    let Plan { target, observation, .. } = plan;
+    let Plan { target, observation, turns, .. } = plan;
     let created = Comparison::new(plan, record).changed(applied);
     let all: Keys = created.keys().chain(failed.keys()).cloned().collect();
     let select = |is_it: &dyn Fn(&ServiceKey) -> bool| {
@@ -101,7 +100,7 @@ fn verdicts(
         target.desired.service(key).is_some_and(|it| it.lifetime == Lifetime::OneShot)
     };
     let mut faults = BTreeMap::new();
-    for (key, problem) in failed.iter().filter(|_| !scope.is_rollback) {
+    for (key, problem) in failed.iter().filter(|_| !scope.is_rollback()) {
         if created.contains_key(key) || !record.is_release() && record.service(key).is_none() {
             let fault = Fault {
                 has_run: problem.cause.blame() == Blame::Change,
@@ -181,12 +180,12 @@ fn describe<'k>(
 }
 
 /// Finds the changes among `actions` that were cut off too often to be tried again.
-pub(super) fn cut_off_too_often(
+pub fn cut_off_too_often(
     scope: RunScope<'_>,
     record: &Record,
     actions: &[Action],
 ) -> Option<Failure> {
-    if scope.is_rollback || !record.is_release() {
+    if scope.is_rollback() || !record.is_release() {
         return None;
     }
     let mut culprits = BTreeMap::new();
@@ -210,7 +209,7 @@ pub(super) fn cut_off_too_often(
 
 /// Finds a compose service that has failed in the earlier version or on the data which this run has
 /// brought back.
-pub(super) fn of_old_version(plan: &Plan, record: &Record, applied: &Applied) -> Option<Problem> {
+pub fn of_old_version(plan: &Plan, record: &Record, applied: &Applied) -> Option<Problem> {
     let mut failed = applied.failed();
     failed.retain(|key, problem| {
         let was_made = applied.action(key).is_some_and(Action::makes)

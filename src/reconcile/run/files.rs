@@ -3,51 +3,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::applied::Applied;
-use super::checks::Checks;
+use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::shared_files;
 use super::target::Target;
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Problem, Trouble};
+use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
-use crate::reconcile::wait::{LockWait, Resumable};
 use crate::state::Record;
 
-/// The result of moving the files.
-pub(super) struct Moved {
-    /// Files that are not as the target has them.
-    pub unmoved: Unmoved,
-    /// The reason why a move failed.
-    pub problem: Option<Problem>,
-}
-
-/// Waits while another run has the repository, if files are to move. The move takes the lock itself,
-/// and reports any failure.
-pub(super) fn await_repository(
+/// Moves the files of a service, forward only if no veto keeps them. Returns those that are not as the
+/// target has them then. After a failure the run only starts containers.
+pub fn move_for(
     scope: RunScope<'_>,
-    target: &Target,
-    wait: &mut LockWait,
-) -> Resumable<()> {
-    let may_move =
-        target.fallback.is_none() && target.unmoved(scope).is_ok_and(|it| !it.0.is_empty());
-    let repository = scope.cx.worktree.repository.filter(|_| may_move);
-    repository.map_or(Ok(()), |repository| repository.await_free(wait))
-}
-
-/// Moves the files of a service. Nothing moves forward if the preflight or `pre_script` objects.
-///
-/// # Errors
-/// Fails if renew is asked to stop, or git cannot compare the files.
-pub(super) fn move_for(
-    scope: RunScope<'_>,
-    target: &Target,
+    plan: &mut Plan,
     record: &LockedRecord<'_>,
-    checks: &Checks,
-    applied: &Applied,
-) -> Result<Moved, Problem> {
+) -> Result<Unmoved, Problem> {
+    let Plan { target, vetoes, moving, .. } = plan;
     // A takeover is stored while the files that its containers were made from are still there.
     if record.memory().is_takeover()
         && let Err(problem) = record.store()
@@ -55,21 +30,18 @@ pub(super) fn move_for(
         log::debug!("{problem}");
     }
     let mut forward = Ok(());
-    if checks.may_move && applied.objection.is_none() {
+    if vetoes.files_may_move() {
         let used = target.stacks.used_paths(scope.top());
-        forward = scope.cx.worktree.move_files(
-            scope.service,
-            &used,
-            &checks.moving,
-            refuse_redirected_mounts,
-        );
+        forward =
+            scope.cx.worktree.move_files(scope.service, &used, moving, refuse_redirected_mounts);
     }
     shared_files::tell_others(scope, record);
-    let back = move_back(scope, target, record, &checks.moving);
+    let back = move_back(scope, target, record, moving);
     match forward.and(back).err() {
-        Some(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
-        problem => Ok(Moved { unmoved: target.unmoved(scope)?, problem }),
+        Some(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+        problem => vetoes.add(Source::Move, Extent::Changes, problem),
     }
+    target.unmoved(scope)
 }
 
 /// Restores the files that rolled-back compose services mount. If no compose service follows git,

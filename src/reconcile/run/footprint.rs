@@ -16,7 +16,7 @@ const SUBNETS: &str = "subnets";
 const CONSENT: &str = "consent";
 
 /// Returns true if the run has to begin again after an unfinished run of its pass.
-pub(super) fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
+pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
     let queue = &scope.cx.queue;
     let is_settled = plan.observation.unproven.is_empty()
         && plan.actions.iter().all(|action| action.step == Step::Nothing && !action.pull);

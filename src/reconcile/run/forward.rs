@@ -16,13 +16,13 @@ use crate::reconcile::verify::restarting;
 use crate::state::{Forward, Quarantine, Record};
 
 /// The compose services that go forward again, with the failure that causes it.
-pub(super) type Returning = BTreeMap<ServiceKey, Problem>;
+pub type Returning = BTreeMap<ServiceKey, Problem>;
 
 /// Finds the compose services whose rollback has failed, and the dependencies that went back too.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn find(
+pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
@@ -72,7 +72,7 @@ fn entry_of<'r>(plan: &Plan, record: &'r Record, key: &ServiceKey) -> Option<&'r
 }
 
 /// Releases the targets of the `returning` compose services. An ordinary run then deploys them.
-pub(super) fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &Returning) {
+pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &Returning) {
     for (key, problem) in returning {
         let entries =
             record.quarantine.get_mut(&key.project).and_then(|of| of.get_mut(&key.service));
@@ -87,7 +87,7 @@ pub(super) fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, return
 }
 
 /// Merges the report of the run that went forward into that of the rollback, and returns the result.
-pub(super) fn conclude(
+pub fn conclude(
     returning: &Returning,
     forward: ServiceReport,
     applied: &mut Applied,

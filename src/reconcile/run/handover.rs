@@ -17,20 +17,20 @@ use crate::reconcile::preflight::{Blocked, Preflight};
 use crate::reconcile::wait::{LockWait, Resumable};
 
 /// Time that a run waits for its own lock if it is part of a handover.
-pub(super) const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);
+pub const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Time that a giver waits for the lock of a taker. It is shorter, because the giver is locked too.
 const TAKER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Previews the run of another service. It is a parameter because a preview uses this module.
-type PredictRun = fn(&Context<'_>, &Service) -> PredictedRun;
+pub type PredictRun = fn(&Context<'_>, &Service) -> PredictedRun;
 
 /// Lets another service of the pass go first if it creates something that this plan needs, or if
 /// its run is under way and the two could disturb each other.
 ///
 /// # Errors
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
-pub(super) fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem> {
+pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem> {
     if scope.is_inner() {
         return Ok(());
     }
@@ -65,13 +65,9 @@ fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn await_provider(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    wait: &mut LockWait,
-) -> Resumable<()> {
+pub fn await_provider(scope: RunScope<'_>, plan: &Plan, wait: &mut LockWait) -> Resumable<()> {
     // The consent of gate, window and lease to a stop must not grow old.
-    if scope.is_rollback || plan.actions.iter().any(|action| stops(action, &plan.observation)) {
+    if plan.actions.iter().any(|action| stops(action, &plan.observation)) {
         return Ok(());
     }
     let RunScope { cx, service, .. } = scope;
@@ -96,7 +92,7 @@ fn providers(scope: RunScope<'_>, plan: &Plan) -> Result<Vec<(String, bool)>, Pr
 ///
 /// # Errors
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
-pub(super) fn negotiate(
+pub fn negotiate(
     scope: RunScope<'_>,
     plan: &Plan,
     tried: &[Action],
@@ -141,20 +137,18 @@ pub(super) fn negotiate(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn predict(
+pub fn predict(
     scope: RunScope<'_>,
-    plan: &Plan,
+    plan: &mut Plan,
     predict_run: PredictRun,
 ) -> Result<Blocked, Problem> {
     let name = scope.name();
     if scope.cx.previews_partner.get() {
-        return checks::impossible(
-            scope,
-            plan,
-            &plan.actions,
-            &partners::containers_of_others(scope.cx, name)?,
-        );
+        let leaving = partners::containers_of_others(scope.cx, name)?;
+        return checks::impossible(scope, plan, &plan.actions, &leaving);
     }
+    // Two services of one project see the same orphan, but only the first run will find it.
+    plan.actions.retain(|action| scope.cx.shared_projects.is_first_to_remove(action));
     let exchange = exchange(scope, plan, &plan.actions, predict_run)?;
     let mut impossible = checks::impossible(scope, plan, &plan.actions, &exchange.given_to(name))?;
     impossible.extend(exchange.blocked_givers(name));
@@ -170,7 +164,7 @@ fn exchange(
 ) -> Result<Exchange, Problem> {
     let (cx, name) = (scope.cx, scope.name());
     let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
-    if !changes || scope.is_rollback || !partners::has_other_services(cx, name) {
+    if !changes || scope.is_rollback() || !partners::has_other_services(cx, name) {
         return Ok(Exchange::default());
     }
     let own = PredictedRun {
@@ -199,7 +193,7 @@ fn postpone(scope: RunScope<'_>) -> Problem {
 
 /// A giver's wait for the locks of its takers.
 #[derive(Default)]
-pub(super) struct TakerWait {
+pub struct TakerWait {
     /// The taker that was busy at the last look.
     taker: Option<String>,
     lock: LockWait,

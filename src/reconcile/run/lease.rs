@@ -1,65 +1,54 @@
-//! The lease of a run: takes a slot before a container stops, and gives it back once the change is
-//! good. A slot that is kept after a failure stops the other hosts. Changes no container.
+//! The lease of a run: takes a slot before a container stops. Changes no container.
 
 use std::collections::BTreeSet;
 
-use super::applied::Applied;
+use super::check::Check;
 use super::comparison::Comparison;
 use super::plan::Plan;
-use super::scope::{LockedRecord, RunScope};
-use super::waits;
+use super::scope::RunScope;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step, Wait};
 use crate::lease::{Slot, TURN_MAX};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::source::target::short;
-use crate::reconcile::verify::Verdict;
-use crate::state::leases::{self, Journal};
+use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::state::{History, Record};
 
-/// The state of the changes that were made under a slot.
-enum Progress {
-    /// They are verified, or no longer wanted.
-    Done,
-    /// One is unfinished or unverified.
-    Open,
-    /// The change of this compose service failed, and its target is still the same.
-    Failed(ServiceKey),
-}
-
-/// Takes the slot if the plan needs it. If it is refused, cuts the plan down to healing the current
-/// release, and notes the refusal in `applied`.
-///
-/// # Errors
-/// Fails if renew is asked to stop, or the engine does not answer.
-pub(super) fn take(
+/// Takes the slot if the plan needs it; a preview only looks at it. Without it, the plan is cut down
+/// to healing the current release. Returns true if this call has met the refusal.
+pub fn take(
     scope: RunScope<'_>,
     plan: &mut Plan,
-    record: &LockedRecord<'_>,
-    applied: &mut Applied,
-    report: &mut ServiceReport,
-) -> Result<(), Problem> {
-    if scope.service.lease.is_none() || scope.is_rollback {
-        return Ok(());
+    record: &Record,
+    tried: &[Action],
+    notes: &mut Vec<String>,
+) -> Result<bool, Problem> {
+    if let Some(earlier) = refusal(plan).cloned() {
+        return only_heal(scope, plan, record, tried, &earlier).map(|_| false);
     }
-    let mut acting = plan.remaining(&applied.tried);
+    let mut acting = if scope.service.lease.is_some() { plan.remaining(tried) } else { Vec::new() };
     acting.retain(|action| action.step != Step::Nothing && plan.image_problem(action).is_none());
     if !acting.iter().any(|action| needs_slot(plan, record, action)) {
-        return Ok(());
+        return Ok(false);
     }
-    let Err(mut refusal) = slot(scope).take() else { return Ok(()) };
-    // A plan that is stuck anyway needs somebody, whoever has the slot.
+    let answer = if scope.is_preview() { slot(scope).foresee(notes) } else { slot(scope).take() };
+    let Err(mut problem) = answer else { return Ok(false) };
+    // If a change also waits for `renew accept`, this host's turn would not help.
     let is_stuck = plan.actions.iter().any(|action| action.reason.needs_operator());
-    if refusal.trouble == Trouble::Pending && (is_stuck || has_lasted(scope, &refusal)) {
-        refusal.trouble = Trouble::Refused;
+    if problem.trouble == Trouble::Pending && (is_stuck || has_lasted(scope, &problem)) {
+        problem.trouble = Trouble::Refused;
     }
-    if refusal.cause != Cause::LeaseTaken && plan.gate(scope).is_down(&acting, &plan.observation)? {
-        report.notes.push(format!("down here, so changed without a slot: {}", refusal.message));
-    } else if only_heal(scope, plan, record, &applied.tried, &refusal)? {
-        applied.lease_refusal = Some(refusal);
+    if problem.cause != Cause::LeaseTaken && plan.gate(scope).is_down(&acting, &plan.observation)? {
+        notes.push(format!("down here, so changed without a slot: {}", problem.message));
+    } else if only_heal(scope, plan, record, tried, &problem)? {
+        let source = if problem.trouble == Trouble::Pending { Source::Turn } else { Source::Lease };
+        plan.vetoes.add(source, Extent::LeftOut, problem);
     }
-    Ok(())
+    Ok(refusal(plan).is_some())
+}
+
+/// The refusal of a slot, because of which the run only heals.
+pub fn refusal(plan: &Plan) -> Option<&Problem> {
+    plan.vetoes.of(Source::Lease).or(plan.vetoes.of(Source::Turn))
 }
 
 /// Returns true if this very refusal has been the answer for a whole turn. A FleetLock server does
@@ -78,13 +67,13 @@ fn has_lasted(scope: RunScope<'_>, refusal: &Problem) -> bool {
 ///
 /// # Errors
 /// Fails if the journal cannot be read or written.
-pub(super) fn cover(
+pub fn cover(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
     actions: &[Action],
 ) -> Result<(), Problem> {
-    if scope.service.lease.is_none() || scope.is_rollback {
+    if scope.service.lease.is_none() || !Check::Lease.applies_to(scope.kind) {
         return Ok(());
     }
     let mut changes = BTreeSet::new();
@@ -97,46 +86,8 @@ pub(super) fn cover(
     if changes.is_empty() { Ok(()) } else { slot(scope).cover(changes) }
 }
 
-/// Gives the slot back, unless a change made under it is open or has failed. Also finds the slot of
-/// a run that was killed. Asks no server if the journal is empty.
-pub(super) fn settle(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    applied: &Applied,
-    report: &mut ServiceReport,
-) {
-    // The server has just been asked, and the next run asks it again.
-    if applied.lease_refusal.is_some() {
-        return;
-    }
-    if let Err(problem) = try_settle(scope, plan, applied) {
-        report.notes.push(format!("the lease slot may still be held: {problem}"));
-    }
-}
-
-fn try_settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<(), Problem> {
-    let journal = leases::load(&scope.cx.state, scope.name())?;
-    if journal.is_empty() {
-        return Ok(());
-    }
-    if scope.service.lease.is_none() {
-        return slot(scope).release();
-    }
-    // The stored record has the results of this run and of its rollback.
-    let record = scope.cx.state.record(scope.name())?;
-    match progress(scope, plan, &record, applied, &journal) {
-        Progress::Done => slot(scope).release(),
-        Progress::Failed(key) if journal.kept.is_none() || is_new_try(plan, applied, &key) => {
-            let commit = short(&scope.cx.target.id);
-            let why = format!("the change of {} failed at commit {commit}", key.service);
-            slot(scope).keep(&why, Some(journal_key(&key)))
-        }
-        Progress::Failed(_) | Progress::Open => Ok(()),
-    }
-}
-
 /// Returns true unless an action only starts a container of the current release.
-pub(super) fn concerns_fleet(plan: &Plan, record: &Record, action: &Action) -> bool {
+pub fn concerns_fleet(plan: &Plan, record: &Record, action: &Action) -> bool {
     needs_slot(plan, record, action) || Comparison::new(plan, record).is_change(action)
 }
 
@@ -164,7 +115,7 @@ fn has_failed(plan: &Plan, action: &Action) -> bool {
 
 /// Plans again as if a window were closed, and refuses what would still stop a working container.
 /// Returns true if anything was left out.
-pub(super) fn only_heal(
+fn only_heal(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
@@ -196,67 +147,10 @@ pub(super) fn only_heal(
     Ok(left_out)
 }
 
-/// Judges the compose services that were changed under the slot; all of them if that is unknown.
-fn progress(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    record: &Record,
-    applied: &Applied,
-    journal: &Journal,
-) -> Progress {
-    let Plan { target, observation, .. } = plan;
-    let images = Some(&observation.observed.images);
-    let waits = waits::from_record(scope, record, &target.stacks, &target.desired, images);
-    let failed = waits::of_failed(scope, record, &target.stacks, &target.desired, images);
-    let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
-    keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));
-    let mut progress = Progress::Done;
-    for key in keys {
-        let (verdict, wait) = (applied.verdicts.get(&key), waits.get(&key));
-        if matches!(verdict, Some(Verdict::Bad(_)))
-            || matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
-        {
-            return Progress::Failed(key);
-        }
-        // Whatever keeps the target from being tried hides its failure, and mends nothing.
-        let hides_failure = record.hold.is_some()
-            || applied.blocked.contains_key(&key)
-            || is_put_off(plan, &key) && failed.contains_key(&key)
-            || target.stacks.fallen_back.is_some();
-        if journal.kept.is_some() && hides_failure
-            || wait.is_some_and(Wait::follows_failure)
-            || record.attempt(&key).is_some()
-            || !applied.is_good(&key) && is_unwell(plan, record, &key)
-        {
-            progress = Progress::Open;
-        }
-    }
-    progress
-}
-
-/// Returns true if a window or the gate holds the change of a compose service back.
-fn is_put_off(plan: &Plan, key: &ServiceKey) -> bool {
-    let mut own = plan.actions.iter().filter(|action| action.belongs_to(key));
-    own.any(|action| matches!(action.reason, Reason::Deferred | Reason::Refused))
-}
-
-/// Returns true if a compose service is not healthy, or neither runs nor has done its work.
-fn is_unwell(plan: &Plan, record: &Record, key: &ServiceKey) -> bool {
-    let should_run = plan.target.effective().service(key).is_some_and(|it| it.replicas > 0)
-        && !plan.observation.is_completed(key)
-        && !record.service(key).is_some_and(|recorded| recorded.completed);
-    plan.observation.lacks_health(key) || should_run && !plan.is_running(key)
-}
-
-/// Returns true if this run tried the target of a compose service, and not only healed it.
-fn is_new_try(plan: &Plan, applied: &Applied, key: &ServiceKey) -> bool {
-    applied.action(key).is_some_and(Action::makes) && plan.target.follows_git(key)
-}
-
-fn journal_key(key: &ServiceKey) -> String {
+pub fn journal_key(key: &ServiceKey) -> String {
     format!("{}/{}", key.project, key.service)
 }
 
-fn slot(scope: RunScope<'_>) -> Slot<'_> {
+pub fn slot(scope: RunScope<'_>) -> Slot<'_> {
     scope.cx.clients.slot(scope.cx.config, &scope.cx.state, scope.name())
 }

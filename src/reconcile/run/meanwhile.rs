@@ -29,7 +29,7 @@ type Down = BTreeMap<ServiceKey, usize>;
 
 /// The watch over the containers during a build.
 #[derive(Default)]
-pub(super) struct Meanwhile {
+pub struct Meanwhile {
     /// The monotonic time of the next look.
     next_look: Duration,
     /// The time of the last look.

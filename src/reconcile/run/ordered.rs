@@ -24,7 +24,7 @@ use crate::state::{
 ///
 /// # Errors
 /// Fails if the history cannot be read.
-pub(super) fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem> {
+pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem> {
     let open = record.order.clone().filter(|it| it.stage == OrderStage::Open && !scope.is_inner());
     let Some(order) = open else { return Ok(()) };
     let (state, before) = (&scope.cx.state, Standing::of(record));
@@ -56,23 +56,11 @@ pub(super) fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), P
     Ok(())
 }
 
-/// The problem of an order that stays open because of an `obstacle`.
-pub(super) fn blocked(scope: RunScope<'_>, order: &RollbackOrder, obstacle: Problem) -> Problem {
-    let message =
-        format!("{} waits, and nothing has changed: {}", order.describe(), obstacle.message);
-    let resolution = format!(
-        "{}; each run tries again, until `renew follow {}` calls it off",
-        obstacle.resolution,
-        scope.name()
-    );
-    obstacle.with_message(message).with_resolution(resolution)
-}
-
 /// Makes a rehearsed order stand, and retains the images that it leaves.
 ///
 /// # Errors
 /// Fails if the record cannot be stored. Nothing has changed then.
-pub(super) fn begin(
+pub fn begin(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut LockedRecord<'_>,
@@ -98,12 +86,7 @@ pub(super) fn begin(
 
 /// Returns the record to the time before its order, whose release has met a `failure`. An ordinary run
 /// then brings that version back, with the data that it had. Returns false if there is nothing to undo.
-pub(super) fn undo(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    record: &mut Record,
-    failure: &Problem,
-) -> bool {
+pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Problem) -> bool {
     let Some(RollbackOrder { stage: OrderStage::Begun(before), copies, .. }) = &record.order else {
         return false;
     };
@@ -130,7 +113,7 @@ pub(super) fn undo(
 }
 
 /// Ends an order that has been carried out, and the quarantine of each version that it has verified.
-pub(super) fn settle(applied: &Applied, new: &mut Record) {
+pub fn settle(applied: &Applied, new: &mut Record) {
     if new.order.take_if(|it| it.stage != OrderStage::Open && applied.open.is_empty()).is_none() {
         return;
     }
@@ -150,7 +133,7 @@ pub(super) fn settle(applied: &Applied, new: &mut Record) {
 }
 
 /// Makes the failure of an order that was undone the result of the run, and names the way out.
-pub(super) fn report(
+pub fn report(
     scope: RunScope<'_>,
     record: &Record,
     end: &mut Result<Outcome, Problem>,

@@ -13,7 +13,7 @@ use crate::reconcile::preflight::Blocked;
 use crate::reconcile::stack::declared;
 
 /// Lists the pulls for some `actions` of a plan.
-pub(super) fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullOrders {
+pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullOrders {
     let mut orders = PullOrders::new();
     for action in actions {
         orders.extend(own(plan, action));
@@ -33,7 +33,7 @@ pub(super) fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullOr
 
 /// Finds the `orders` that would take a tag away from a compose service of another platform. Only
 /// the containerd store has room for both.
-pub(super) fn clashing(scope: RunScope<'_>, plan: &Plan, orders: &PullOrders) -> UnavailableImages {
+pub fn clashing(scope: RunScope<'_>, plan: &Plan, orders: &PullOrders) -> UnavailableImages {
     let mut clashing = UnavailableImages::new();
     let services = plan.target.effective().stacks.iter().flat_map(|stack| &stack.services);
     for (name, other) in services.filter(|(_, it)| it.replicas > 0) {
@@ -57,7 +57,7 @@ pub(super) fn clashing(scope: RunScope<'_>, plan: &Plan, orders: &PullOrders) ->
 }
 
 /// The pull of an action's own image, if it needs one.
-pub(super) fn own(plan: &Plan, action: &Action) -> Option<PullOrder> {
+pub fn own(plan: &Plan, action: &Action) -> Option<PullOrder> {
     let image = action.image.declared.as_ref().filter(|_| action.pulls())?;
     let service = plan.target.effective().service(&action.key());
     let fact = plan.observation.observed.images.get(image);
@@ -66,7 +66,7 @@ pub(super) fn own(plan: &Plan, action: &Action) -> Option<PullOrder> {
 }
 
 /// Finds the `actions` that lack an image beside their own. A preview expects it to be pulled.
-pub(super) fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
+pub fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
     let mut blocked = Blocked::new();
     for action in actions {
         let service = plan.target.effective().service(&action.key());
@@ -77,12 +77,11 @@ pub(super) fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Actio
             let message = format!("{name} also needs the image {image}, which is not on this host");
             let missing =
                 Problem::engine(Cause::ImageNotFound, message, format!("`docker pull {image}`"));
-            plan.unavailable.get(&image).cloned().or((!will_come).then_some(missing))
+            plan.vetoes.image(&image).cloned().or((!will_come).then_some(missing))
         });
         let mut mounted = plan.builds_for(scope, action);
         mounted.retain(|image| action.image.declared.as_ref() != Some(image));
-        let problem =
-            problem.or(mounted.into_iter().find_map(|it| plan.unavailable.get(it)).cloned());
+        let problem = problem.or(mounted.into_iter().find_map(|it| plan.vetoes.image(it)).cloned());
         blocked.extend(problem.map(|problem| (action.key(), problem)));
     }
     blocked

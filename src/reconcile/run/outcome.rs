@@ -1,66 +1,60 @@
-//! The error and the result of a run that was not rolled back. Changes nothing.
+//! The error and the result of a run that was not rolled back.
 
 use super::applied::Applied;
-use super::checks::{self, Checks};
 use super::plan::Plan;
-use super::scope::RunScope;
+use super::scope::{LockedRecord, RunScope};
 use super::skipped_updates::awaits_age;
 use super::target::Target;
 use super::withheld::{command, not_rolled_back};
-use super::{evidence, soak, waits};
+use super::{evidence, release, soak, waits};
 use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::verify::Verdict;
 use crate::state::Record;
 
-/// Looks for crash loops, and gives the report its error if it has none yet.
-///
-/// # Errors
-/// Fails if the engine does not answer.
-pub(super) fn find_error(
+/// Looks for crash loops, stores the record, and gives the report its error. Returns the result.
+pub fn record(
     scope: RunScope<'_>,
-    plan: &Plan,
-    record: &Record,
-    checks: &Checks,
+    plan: &mut Plan,
+    record: &LockedRecord<'_>,
     applied: &mut Applied,
     report: &mut ServiceReport,
-) -> Result<(), Problem> {
-    report.add_error(soak::find_crash_loops(scope, plan, record, &mut applied.verdicts)?);
+) -> Result<Outcome, Problem> {
+    let unrecorded = soak::find_crash_loops(scope, plan, record, &mut applied.verdicts)?;
+    plan.vetoes.add(Source::Failure, Extent::LeftOut, unrecorded);
     evidence::collect_from_failed(scope, &plan.observation, applied);
-    let root = root_cause(&plan.target, checks, applied).filter(|_| report.error.is_none());
-    explain_withheld(scope, record, applied, root, report);
-    report.add_error(not_reached(applied));
-    report.add_error(applied.objection.clone());
-    report.add_error(waits::problem(scope.name(), plan.target.waits()));
-    let refusal = applied.lease_refusal.clone();
-    report.add_error(refusal.clone().filter(|it| it.trouble != Trouble::Pending));
-    report.add_error(checks::denied_privileges(&plan.target, record, &plan.actions));
-    report.add_error(plan.open_pull().cloned());
-    // A wait for one's turn must hide no problem.
-    report.add_error(refusal);
-    Ok(())
+    let root = root_cause(plan, applied).filter(|_| plan.vetoes.would_show(Source::Failure));
+    let failure = explain_withheld(scope, record, applied, root, report);
+    plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
+    let quarantined = waits::problem(scope.name(), plan.target.waits());
+    plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
+    let stored = release::store(scope, plan, record, applied, &mut report.notes);
+    plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
+    report.error = plan.vetoes.error().cloned();
+    Ok(result(plan, record, applied))
 }
 
-/// Makes the `root` cause the error of the run, and says for each compose service that is not good
-/// why it is not rolled back.
+/// Says for each compose service that is not good why it is not rolled back. For the `root` cause that
+/// goes into its problem, which is returned.
 fn explain_withheld(
     scope: RunScope<'_>,
     record: &Record,
     applied: &Applied,
     root: Option<(ServiceKey, Problem)>,
     report: &mut ServiceReport,
-) {
+) -> Option<Problem> {
     let mut withheld = applied.withheld.clone();
-    if let Some((key, mut problem)) = root {
+    let root = root.map(|(key, mut problem)| {
         let earlier = record.attempt(&key).and_then(|attempt| attempt.left_because.clone());
         if let Some(why) = withheld.remove(&key).or(earlier) {
             problem.message = format!("{}; not rolled back, because {why}", problem.message);
             problem.resolution =
                 format!("{}; {}", problem.resolution, command(scope.name(), record, &key));
         }
-        report.error = Some(problem);
-    }
+        problem
+    });
     for (key, why) in withheld {
         let note = not_rolled_back(scope.name(), record, &key, &why);
         if matches!(applied.verdicts.get(&key), Some(Verdict::Undecided(_))) {
@@ -68,21 +62,16 @@ fn explain_withheld(
         }
         report.notes.push(note);
     }
+    root
 }
 
 /// Sums a run up in one word.
-pub(super) fn result(
-    plan: &Plan,
-    record: &Record,
-    checks: &Checks,
-    applied: &Applied,
-    report: &ServiceReport,
-) -> Outcome {
-    if let Some(error) = &report.error {
+fn result(plan: &Plan, record: &Record, applied: &Applied) -> Outcome {
+    if let Some(error) = plan.vetoes.error() {
         return result_with_error(&plan.target, applied, error);
     }
     let has = |reason| plan.actions.iter().any(|action| action.reason == reason);
-    if checks.refused {
+    if plan.vetoes.has(Source::Refusal) {
         Outcome::Refused
     } else if !applied.open.is_empty()
         || applied.verdicts.values().any(|verdict| *verdict == Verdict::Starting)
@@ -120,12 +109,8 @@ fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Out
 
 /// The problem of the first compose service that fails or is in back-off while its dependencies are
 /// well. The order is that of the names, so the error stays the same from run to run.
-fn root_cause(
-    target: &Target,
-    checks: &Checks,
-    applied: &Applied,
-) -> Option<(ServiceKey, Problem)> {
-    let mut failing = checks.delayed.clone();
+fn root_cause(plan: &Plan, applied: &Applied) -> Option<(ServiceKey, Problem)> {
+    let (target, mut failing) = (&plan.target, plan.vetoes.services_of(Source::Delay));
     failing.extend(applied.failed());
     let root = failing.iter().find(|(key, _)| target.failed_dependency(key, &failing).is_none());
     root.or(failing.first_key_value()).map(|(key, problem)| (key.clone(), problem.clone()))

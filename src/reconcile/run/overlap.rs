@@ -12,7 +12,7 @@ use crate::reconcile::report::{Order, ServiceReport};
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn choose(
+pub fn choose(
     scope: RunScope<'_>,
     plan: &Plan,
     (actions, turns): (&[Action], &[Turn]),
@@ -46,7 +46,7 @@ pub(super) fn choose(
 }
 
 /// Notes on the compose services that declare an order, which only a swarm obeys.
-pub(super) fn ignored_orders(plan: &Plan) -> impl Iterator<Item = String> {
+pub fn ignored_orders(plan: &Plan) -> impl Iterator<Item = String> {
     let services = plan.target.stacks.list.iter().flat_map(|stack| stack.model().services());
     services.filter_map(|(name, declared)| {
         let order = declared["deploy"]["update_config"]["order"].as_str()?;

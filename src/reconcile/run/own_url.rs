@@ -30,7 +30,7 @@ use crate::state::Record;
 const RESTART_AFTER: Duration = Duration::from_secs(5);
 
 /// The wait for `health.local_url`.
-pub(super) struct UrlCheck {
+pub struct UrlCheck {
     /// The compose services that its silence speaks against.
     changed: BTreeSet<ServiceKey>,
     /// The dependents that are still to be restarted if it stays silent, each with the time at which
@@ -187,11 +187,7 @@ fn behind_url(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn notes(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    applied: &Applied,
-) -> Result<Vec<String>, Problem> {
+pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<String>, Problem> {
     let mut notes = Vec::new();
     let mut replaced: Vec<&ServiceKey> = applied.addresses.keys().collect();
     replaced.retain(|key| {

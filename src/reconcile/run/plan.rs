@@ -5,6 +5,7 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use super::check::Check;
 use super::scope::RunScope;
 use super::target::Target;
 use crate::config::Mode;
@@ -17,15 +18,19 @@ use crate::problem::Problem;
 use crate::reconcile::data::members::Members;
 use crate::reconcile::data::survey::{Listed, Survey};
 use crate::reconcile::data::unattended::new_containers;
-use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::observe::Observation;
+use crate::reconcile::preflight::handover_order::Turn;
+use crate::reconcile::preflight::obstacles::replanned;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
+use crate::reconcile::preflight::vetoes::{Extent, Source, Vetoes};
+use crate::reconcile::preflight::{Blocked, values};
+use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::stack::declared;
 use crate::state::Record;
 
 /// The actions of a run, with the facts that they were decided from.
-pub(super) struct Plan {
+pub struct Plan {
     /// The state to reach.
     pub target: Target,
     /// The latest observation.
@@ -34,16 +39,18 @@ pub(super) struct Plan {
     pub actions: Vec<Action>,
     /// The answers of the quorum gate.
     gate: GateMemory,
-    /// Images that the actions need and that are not available.
-    pub unavailable: UnavailableImages,
-    /// The unavailable images that were not requested, because they are in back-off.
-    pub not_requested: UnavailableImages,
+    /// The reasons for which actions are not taken.
+    pub vetoes: Vetoes,
+    /// The handovers between the actions, once they are admitted.
+    pub turns: Vec<Turn>,
+    /// The files of the compose services that followed git when the plan was admitted.
+    pub moving: Moving,
     /// The prospect of a snapshot.
     pub snapshot: SnapshotProspect,
 }
 
 /// The facts about a snapshot that a run finds once.
-pub(super) struct SnapshotProspect {
+pub struct SnapshotProspect {
     /// True if a change of an image needs one.
     pub is_wanted: bool,
     /// The owners and clients of data on which a change has begun. They keep the snapshot that it has.
@@ -101,35 +108,42 @@ impl SnapshotProspect {
 }
 
 impl Plan {
-    /// Plans the way from an observation to a target.
-    pub fn new(
-        scope: RunScope<'_>,
-        target: Target,
-        observation: Observation,
-        record: &Record,
-    ) -> Result<Self, Problem> {
-        let answered = record.local_url_answered.clone();
-        let mut plan = Plan {
-            snapshot: SnapshotProspect::new(scope, record, &observation),
-            target,
-            observation,
-            actions: Vec::new(),
-            gate: GateMemory::new(answered),
-            unavailable: UnavailableImages::new(),
-            not_requested: UnavailableImages::new(),
-        };
-        plan.actions = plan.decide(scope)?;
-        Ok(plan)
+    /// Plans the way from an observation to a target. [`Plan::ask_gate`] completes it.
+    pub fn draft(scope: RunScope<'_>, target: Target, seen: Observation, record: &Record) -> Self {
+        let (mut vetoes, turns, moving): (Vetoes, _, _) = Default::default();
+        // The run that started a rollback has reported this already.
+        let unresolved = target.stacks.fallen_back.clone().or_else(|| target.clock_problem.clone());
+        vetoes.add(Source::Resolve, Extent::LeftOut, unresolved.filter(|_| !scope.is_rollback()));
+        let gate = GateMemory::new(record.local_url_answered.clone());
+        let snapshot = SnapshotProspect::new(scope, record, &seen);
+        let actions = wanted(scope, &target, &seen);
+        Plan { target, observation: seen, actions, gate, vetoes, turns, moving, snapshot }
+    }
+
+    /// Refuses the actions of a draft that would put the quorum at risk, and those that belong with them.
+    pub fn ask_gate(&mut self, scope: RunScope<'_>) -> Result<(), Problem> {
+        let wanted = std::mem::take(&mut self.actions);
+        self.through_gate(scope, wanted).map(|actions| self.actions = actions)
+    }
+
+    /// Asks the gate once more if it has consented before a pull, which can take long.
+    pub fn ask_gate_again(&mut self, scope: RunScope<'_>, tried: &[Action]) -> Result<(), Problem> {
+        if self.gate(scope).forget_outdated_consent() { self.revise(scope, tried) } else { Ok(()) }
+    }
+
+    /// Decides the actions again. Those that were `tried`, or whose pull has failed, stay as they are.
+    pub fn revise(&mut self, scope: RunScope<'_>, tried: &[Action]) -> Result<(), Problem> {
+        self.actions = replanned(&self.actions, self.decide(scope)?, &self.vetoes.images(), tried);
+        Ok(())
     }
 
     /// Plans from the start, because the record has changed. The gate and the pulls keep their answers.
     pub fn begin_anew(&mut self, scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem> {
-        let mut target = Target::resolve(scope, record)?;
-        self.observation = target.observe(scope, record)?;
+        self.target = Target::resolve(scope, record)?;
+        self.vetoes.forget_plan();
+        self.observe_again(scope, record)?;
         self.snapshot = SnapshotProspect::new(scope, record, &self.observation);
-        self.target = target;
-        self.actions = self.decide(scope)?;
-        Ok(())
+        self.decide(scope).map(|actions| self.actions = actions)
     }
 
     /// The compose services that the run may stop, with what is known of them.
@@ -165,41 +179,30 @@ impl Plan {
 
     /// Decides the actions for the latest observation.
     pub fn decide(&self, scope: RunScope<'_>) -> Result<Vec<Action>, Problem> {
+        self.through_gate(scope, wanted(scope, &self.target, &self.observation))
+    }
+
+    fn through_gate(
+        &self,
+        scope: RunScope<'_>,
+        mut all: Vec<Action>,
+    ) -> Result<Vec<Action>, Problem> {
         let Plan { target, observation, .. } = self;
-        let mut actions = target.actions(observation);
-        for action in actions.iter_mut().filter(|it| it.makes() && it.reason == Reason::Missing) {
-            if observation.record.data.removed.contains(&action.key())
-                && target.restores(&action.key())
-            {
-                action.detail = format!("{BACK}, on the restored data");
-            }
-        }
-        if scope.is_rollback {
-            // A rollback does not wait for the images of other compose services.
-            for action in &mut actions {
-                if action.pull && !target.restores(&action.key()) {
-                    (action.step, action.pull) = (Step::Nothing, false);
-                }
-            }
-        } else {
-            if scope.is_beside_build {
-                // A compose service that never ran is part of the change, and may need the image.
-                actions
-                    .retain(|it| !it.builds() && observation.record.service(&it.key()).is_some());
-            }
-            self.gate(scope).check(&mut actions, observation)?;
-            stay_as_one(&mut actions, &target.desired);
+        if Check::Gate.applies_to(scope.kind) {
+            self.gate(scope).check(&mut all, observation)?;
+            stay_as_one(&mut all, &target.desired);
             if target.fallback.is_none() {
                 let memory = target.stacks.memory(&observation.record);
-                actions = keep_whole(actions, &target.desired, &memory, &observation.observed);
+                all = keep_whole(all, &target.desired, &memory, &observation.observed);
             }
         }
-        Ok(settle(actions, target.effective(), &observation.observed))
+        Ok(settle(all, target.effective(), &observation.observed))
     }
 
     /// Replaces the observation by a new one. The actions stay.
     pub fn observe_again(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
-        self.observation = self.target.observe(scope, record)?;
+        let unpulled = self.vetoes.images_of(Source::Update);
+        self.observation = self.target.observe(scope, record, &unpulled)?;
         Ok(())
     }
 
@@ -218,7 +221,7 @@ impl Plan {
 
     /// The reason why the image that an action has to pull or build is not available.
     pub fn image_problem(&self, action: &Action) -> Option<&Problem> {
-        self.unavailable.get(action.image.declared.as_ref().filter(|_| action.pull)?)
+        self.vetoes.image(action.image.declared.as_ref().filter(|_| action.pull)?)
     }
 
     /// The references of the images that renew has to build before an action: its own, and those that
@@ -243,25 +246,39 @@ impl Plan {
         due
     }
 
-    /// The first problem of an image for which an action has to wait.
-    pub fn blocking_image(&self) -> Option<&Problem> {
-        let is_needed = |image: &String| {
-            !self.target.unpulled.contains(image)
-                || self
-                    .actions
-                    .iter()
-                    .any(|it| it.pull && it.image.declared.as_ref() == Some(image))
-        };
-        self.unavailable.iter().find(|(image, _)| is_needed(image)).map(|(_, problem)| problem)
+    /// The compose services of those `actions` that a veto names, or whose image it names.
+    pub fn vetoed(&self, actions: &[Action]) -> BTreeSet<ServiceKey> {
+        actions.iter().filter(|it| self.vetoes.about(it).is_some()).map(Action::key).collect()
     }
 
-    /// The first problem of an update that the run goes ahead without.
-    pub fn open_pull(&self) -> Option<&Problem> {
-        self.target.unpulled.iter().find_map(|image| self.unavailable.get(image))
+    /// Finds the `actions` whose containers would get ciphertext, or a blank that is new to them.
+    pub fn bad_values(&self, scope: RunScope<'_>, actions: &[Action]) -> Result<Blocked, Problem> {
+        let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
+        values::blocked(scope.cx.clients, stacks, desired, &self.observation, actions)
     }
 
     /// Returns true if a container of the compose service was running at the latest observation.
     pub fn is_running(&self, key: &ServiceKey) -> bool {
         self.observation.containers_of(key).any(|container| container.state == State::Running)
     }
+}
+
+/// The planner's actions, as far as they are the business of this kind of run.
+fn wanted(scope: RunScope<'_>, target: &Target, observation: &Observation) -> Vec<Action> {
+    let (mut actions, record) = (target.actions(observation), &observation.record);
+    for action in actions.iter_mut().filter(|it| it.makes() && it.reason == Reason::Missing) {
+        if record.data.removed.contains(&action.key()) && target.restores(&action.key()) {
+            action.detail = format!("{BACK}, on the restored data");
+        }
+    }
+    if scope.is_rollback() {
+        // A rollback does not wait for the images of other compose services.
+        for action in actions.iter_mut().filter(|it| it.pull && !target.restores(&it.key())) {
+            (action.step, action.pull) = (Step::Nothing, false);
+        }
+    } else if scope.is_beside_build() {
+        // A compose service that never ran is part of the change, and may need the image.
+        actions.retain(|it| !it.builds() && record.service(&it.key()).is_some());
+    }
+    actions
 }

@@ -1,16 +1,16 @@
-//! The dry run behind `renew plan`: the steps of a run up to the preflight. Changes nothing.
+//! The dry run behind `renew plan`: the steps of a run up to the admit step. Changes nothing.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::checks::{self, Checks};
+use super::admit::{Admission, Course};
+use super::applied::Applied;
 use super::plan::Plan;
 use super::scope::RunScope;
-use super::scripts::Scripts;
 use super::target::Target;
 use super::{
-    backoff, handover, ordered, orders, overlap, pause, probation, restore, skipped_updates,
-    snapshot_need, summary, todo, way_back,
+    blocked, clearing, ordered, overlap, pause, probation, pull, skipped_updates, snapshot_need,
+    summary, way_back,
 };
 use crate::config::Service;
 use crate::config::risks::MOUNT_LESS;
@@ -18,33 +18,32 @@ use crate::decide::plan::{ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::PredictedRun;
-use crate::reconcile::images::disk_space::failing_pulls;
 use crate::reconcile::images::images_to_pull;
 use crate::reconcile::model::build::CONTEXT;
 use crate::reconcile::model::inside;
-use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::stack::secrets::of_service;
+use crate::reconcile::wait::Halt;
 use crate::secrets;
-use crate::state::Record;
+use crate::state::{CopyStage, Record};
 
 /// Returns the report of what a run would do, and the images that it would pull.
-pub fn preview(cx: &Context<'_>, service: &Service) -> (ServiceReport, Vec<String>) {
+pub fn preview(scope: RunScope<'_>) -> (ServiceReport, Vec<String>) {
     let _secrets = secrets::SecretScope::open();
-    secrets::know(of_service(service));
-    let report = match try_preview(RunScope::preview(cx, service)) {
+    secrets::know(of_service(scope.service));
+    let report = match try_preview(scope) {
         Ok((report, _)) => report,
-        Err(problem) => ServiceReport::stopped(service.name.as_str(), problem),
+        Err(problem) => ServiceReport::stopped(scope.name(), problem),
     };
     let pulled = images_to_pull(&report.actions).into_iter().cloned().collect();
     (ServiceReport { result: None, ..report }.without_secrets(), pulled)
 }
 
 /// Predicts the run of a service for a partner in a handover.
-pub(super) fn predict_run(cx: &Context<'_>, service: &Service) -> PredictedRun {
+pub fn predict_run(cx: &Context<'_>, service: &Service) -> PredictedRun {
     match try_preview(RunScope::preview(cx, service)) {
         Ok((report, made)) => PredictedRun { actions: report.actions, made },
         Err(problem) => {
@@ -75,50 +74,23 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     probation::review(scope, &mut record)?;
     let mut target = Target::resolve(scope, &mut record)?;
     let mut report = summary::begin(scope, &target, &record);
-    let observation = target.observe(scope, &record)?;
-    let mut plan = Plan::new(scope, target, observation, &record)?;
+    let observation = target.observe(scope, &record, &[].into())?;
+    let mut plan = Plan::draft(scope, target, observation, &record);
+    plan.ask_gate(scope)?;
+    admit(scope, &mut plan, &record, &mut report.notes)?;
 
-    let for_partner = cx.previews_partner.get();
-    let orders = orders::of(scope, &plan, &plan.actions);
-    let builds = plan.actions.iter().flat_map(|it| plan.builds_for(scope, it));
-    let images = orders.iter().map(|order| &order.reference).chain(builds);
-    let skipped = backoff::skipped_images(scope, &record, images, &plan);
-    plan.unavailable = failing_pulls(cx, &orders, !for_partner);
-    plan.unavailable.extend(skipped.all);
-    plan.unavailable.extend(orders::clashing(scope, &plan, &orders));
-    plan.not_requested = skipped.in_backoff;
-    let pulled = plan.actions.iter().filter(|it| it.pull && plan.image_problem(it).is_none());
-    let pulled = pulled.flat_map(|action| &action.image.declared).collect();
-    if plan.target.foresee_pulls(&pulled) {
-        plan.observe_again(scope, &record)?;
-        plan.actions = plan.decide(scope)?;
-    }
-    skipped_updates::go_ahead(scope, &mut plan, &record, &[])?;
-    report.add_error(snapshot_need::await_job(scope, &mut plan, &record, &[])?);
-    checks::fall_back_where_down(scope, &mut plan, &record, &[], &mut report)?;
-    plan.actions.retain(|action| for_partner || cx.shared_projects.is_first_to_remove(action));
-
-    let impossible = handover::predict(scope, &plan, predict_run)?;
-    let checks = Checks::new(scope, &plan, &record, &[], impossible, &mut report);
-    restore::foresee(scope, &plan, &record, &checks, &mut report)?;
-    let unmoved = checks.expected_unmoved(scope, &plan.target)?;
-    let blocked = todo::find_blocked(&plan, &checks.obstacles(&plan, &unmoved), &[]);
-    todo::mark_blocked(&mut plan.actions, &blocked);
+    let blocked = blocked::to_report(&plan, &blocked::expected_unmoved(scope, &plan)?, &[]);
+    blocked::mark(&mut plan.actions, &blocked);
     // What only waits for another change has no remedy of its own.
     report.obstacles = blocked.into_values().filter(|it| it.cause != Cause::NotReached).collect();
-
-    report.add_error(checks.delayed.values().next().cloned());
-    if report.error.is_none() && plan.actions.iter().any(|a| stops(a, &plan.observation)) {
-        report.error = Scripts::new(cx, service, &record.commit).unusable();
-    }
-    report.add_error(checks::denied_privileges(&plan.target, &record, &plan.actions));
-    report.add_error(plan.open_pull().cloned());
+    report.error = plan.vetoes.error().cloned();
+    let for_partner = cx.previews_partner.get();
     if !for_partner {
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
-    add_course(scope, &mut plan, &record, &checks, &mut report)?;
-    add_notes(scope, &plan, &checks, &mut report);
+    add_course(scope, &mut plan, &record, &mut report)?;
+    add_notes(scope, &plan, &mut report);
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
     if !for_partner {
@@ -128,18 +100,41 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     Ok((report, plan.target.effective_stacks().list.clone()))
 }
 
+/// Foresees the pulls, and runs the checks of a sync.
+fn admit(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    notes: &mut Vec<String>,
+) -> Result<(), Problem> {
+    pull::foresee(scope, plan, record)?;
+    let applied = &mut Applied::new(&plan.observation, record);
+    match Admission::default().advance(scope, plan, (record, applied), notes, predict_run) {
+        Ok(Course::PullAgain) => return admit(scope, plan, record, notes),
+        Ok(Course::NoWayBack) => {}
+        Ok(Course::Ahead | Course::Restore(_)) => {
+            let copies = clearing::due(record).chain(record.data.at(CopyStage::Restoring));
+            notes.extend(copies.map(|copy| format!("{} goes back to its copy first", copy.of)));
+        }
+        Err(Halt::Failed(problem)) => return Err(problem),
+        // No check that waits applies to a preview.
+        Err(Halt::Wait(_) | Halt::Repeat(_)) => return Err(Problem::interrupted()),
+    }
+    Ok(())
+}
+
 /// Adds notes on overlaps, snapshots and the way back. They stand below one table, so they
 /// name one of several services.
 fn add_course(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
-    checks: &Checks,
+
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let first = report.notes.len();
     report.notes.extend(snapshot_need::foresee(scope, plan));
-    overlap::choose(scope, plan, (&plan.actions, &checks.turns), report)?;
+    overlap::choose(scope, plan, (&plan.actions, &plan.turns), report)?;
     report.notes.extend(way_back::notes(scope, plan, record, &plan.actions));
     if scope.cx.config.services.len() > 1 {
         report.notes[first..]
@@ -150,7 +145,7 @@ fn add_course(
 }
 
 /// Adds notes on exposing mounts, inactive profiles, shared paths and local work.
-fn add_notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks, report: &mut ServiceReport) {
+fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let (worktree, stacks) = (&scope.cx.worktree, &plan.target.stacks);
     let remarks = summary::remarks(scope, plan);
     if !scope.cx.config.acknowledges(Some(scope.service), &Cause::ExposesRepository) {
@@ -168,7 +163,7 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, checks: &Checks, report: &mut Ser
     notes.extend(overlap::ignored_orders(plan));
     notes.extend(left_out_of_builds(scope, plan));
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));
-    let moving = if checks.may_move { &checks.moving } else { &Moving::Nothing };
+    let moving = if plan.vetoes.files_may_move() { &plan.moving } else { &Moving::Nothing };
     notes.extend(worktree.local_work_notes(scope.service, &stacks.used_paths(scope.top()), moving));
 }
 

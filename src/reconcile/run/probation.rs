@@ -43,10 +43,10 @@ struct Review<'a> {
 ///
 /// # Errors
 /// Fails if the engine does not answer, or the record cannot be stored.
-pub(super) fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Problem> {
+pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Problem> {
     let (now, verify, mut withheld) = (scope.now(), scope.service.verify, Withheld::new());
     let probation = record.probation.as_ref().filter(|probation| now < probation.until);
-    let Some(probation) = probation.filter(|_| !scope.is_rollback) else { return Ok(withheld) };
+    let Some(probation) = probation.filter(|_| !scope.is_rollback()) else { return Ok(withheld) };
     let [length, timeout] = [verify.probation, verify.timeout]
         .map(|time| TimeDelta::from_std(time).unwrap_or(TimeDelta::MAX));
     let changed = probation.until.checked_sub_signed(length).unwrap_or(DateTime::UNIX_EPOCH);

@@ -2,38 +2,31 @@
 
 use std::collections::VecDeque;
 
+use super::admit::{Admission, Course};
 use super::applied::Applied;
 use super::build::Building;
 use super::change::{self, Applying};
-use super::checks::Checks;
 use super::failure::{self, Consequences, Failure};
-use super::handover::{self, TakerWait};
 use super::meanwhile::Meanwhile;
 use super::plan::Plan;
 use super::pull::Pulling;
-use super::restore::{self, Course};
 use super::rollback::{self, Reversal};
 use super::running_hooks::HookWait;
 use super::scope::{LockedRecord, RunScope};
 use super::snapshot::Snapshotting;
-use super::todo::{self, Todo};
+use super::todo::Todo;
 use super::verifying::Verifying;
-use super::withheld::Withheld;
-use super::{data_record, evidence, files, forward, ordered, preview, revival, soak};
-use crate::decide::plan::Action;
+use super::{data_record, early, evidence, forward, ordered, restore, revival, soak};
 use crate::problem::Problem;
-use crate::reconcile::preflight::Blocked;
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::wait::{LockWait, Resumable};
+use crate::state::Record;
 
 /// A run that has a plan.
-pub(super) struct Progress {
+pub struct Progress {
     /// The next step.
     pub stage: Stage,
     /// The actions, and the facts behind them.
     pub plan: Plan,
-    /// The findings of the preflight; none before that step.
-    pub checks: Checks,
     /// The effects so far.
     pub applied: Applied,
     /// The output for the user.
@@ -41,15 +34,15 @@ pub(super) struct Progress {
 }
 
 /// A step of a run, with the state that it keeps while it waits.
-pub(super) enum Stage {
+pub enum Stage {
     /// Waits for hooks that were running when the run began.
     AwaitHooks(HookWait),
     /// Waits for builds, or for the run that heals meanwhile.
     Build(Box<Building>, Meanwhile, Box<Option<Progress>>),
-    /// Waits for images.
-    Pull(Box<Pulling>),
+    /// Waits for the starts that come first, and then for images.
+    Pull(VecDeque<Applying>, Box<Pulling>),
     /// Waits for the locks that the change needs.
-    Check(Locks),
+    Admit(Admission),
     /// Waits for the copy of the data.
     Snapshot(Box<Snapshotting>),
     /// Waits for the containers of a wave, in the first of the remaining phases.
@@ -66,48 +59,7 @@ pub(super) enum Stage {
     Done(Result<(), Problem>),
 }
 
-/// The waits for locks before a change.
-#[derive(Default)]
-pub(super) struct Locks {
-    /// The wait for a service that creates a network, a volume or a container.
-    provider: LockWait,
-    /// The wait for the repository.
-    repository: LockWait,
-    /// The wait for the other side of a handover.
-    taker: TakerWait,
-}
-
-impl Locks {
-    /// Waits for the locks, and returns the compose services that cannot be changed.
-    ///
-    /// # Errors
-    /// As [`handover::negotiate`].
-    pub fn negotiate(
-        &mut self,
-        scope: RunScope<'_>,
-        plan: &Plan,
-        tried: &[Action],
-    ) -> Resumable<Blocked> {
-        handover::await_provider(scope, plan, &mut self.provider)?;
-        files::await_repository(scope, &plan.target, &mut self.repository)?;
-        handover::negotiate(scope, plan, tried, &mut self.taker, preview::predict_run)
-    }
-}
-
 impl Progress {
-    /// A run that has changed nothing yet.
-    pub fn new(
-        plan: Plan,
-        stage: Stage,
-        record: &LockedRecord<'_>,
-        withheld: Withheld,
-        report: ServiceReport,
-    ) -> Progress {
-        let previous_commit = record.commit.clone();
-        let applied = Applied { previous_commit, withheld, ..Applied::new(&plan.observation) };
-        Progress { stage, plan, checks: Checks::default(), applied, report }
-    }
-
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         if self.applied.vacated.is_some() || !record.data.held.is_empty() {
@@ -116,7 +68,7 @@ impl Progress {
         self.stage = match self.stage {
             Stage::AwaitHooks(_)
             | Stage::Build(..)
-            | Stage::Pull(_)
+            | Stage::Pull(..)
             | Stage::CleanUp(_)
             | Stage::Done(_) => Stage::Done(Err(problem)),
             Stage::Apply(_) | Stage::Verify(_) => {
@@ -124,7 +76,7 @@ impl Progress {
                 self.report.error = failed.err();
                 Stage::CleanUp(Ok(Outcome::Failed))
             }
-            Stage::Check(_) | Stage::Snapshot(_) | Stage::RollBack(..) | Stage::Record(_) => {
+            Stage::Admit(_) | Stage::Snapshot(_) | Stage::RollBack(..) | Stage::Record(_) => {
                 Stage::CleanUp(Err(problem))
             }
         };
@@ -136,11 +88,7 @@ impl Stage {
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn await_hooks_or_build(
-        scope: RunScope<'_>,
-        plan: &Plan,
-        record: &LockedRecord<'_>,
-    ) -> Result<Stage, Problem> {
+    pub fn first(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Stage, Problem> {
         match HookWait::begin(scope, plan)? {
             Some(wait) => Ok(Stage::AwaitHooks(wait)),
             None => Stage::build(scope, plan, record),
@@ -151,31 +99,40 @@ impl Stage {
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn build(
-        scope: RunScope<'_>,
-        plan: &Plan,
-        record: &LockedRecord<'_>,
-    ) -> Result<Stage, Problem> {
+    pub fn build(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Stage, Problem> {
         let building = Building::select(scope, plan, record)?;
         Ok(Stage::Build(Box::new(building), Meanwhile::default(), Box::default()))
     }
 
-    /// Restores data that is due, and plans again then. Otherwise asks `pre_script` about the change.
-    ///
-    /// # Errors
-    /// As [`restore::admit`].
+    /// Selects the pulls of a plan, or else goes on to its checks.
+    pub fn pull(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Stage, Problem> {
+        Ok(match Pulling::select(scope, plan)? {
+            Some(pulling) => {
+                Stage::Pull(early::starts(scope, plan, record)?.into_iter().collect(), pulling)
+            }
+            None => Stage::Admit(Admission::default()),
+        })
+    }
+
+    /// Follows the course that the checks have set. A new plan has its own pulls and checks.
     pub fn go_back_or_ahead(
+        course: Course,
         scope: RunScope<'_>,
         plan: &mut Plan,
         record: &mut LockedRecord<'_>,
-        (checks, applied): (&Checks, &mut Applied),
-        report: &mut ServiceReport,
+        (applied, report): (&mut Applied, &mut ServiceReport),
     ) -> Result<Stage, Problem> {
-        if restore::admit(scope, plan, record, (checks, applied), report)? == Course::Replanned {
-            return Ok(Stage::Pull(Box::default()));
+        match course {
+            Course::Ahead => {
+                restore::without_data(scope, plan, record, &mut report.notes)?;
+                return Ok(Stage::Snapshot(Box::default()));
+            }
+            Course::PullAgain => return Stage::pull(scope, plan, record),
+            Course::Restore(it) => restore::with_data(*it, scope, plan, record, (applied, report))?,
+            Course::NoWayBack => restore::call_off(record),
         }
-        todo::ask_pre_script(scope, plan, checks, applied)?;
-        Ok(Stage::Snapshot(Box::default()))
+        plan.begin_anew(scope, record)?;
+        Stage::pull(scope, plan, record)
     }
 
     /// Applies `todo`, or rolls it back if earlier attempts at it were cut off too often.
@@ -204,13 +161,13 @@ impl Stage {
         scope: RunScope<'_>,
         plan: &mut Plan,
         record: &mut LockedRecord<'_>,
-        checks: &Checks,
+
         applied: &mut Applied,
     ) -> Result<Stage, Problem> {
         soak::rule_out_outage(scope, record, applied, Ok(()))?;
         evidence::collect_from_failed(scope, &plan.observation, applied);
         let Consequences { failure, withheld, open, other_writer } =
-            failure::find(scope, plan, record, applied, &checks.turns)?;
+            failure::find(scope, plan, record, applied)?;
         applied.withheld.extend(withheld);
         (applied.open, applied.other_writer) = (open, other_writer);
         if let Some(failure) = failure {

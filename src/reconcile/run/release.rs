@@ -8,7 +8,7 @@ use super::applied::Applied;
 use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use super::{backoff, data_record, ordered, shared_files};
+use super::{archive, backoff, data_record, ordered, shared_files};
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::data::delete_unused;
@@ -16,19 +16,18 @@ use crate::reconcile::images::prune::supersede;
 use crate::reconcile::images::tags;
 use crate::reconcile::preflight::accepted::still_accepted;
 use crate::reconcile::record::{Deployment, after_run};
-use crate::reconcile::report::ServiceReport;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Probation, Record, releases};
 
 /// Stores the record as it is after this run. An unchanged record causes no write.
-pub(super) fn store(
+pub fn store(
     scope: RunScope<'_>,
     plan: &Plan,
     old: &LockedRecord<'_>,
     applied: &Applied,
-    report: &mut ServiceReport,
-) {
+    notes: &mut Vec<String>,
+) -> Result<(), Problem> {
     let Plan { target, observation, actions, .. } = plan;
     let unmoved = &applied.unmoved;
     // An old container that a snapshot has stopped starts again although its change is blocked.
@@ -48,8 +47,7 @@ pub(super) fn store(
         observation,
         commit: &scope.cx.target.id,
         arrived: target.fallback.is_none()
-            && (report.error.is_none()
-                || plan.blocking_image().is_none() && report.error.as_ref() == plan.open_pull())
+            && !plan.vetoes.keep_commit()
             && applied.open.is_empty()
             && unmoved.0.is_empty()
             && !actions.iter().any(|a| a.reason.keeps_commit()),
@@ -64,15 +62,14 @@ pub(super) fn store(
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
     number_release(scope, plan, old, applied, &mut new);
-    // A release on probation may still fail. Then the one before it is the last good one.
-    let n_kept = n_archived(scope) + usize::from(active_probation(scope, old).is_some());
-    if !scope.is_beside_build {
+    let n_kept = archive::n_kept(scope, old);
+    if !scope.is_beside_build() {
         ordered::settle(applied, &mut new);
         data_record::settle(scope, plan, applied, &mut new);
-        data_record::expire(scope, (old, n_kept), &mut new, report);
+        notes.extend(data_record::expire(scope, plan, (old, n_kept), &mut new));
     }
     supersede(scope.cx, scope.service, (old, n_kept), &mut new, observation);
-    if !scope.is_beside_build {
+    if !scope.is_beside_build() {
         tags::tidy(scope.cx, &Sources::of(&target.stacks, scope.service), &mut new, observation);
     }
 
@@ -85,35 +82,7 @@ pub(super) fn store(
         stored = scope.cx.state.store(old.lock, &new);
     }
     shared_files::tell_others(scope, &new);
-    report.add_error(stored.err());
-}
-
-/// Archives the current release if `actions` replace it, unless it was never verified.
-///
-/// # Errors
-/// Fails if the state directory cannot be written.
-pub(super) fn archive(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    record: &LockedRecord<'_>,
-    actions: &[Action],
-) -> Result<(), Problem> {
-    let unverified = active_probation(scope, record).is_some_and(|probation| probation.unverified);
-    let comparison = Comparison::new(plan, record);
-    if !record.is_release() || unverified || !actions.iter().any(|a| comparison.is_change(a)) {
-        return Ok(());
-    }
-    // One more than configured, so that a change which fails does not push a release out.
-    releases::add(&scope.cx.state, record.lock, record, n_archived(scope) + 1)
-}
-
-/// Number of releases that are kept beside the current one: at least one.
-fn n_archived(scope: RunScope<'_>) -> usize {
-    scope.service.keep_releases.saturating_sub(1).max(1)
-}
-
-fn active_probation<'a>(scope: RunScope<'_>, record: &'a Record) -> Option<&'a Probation> {
-    record.probation.as_ref().filter(|probation| scope.now() < probation.until)
+    stored
 }
 
 /// Makes `new` the next release if the run deployed or removed something.

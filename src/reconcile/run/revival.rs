@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use chrono::TimeDelta;
 
 use super::applied::Applied;
-use super::change::Applying;
+use super::change::{Applying, Part};
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::todo::Todo;
@@ -26,7 +26,7 @@ use crate::state::{CopyStage, Record};
 
 /// Splits `todo` into phases. What has stopped for the copy and needs nothing that changes comes first,
 /// owners before clients. The held clients are left out.
-pub(super) fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Applying> {
+pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Applying> {
     todo.actions.retain(|action| !is_held(record, action));
     let mut phases = VecDeque::new();
     if let Some((ties, _)) = applied.vacated.as_ref().filter(|_| !applied.stopped.is_empty()) {
@@ -38,10 +38,10 @@ pub(super) fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecD
             todo.actions.iter().map(Action::key).filter(|key| ties.needs(key).is_disjoint(&later));
         for group in ties.in_order(&first.collect()) {
             let actions = todo.actions.extract_if(.., |it| group.contains(&it.key())).collect();
-            phases.push_back(Applying::only(actions));
+            phases.push_back(Applying::revival(actions));
         }
     }
-    phases.push_back(Applying::new(todo));
+    phases.push_back(Applying::new(Part::Change, todo));
     phases
 }
 
@@ -49,7 +49,7 @@ pub(super) fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecD
 ///
 /// # Errors
 /// As [`Applying::advance`].
-pub(super) fn apply(
+pub fn apply(
     phases: &mut VecDeque<Applying>,
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -66,7 +66,7 @@ pub(super) fn apply(
 }
 
 /// Returns true for the start of a client that has to stay down while its data may go back.
-pub(super) fn is_held(record: &Record, action: &Action) -> bool {
+pub fn is_held(record: &Record, action: &Action) -> bool {
     action.starts_again()
         && record.data.held.contains(&action.key())
         && record.data.at(CopyStage::Fresh).next().is_some()
@@ -77,7 +77,7 @@ pub(super) fn is_held(record: &Record, action: &Action) -> bool {
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn owed(
+pub fn owed(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
@@ -108,7 +108,7 @@ pub(super) fn owed(
         applied.verdicts.remove(&action.key());
         applied.tried.retain(|tried| tried.step != Step::Start || tried.key() != action.key());
     }
-    Ok((!actions.is_empty()).then(|| Applying::only(actions)).into_iter().collect())
+    Ok((!actions.is_empty()).then(|| Applying::revival(actions)).into_iter().collect())
 }
 
 /// Starts the containers of the release that a snapshot has stopped, in this run or in a killed one,
@@ -116,7 +116,7 @@ pub(super) fn owed(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn start_unreached(
+pub fn start_unreached(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
@@ -133,7 +133,7 @@ pub(super) fn start_unreached(
 
 /// Starts what a run that ends early has stopped, unless data is about to go back. The old containers
 /// of a change that has begun stay down: it may have migrated their data.
-pub(super) fn after_error(scope: RunScope<'_>, plan: &Plan, record: &Record) {
+pub fn after_error(scope: RunScope<'_>, plan: &Plan, record: &Record) {
     if record.data.due.is_empty() && record.data.removed.is_empty() {
         let mut keys = record.data.stopped.clone();
         keys.retain(|key| record.attempt(key).is_none());
@@ -153,7 +153,7 @@ fn start_exited(scope: RunScope<'_>, plan: &Plan, record: &Record, keys: &Keys) 
 }
 
 /// Starts containers in their order. The next run heals any that stay down.
-pub(super) fn start<'c>(
+pub fn start<'c>(
     scope: RunScope<'_>,
     plan: &Plan,
     containers: impl Iterator<Item = &'c Container>,
@@ -167,7 +167,7 @@ pub(super) fn start<'c>(
 
 /// Restarts an nginx or HAProxy whose upstream has come back at another address. Containers that are
 /// down together may trade addresses, and these proxies look a name up only once.
-pub(super) fn follow_addresses(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
+pub fn follow_addresses(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
     if let Err(problem) = try_follow_addresses(scope, plan, applied) {
         log::warn!("{}: a proxy may keep an old address: {problem}", scope.name());
     }

@@ -27,7 +27,7 @@ use crate::state::{CopyStage, Forward, Quarantine, Record, ServiceRecord};
 const PROMPT_RETRIES_MAX: u32 = 3;
 
 /// Stores and returns the record with the failed targets in quarantine.
-pub(super) fn quarantine(
+pub fn quarantine(
     scope: RunScope<'_>,
     plan: &Plan,
     current: &LockedRecord<'_>,
@@ -110,7 +110,7 @@ fn order_data(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
 }
 
 /// The reason why a run calls another.
-pub(super) enum Reversal {
+pub enum Reversal {
     /// A change has failed.
     Back(Failure),
     /// The old versions of these compose services have failed in a rollback.

@@ -18,7 +18,7 @@ use crate::reconcile::wait::Resumable;
 const HANDOFF: Duration = Duration::from_secs(2);
 
 /// A wait for hooks. Its durations are monotonic times.
-pub(super) struct HookWait {
+pub struct HookWait {
     began: Duration,
     last_seen: Duration,
 }

@@ -9,6 +9,7 @@ use crate::config::Service;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::state::{Record, ServiceLock, StateDir};
+use RunKind::*;
 
 /// The service that a run works on, and the kind of run. No step changes it.
 #[derive(Clone, Copy)]
@@ -19,42 +20,70 @@ pub struct RunScope<'a> {
     pub service: &'a Service,
     /// The lock of the service. A preview has none, and so stores nothing.
     pub lock: Option<&'a ServiceLock>,
-    /// True if the run rolls back the change of the run that started it. Such a run asks neither
-    /// the gate nor a script, ignores back-offs, and is never rolled back itself.
-    pub is_rollback: bool,
-    /// True if the run heals the current release while the run that started it builds an image.
-    pub is_beside_build: bool,
+    /// The kind of run.
+    pub kind: RunKind,
+}
+
+/// The purpose of a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum RunKind {
+    /// It brings a service in step with git.
+    Sync,
+    /// It says what a sync would do.
+    Plan,
+    /// It says what a push would do.
+    PushPlan,
+    /// It heals the current release while the run that started it builds an image.
+    HealDuringBuild,
+    /// It rolls back the change of the run that started it, and is never rolled back itself.
+    Rollback,
+    /// The same, for a run that heals during a build.
+    RollbackDuringBuild,
 }
 
 impl<'a> RunScope<'a> {
     /// The scope of a run that may change the service.
     pub fn sync(cx: &'a Context<'a>, service: &'a Service, lock: &'a ServiceLock) -> Self {
-        RunScope { cx, service, lock: Some(lock), is_rollback: false, is_beside_build: false }
+        RunScope { cx, service, lock: Some(lock), kind: Sync }
     }
 
     /// The scope of a run that only plans.
     pub fn preview(cx: &'a Context<'a>, service: &'a Service) -> Self {
-        RunScope { cx, service, lock: None, is_rollback: false, is_beside_build: false }
+        RunScope { cx, service, lock: None, kind: Plan }
     }
 
     /// The scope of the run that rolls this one back.
     pub fn for_rollback(self) -> Self {
-        RunScope { is_rollback: true, ..self }
+        RunScope {
+            kind: if self.is_beside_build() { RollbackDuringBuild } else { Rollback },
+            ..self
+        }
     }
 
     /// The scope of the run that heals while this one builds.
     pub fn beside_build(self) -> Self {
-        RunScope { is_beside_build: true, ..self }
+        RunScope {
+            kind: if self.is_rollback() { RollbackDuringBuild } else { HealDuringBuild },
+            ..self
+        }
+    }
+
+    pub fn is_rollback(self) -> bool {
+        matches!(self.kind, Rollback | RollbackDuringBuild)
+    }
+
+    pub fn is_beside_build(self) -> bool {
+        matches!(self.kind, HealDuringBuild | RollbackDuringBuild)
     }
 
     /// Returns true if another run has started this one.
     pub fn is_inner(self) -> bool {
-        self.is_rollback || self.is_beside_build
+        self.is_rollback() || self.is_beside_build()
     }
 
     /// Returns true if the run only plans.
     pub fn is_preview(self) -> bool {
-        self.lock.is_none()
+        matches!(self.kind, Plan | PushPlan)
     }
 
     /// The name of the service.

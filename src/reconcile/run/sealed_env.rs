@@ -5,7 +5,7 @@ use crate::config::default_files::SEALED_ENV;
 use crate::problem::{Cause, Problem};
 
 /// Adds that file to the message of a problem that variables may cause.
-pub(super) fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {
+pub fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {
     let RunScope { cx, service, .. } = scope;
     if ![Cause::UnsetVariable, Cause::ComposeConfig].contains(&problem.cause) {
         return problem;

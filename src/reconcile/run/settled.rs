@@ -3,10 +3,9 @@
 
 use std::sync::atomic::Ordering;
 
-use super::checks::is_refused_elsewhere;
 use super::scope::RunScope;
 use super::target::Target;
-use crate::decide::plan::Step;
+use crate::decide::plan::{Action, Reason, Step};
 use crate::docker::engine::Outgoing;
 use crate::problem::Problem;
 use crate::reconcile::clients::freshness::Freshness;
@@ -21,7 +20,7 @@ use crate::state::{Record, leases};
 /// # Errors
 /// Fails if the engine does not answer. Halts with [`Halt::Repeat`] if the run needs fresher facts
 /// about the repository.
-pub(super) fn observe(
+pub fn observe(
     scope: RunScope<'_>,
     target: &mut Target,
     record: &Record,
@@ -29,7 +28,7 @@ pub(super) fn observe(
     let sharing = &scope.cx.clients.round;
     scope.cx.clients.fault.store(false, Ordering::SeqCst);
     let is_shared = sharing.engine_look().is_some();
-    let observation = target.observe(scope, record);
+    let observation = target.observe(scope, record, &[].into());
     sharing.end_engine_look();
     let observation = observation?;
     if let Some(needed) = sharing.needed() {
@@ -46,7 +45,7 @@ pub(super) fn observe(
     if freshness != Freshness::Own {
         return Err(Halt::Repeat(Freshness::Own));
     }
-    Ok(if is_shared { target.observe(scope, record)? } else { observation })
+    Ok(if is_shared { target.observe(scope, record, &[].into())? } else { observation })
 }
 
 /// Returns true if the run may pull, move files, change containers or judge an earlier change.
@@ -74,4 +73,11 @@ fn has_work(
 fn needs_git(target: &Target) -> bool {
     target.waits().by_service.keys().any(|key| target.restores(key))
         || target.stacks.list.iter().any(|stack| !stack.resolved.large.is_empty())
+}
+
+/// Returns true if an action is refused for a compose service of another directory. The data guard
+/// lets git create nothing for it, so only the current release can heal it.
+pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
+    action.reason == Reason::Refused
+        && record.service(&action.key()).is_some_and(|past| past.elsewhere.is_some())
 }

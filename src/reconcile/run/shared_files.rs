@@ -13,7 +13,7 @@ use crate::state::{Forward, Quarantine, Record, ServiceRecord, releases};
 
 /// The files of a service that stay behind the target because another service failed with them.
 #[derive(Default)]
-pub(super) struct HeldFiles {
+pub struct HeldFiles {
     /// Their paths.
     pub paths: BTreeSet<String>,
     /// The compose services that mount them.
@@ -25,7 +25,7 @@ pub(super) struct HeldFiles {
 ///
 /// # Errors
 /// Fails if git cannot compare the files, or the record cannot be stored.
-pub(super) fn review(
+pub fn review(
     scope: RunScope<'_>,
     stacks: &Stacks,
     desired: &Desired,
@@ -140,7 +140,7 @@ fn is_same(
 
 /// Gives another run to the services that use a file with which this one has just failed, or
 /// works again.
-pub(super) fn tell_others(scope: RunScope<'_>, record: &Record) {
+pub fn tell_others(scope: RunScope<'_>, record: &Record) {
     if record.quarantine.is_empty() {
         return;
     }

@@ -10,7 +10,7 @@ use super::scope::RunScope;
 use crate::config::value::duration;
 use crate::decide::plan::{Action, KeptUntil, Reason, Registry, Step};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::obstacles::replanned;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::report::ServiceReport;
 use crate::state::{DelayKey, Record};
 
@@ -18,15 +18,12 @@ use crate::state::{DelayKey, Record};
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn go_ahead(
+pub fn go_ahead(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
     tried: &[Action],
 ) -> Result<(), Problem> {
-    if scope.is_rollback {
-        return Ok(());
-    }
     keep_open(plan, record);
     let mut failed = plan.remaining(tried);
     failed.retain(|action| {
@@ -36,11 +33,12 @@ pub(super) fn go_ahead(
     if !failed.iter().any(|action| has_other_change(plan, action)) {
         return Ok(());
     }
-    plan.target.unpulled.extend(failed.iter().filter_map(|action| action.image.declared.clone()));
+    let mut unpulled = plan.vetoes.images();
+    unpulled.retain(|image, _| failed.iter().any(|it| it.image.declared.as_ref() == Some(image)));
+    plan.vetoes.add_images(Source::Update, unpulled);
     plan.observe_again(scope, record)?;
     plan.actions.retain(|action| !failed.contains(action));
-    plan.actions = replanned(&plan.actions, plan.decide(scope)?, &plan.unavailable, tried);
-    Ok(())
+    plan.revise(scope, tried)
 }
 
 /// Reports a failed pull also in a run that only creates a missing container, and so tries none.
@@ -50,9 +48,9 @@ fn keep_open(plan: &mut Plan, record: &Record) {
             && let Some(delay) = record.delays.find(DelayKey::Image(image))
             && !plan.actions.iter().any(|it| it.pull && it.image.declared.as_ref() == Some(image))
         {
-            plan.unavailable.insert(image.clone(), delay.last_problem());
-            plan.not_requested.insert(image.clone(), delay.last_problem());
-            plan.target.unpulled.insert(image.clone());
+            for source in [Source::Update, Source::NotRequested] {
+                plan.vetoes.add(source, Extent::Image(image.clone()), delay.last_problem());
+            }
         }
     }
 }
@@ -101,7 +99,7 @@ fn waits_for_age(plan: &Plan) -> impl Iterator<Item = (&Action, &String, DateTim
 }
 
 /// Returns true if a compose service has nothing to do but to wait for the age of an image.
-pub(super) fn awaits_age(plan: &Plan) -> bool {
+pub fn awaits_age(plan: &Plan) -> bool {
     waits_for_age(plan).any(|(action, ..)| is_idle(action))
 }
 
@@ -111,7 +109,7 @@ fn is_idle(action: &Action) -> bool {
 }
 
 /// Says in the actions of a report which updates were skipped, and warns of tags that never rest.
-pub(super) fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
+pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let date = |at: DateTime<Utc>| at.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S %:z");
     let mut restless = BTreeSet::new();
     for (action, reference, at) in waits_for_age(plan) {
@@ -143,9 +141,10 @@ pub(super) fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport)
         let message = Vec::from_iter(restless).join("; ");
         report.warnings.push(Problem::engine(Cause::ImageTooNew, message, resolution));
     }
+    let unpulled = plan.vetoes.images_of(Source::Update);
     for action in report.actions.iter_mut().filter(|action| is_idle(action)) {
-        let image = action.image.declared.as_ref().filter(|it| plan.target.unpulled.contains(*it));
-        if let Some(problem) = image.and_then(|image| plan.unavailable.get(image)) {
+        let image = action.image.declared.as_ref().filter(|it| unpulled.contains(*it));
+        if let Some(problem) = image.and_then(|image| plan.vetoes.image(image)) {
             action.reason = Reason::Blocked;
             action.detail = format!("{}: {}", problem.cause, problem.message);
         }

@@ -4,11 +4,10 @@
 use chrono::{DateTime, Utc};
 
 use super::applied::Applied;
-use super::checks::Checks;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::snapshot_need::{SnapshotPlan, due, restarts, running_job, without_snapshot};
-use super::{data_record, evidence, revival, ties, todo};
+use super::{blocked, data_record, evidence, revival, ties};
 use crate::decide::data::Keys;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Container, State};
@@ -17,6 +16,7 @@ use crate::reconcile::apply::vacate;
 use crate::reconcile::data::copy::{self, Copying};
 use crate::reconcile::data::members::is_of_release;
 use crate::reconcile::data::{delete_unused, impossible};
+use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::{Halt, Resumable};
@@ -24,7 +24,7 @@ use crate::state::{CopyStage, DataCopy, Record};
 
 /// The state of the step.
 #[derive(Default)]
-pub(super) struct Snapshotting {
+pub struct Snapshotting {
     /// The compose services whose change needs the snapshot.
     changes: Keys,
     /// The copies, with the time at which all writers had stopped.
@@ -42,10 +42,10 @@ impl Snapshotting {
         scope: RunScope<'_>,
         plan: &mut Plan,
         record: &mut LockedRecord<'_>,
-        (checks, applied): (&mut Checks, &mut Applied),
+        applied: &mut Applied,
         report: &mut ServiceReport,
     ) -> Resumable<()> {
-        let problem = match self.take(scope, plan, record, (checks, applied), report) {
+        let problem = match self.take(scope, plan, record, applied, report) {
             Err(Halt::Failed(problem)) if !self.changes.is_empty() => problem,
             result => return result,
         };
@@ -60,12 +60,10 @@ impl Snapshotting {
             report.warn(without_snapshot(problem));
             return Ok(());
         }
-        checks.impossible.extend(self.changes.iter().map(|key| (key.clone(), problem.clone())));
-        checks.may_move = false;
-        if applied.objection.is_none() {
-            applied.failed_snapshot = Some(problem.clone());
-            report.add_error(Some(problem));
-        }
+        let source =
+            if plan.vetoes.has(Source::Script) { Source::Script } else { Source::Snapshot };
+        let changes = self.changes.iter().map(|key| (key.clone(), problem.clone()));
+        plan.vetoes.add_services(source, changes.collect());
         Ok(())
     }
 
@@ -74,11 +72,11 @@ impl Snapshotting {
         scope: RunScope<'_>,
         plan: &mut Plan,
         record: &mut LockedRecord<'_>,
-        (checks, applied): (&Checks, &mut Applied),
+        applied: &mut Applied,
         report: &mut ServiceReport,
     ) -> Resumable<()> {
         if self.copying.is_none() && plan.snapshot.is_wanted {
-            let actions = todo::expected(scope, plan, checks, applied)?;
+            let actions = blocked::expected(scope, plan, &applied.tried)?;
             self.changes = due(scope, plan, &actions);
             if self.changes.is_empty() {
                 return Ok(());
@@ -90,7 +88,7 @@ impl Snapshotting {
                 let why = format!("the job {} has just begun", job.name);
                 return Err(impossible(why, "the next run waits for it").into());
             }
-            applied.objection.clone().map_or(Ok(()), Err)?;
+            plan.vetoes.of(Source::Script).cloned().map_or(Ok(()), Err)?;
             let copying = prepare(scope, plan, &snapshot, record, report)?;
             stop(scope, plan, (&snapshot, actions), record, applied, report)?;
             self.copying = Some((snapshot, copying, scope.now()));

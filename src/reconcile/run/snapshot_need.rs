@@ -15,13 +15,14 @@ use crate::reconcile::data::impossible;
 use crate::reconcile::data::survey::{Listed, Survey, Surveyor};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::obstacles::replanned;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::state::Record;
 
 /// The time after which a job that keeps a change waiting needs a human.
 const JOB_PATIENCE: TimeDelta = TimeDelta::hours(1);
 
 /// A snapshot that can be taken.
-pub(super) struct SnapshotPlan {
+pub struct SnapshotPlan {
     pub survey: Survey,
     pub ties: DataTies,
     pub circle: Circle,
@@ -50,7 +51,7 @@ fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, DataTies
 
 /// The compose services to which `actions` give an image that calls for a snapshot. Any may, as long as
 /// the listed data is not found.
-pub(super) fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
+pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
     let copy_for =
         if scope.service.starts_first() { CopyFor::Owners } else { CopyFor::OwnersAndClients };
     let mut due = new_images(scope, plan, actions);
@@ -206,55 +207,52 @@ impl SnapshotPlan {
 }
 
 /// The names of some compose services, for a message.
-pub(super) fn names<'k>(keys: impl IntoIterator<Item = &'k ServiceKey>) -> String {
+pub fn names<'k>(keys: impl IntoIterator<Item = &'k ServiceKey>) -> String {
     keys.into_iter().map(|key| key.service.as_str()).collect::<Vec<_>>().join(", ")
 }
 
 /// Blocks the changes among `actions` that need a snapshot, if none can be taken.
-pub(super) fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
+pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
     let obstacle =
         SnapshotPlan::of(scope, plan, actions).err().filter(|_| !plan.snapshot.is_first_start);
     due(scope, plan, actions).into_iter().filter_map(|key| Some((key, obstacle.clone()?))).collect()
 }
 
 /// Finds a job that runs on the data which `actions` need copied. A stop would make it begin anew.
-pub(super) fn running_job(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    actions: &[Action],
-) -> Option<Container> {
+pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Option<Container> {
     let due = Some(due(scope, plan, actions)).filter(|due| !due.is_empty())?;
     let (_, ties) = data(scope, plan).ok()?;
     let mut stopping = plan.to_stop(scope, ties, &ties.circle(&due).members).into_iter();
     stopping.find(|it| ties.has_role(&it.key(), Role::Job) && !changed(actions).contains(&it.key()))
 }
 
-/// Defers the changes of a plan while a job runs on their data. Returns a problem once that takes too
-/// long.
+/// Defers the changes of a plan while a job runs on their data. After an hour that is an error.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn await_job(
+pub fn await_job(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
     tried: &[Action],
-) -> Result<Option<Problem>, Problem> {
+) -> Result<(), Problem> {
     let Some(Container { id, name, .. }) = running_job(scope, plan, &plan.actions) else {
-        return Ok(None);
+        return Ok(());
     };
     plan.target.defer(scope, record, &format!("the job {name} has ended"))?;
     plan.observe_again(scope, record)?;
-    plan.actions = replanned(&[], plan.decide(scope)?, &plan.unavailable, tried);
+    plan.actions = replanned(&[], plan.decide(scope)?, &plan.vetoes.images(), tried);
     let started = scope.cx.clients.engine()?.inspect(&id)?.and_then(|seen| seen.started_at);
-    Ok(started.filter(|at| scope.now() - *at > JOB_PATIENCE).map(|_| {
+    if started.is_some_and(|at| scope.now() - at > JOB_PATIENCE) {
         let why = format!("the job {name} has been running on the data for over an hour");
-        impossible(why, format!("wait for it, or end it with `docker stop {name}`"))
-    }))
+        let resolution = format!("wait for it, or end it with `docker stop {name}`");
+        plan.vetoes.add(Source::Job, Extent::LeftOut, impossible(why, resolution));
+    }
+    Ok(())
 }
 
 /// Makes `actions` start the `stopped` containers again, unless they replace or remove them.
-pub(super) fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
+pub fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
     for container in stopped {
         let (key, id) = (container.key(), container.id.0.clone());
         // A start delivers changed files too.
@@ -283,14 +281,14 @@ pub(super) fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
 }
 
 /// The warning of a first start that goes ahead in spite of an `obstacle` to its snapshot.
-pub(super) fn without_snapshot(obstacle: Problem) -> Problem {
+pub fn without_snapshot(obstacle: Problem) -> Problem {
     let message = format!("the first start goes ahead, although {}", obstacle.message);
     obstacle.with_message(message)
 }
 
 /// Enters the snapshot into the plan of a preview. Returns notes on it, on listed data that it leaves
 /// out, and on the obstacles that a later one would meet.
-pub(super) fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
+pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
     let (mut notes, mut copied) = (Vec::new(), Circle::default());
     match SnapshotPlan::of(scope, plan, &plan.actions) {
         Ok(Some(snapshot)) => {

@@ -19,7 +19,7 @@ use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::Record;
 
 /// The watch of a change whose containers have been verified.
-pub(super) struct Soak {
+pub struct Soak {
     /// A second look at the containers that crashed in their wave: a later one may have brought
     /// what they need.
     second_look: Watch,
@@ -47,7 +47,7 @@ impl Soak {
                 );
             }
         }
-        let yields_to_fault = !scope.is_rollback
+        let yields_to_fault = !scope.is_rollback()
             && scope.service.lease.is_none()
             && started(plan, applied).iter().all(|key| record.service(key).is_some())
             && Comparison::new(plan, record).changed(applied).is_empty();
@@ -100,7 +100,7 @@ fn started(plan: &Plan, applied: &Applied) -> BTreeSet<ServiceKey> {
 ///
 /// # Errors
 /// Fails with the error of `result`, or else with the outage.
-pub(super) fn rule_out_outage(
+pub fn rule_out_outage(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
     applied: &mut Applied,
@@ -130,7 +130,7 @@ pub(super) fn rule_out_outage(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn find_crash_loops(
+pub fn find_crash_loops(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,

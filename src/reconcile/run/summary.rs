@@ -8,7 +8,7 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::scripts::Scripts;
 use super::target::Target;
-use super::{data_record, lease, ordered, own_url, sealed_env, skipped_updates, todo};
+use super::{blocked, data_record, ordered, own_url, sealed_env, skipped_updates, slot_return};
 use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
@@ -18,12 +18,11 @@ use crate::reconcile::verify::Verdict;
 use crate::state::Record;
 
 /// Begins the report with the findings of the resolve step. A rollback does not repeat them.
-pub(super) fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceReport {
+pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceReport {
     let mut report = ServiceReport::new(scope.name());
-    if scope.is_rollback {
+    if scope.is_rollback() {
         return report;
     }
-    report.error = target.stacks.fallen_back.clone().or_else(|| target.clock_problem.clone());
     // The values of an earlier model say nothing about a target that does not resolve.
     if target.stacks.fallen_back.is_none() {
         warn_of_values(scope, target, &mut report);
@@ -63,7 +62,7 @@ fn warn_of_values(scope: RunScope<'_>, target: &Target, report: &mut ServiceRepo
 ///
 /// # Errors
 /// Fails with the error of `result` if nothing was tried, and in a rollback.
-pub(super) fn finish(
+pub fn finish(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
@@ -74,7 +73,7 @@ pub(super) fn finish(
     ordered::report(scope, record, result, report);
     data_record::report(scope, record, applied, report);
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
-    if !scope.is_rollback {
+    if !scope.is_rollback() {
         report.remarks = Some(remarks(scope, plan));
         // A good verdict without an action completes the change of an interrupted run.
         let verified_any = applied.open.is_empty()
@@ -88,12 +87,14 @@ pub(super) fn finish(
             report.notes.push(note);
         }
         // Only the run that builds can tell if the change under a slot has ended.
-        if !scope.is_beside_build {
-            lease::settle(scope, plan, applied, report);
+        if !scope.is_beside_build()
+            && let Err(problem) = slot_return::settle(scope, plan, applied)
+        {
+            report.notes.push(format!("the lease slot may still be held: {problem}"));
         }
     }
     if let Err(problem) = result.clone() {
-        if scope.is_rollback || applied.tried.is_empty() {
+        if scope.is_rollback() || applied.tried.is_empty() {
             return Err(problem);
         }
         report.error = Some(problem);
@@ -101,7 +102,7 @@ pub(super) fn finish(
     report.result = Some(outcome);
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
-    todo::mark_blocked(&mut report.actions, &applied.blocked);
+    blocked::mark(&mut report.actions, &applied.blocked);
     mark_unbuilt(plan, report);
     skipped_updates::mark(scope, plan, report);
     report.tried.clone_from(&applied.tried);
@@ -110,13 +111,13 @@ pub(super) fn finish(
 }
 
 /// Says in the actions of a report which images a person has to build again.
-pub(super) fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
+pub fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
     let (desired, observed) = (&plan.target.desired, &plan.observation.observed);
     report.unbuilt = plan::mark_unbuilt(&mut report.actions, desired, observed);
 }
 
 /// Collects the findings that lead to no action.
-pub(super) fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
+pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     let mut remarks = Remarks::default();
     for (name, image) in &plan.observation.observed.images {
         // In the containerd store the request for the image's own digest may be the one that failed.

@@ -39,19 +39,17 @@ pub struct Target {
     /// The same in the planner's terms.
     pub desired: Desired,
     /// The current release, if any compose service has to wait.
-    pub(super) fallback: Option<Fallback>,
+    pub fallback: Option<Fallback>,
     /// Compose services that are down and cannot be created as git declares them.
-    pub(super) down_and_blocked: BTreeSet<ServiceKey>,
+    pub down_and_blocked: BTreeSet<ServiceKey>,
     /// Compose services that wait for a tool to start a container, each with that event.
     awaiting_tools: BTreeMap<ServiceKey, String>,
-    /// The references whose moved tags could not be pulled, and that the run goes ahead without.
-    pub(super) unpulled: BTreeSet<String>,
     /// The references of the mounted images that a dry run would pull.
     to_be_pulled: BTreeSet<String>,
     /// Mounts of renew's own directories.
-    pub(super) exposures: Vec<Exposure>,
+    pub exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
-    pub(super) clock_problem: Option<Problem>,
+    pub clock_problem: Option<Problem>,
     /// The files with which another service has failed.
     held: HeldFiles,
     /// The event for which all changes wait: a window, or a target that resolves.
@@ -74,7 +72,7 @@ impl Target {
     ///
     /// # Errors
     /// Fails if the engine does not answer, or a stack does not resolve and has no earlier release.
-    pub(super) fn resolve(scope: RunScope<'_>, record: &mut Record) -> Result<Target, Problem> {
+    pub fn resolve(scope: RunScope<'_>, record: &mut Record) -> Result<Target, Problem> {
         let RunScope { cx, service, .. } = scope;
         let explain =
             |problem| sealed_env::explain(scope, missing_file::explain(scope, record, problem));
@@ -86,7 +84,7 @@ impl Target {
         let (changes, clock_problem) = match (stacks.deferred_until(), &stacks.fallen_back) {
             (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
             (Some(event), _) => (Changes::Deferred(event.to_owned()), None),
-            (None, _) if scope.is_beside_build => {
+            (None, _) if scope.is_beside_build() => {
                 (Changes::Deferred("the build has ended".to_owned()), None)
             }
             (None, _) if record.order_stage() == Some(&OrderStage::Open) => {
@@ -101,7 +99,6 @@ impl Target {
             fallback: None,
             down_and_blocked: BTreeSet::new(),
             awaiting_tools: BTreeMap::new(),
-            unpulled: BTreeSet::new(),
             clock_problem,
             held: HeldFiles::default(),
             to_be_pulled: BTreeSet::new(),
@@ -124,8 +121,8 @@ impl Target {
         Ok(target)
     }
 
-    /// Observes containers and images. The images can lift a quarantine, so the fallback may
-    /// change.
+    /// Observes containers and images, as if the `unpulled` tags had not moved. The images can lift a
+    /// quarantine, so the fallback may change.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -133,6 +130,7 @@ impl Target {
         &mut self,
         scope: RunScope<'_>,
         record: &Record,
+        unpulled: &BTreeSet<String>,
     ) -> Result<Observation, Problem> {
         let RunScope { cx, service, .. } = scope;
         let fallback = self.fallback.as_ref().map(|fallback| (&fallback.desired, &fallback.held));
@@ -143,9 +141,9 @@ impl Target {
             self.set_desired(scope, self.changes());
             self.fallback = None;
             self.choose_fallback(scope, record, None)?;
-            return self.observe(scope, record);
+            return self.observe(scope, record, unpulled);
         }
-        unpulled::keep_images(scope, &self.desired, &self.unpulled, &mut observation)?;
+        unpulled::keep_images(scope, &self.desired, unpulled, &mut observation)?;
         let has_undeclared = observation.containers.iter().any(|container| {
             let declared = self.desired.known_services.get(&container.project);
             declared.is_some_and(|names| !names.contains(&container.compose_service))
@@ -167,18 +165,14 @@ impl Target {
         }
         if waits_anew || self.held_images() != held_before {
             // The images of the fallback are not observed yet.
-            return self.observe(scope, record);
+            return self.observe(scope, record, unpulled);
         }
         Ok(observation)
     }
 
     /// Defers all changes if the window has closed since the run began. A window that has opened is
     /// left to the next run, because nothing was pulled for it.
-    pub(super) fn recheck_window(
-        &mut self,
-        scope: RunScope<'_>,
-        record: &Record,
-    ) -> Result<(), Problem> {
+    pub fn recheck_window(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
         if self.deferred_until.is_some() {
             return Ok(());
         }
@@ -190,7 +184,7 @@ impl Target {
     }
 
     /// Defers all changes `until` an event, unless they wait already.
-    pub(super) fn defer(
+    pub fn defer(
         &mut self,
         scope: RunScope<'_>,
         record: &Record,
@@ -207,7 +201,7 @@ impl Target {
     /// of all others.
     fn let_finish(&mut self, scope: RunScope<'_>, record: &Record) -> BTreeMap<ServiceKey, Wait> {
         let until = self.deferred_until.clone().filter(|_| self.stacks.fallen_back.is_none());
-        let Some(until) = until.filter(|_| !scope.is_beside_build || scope.is_rollback) else {
+        let Some(until) = until.filter(|_| !scope.is_beside_build() || scope.is_rollback()) else {
             return BTreeMap::new();
         };
         let mut keys: BTreeSet<ServiceKey> = record.services().map(|(key, _)| key).collect();
@@ -242,7 +236,7 @@ impl Target {
 
     /// Decides which compose services stay on the current release. Without `images`, every compose
     /// service that might be quarantined does.
-    pub(super) fn choose_fallback(
+    pub fn choose_fallback(
         &mut self,
         scope: RunScope<'_>,
         record: &Record,
@@ -252,7 +246,7 @@ impl Target {
             all: self.deferred_until.clone().map(Wait::Deferred),
             by_service: waits::from_record(scope, record, &self.stacks, &self.desired, images),
         };
-        if scope.is_beside_build {
+        if scope.is_beside_build() {
             // The build would lift the quarantine, but is no remedy for a failure on probation yet.
             waits.by_service.extend(waits::of_last_failure(record));
         }
@@ -307,33 +301,33 @@ impl Target {
     }
 
     /// The stacks from which containers are created: with the fallback in place, if there is one.
-    pub(super) fn effective_stacks(&self) -> &Stacks {
+    pub fn effective_stacks(&self) -> &Stacks {
         self.fallback.as_ref().map_or(&self.stacks, |fallback| &fallback.stacks)
     }
 
     /// The effective stacks in the planner's terms.
-    pub(super) fn effective(&self) -> &Desired {
+    pub fn effective(&self) -> &Desired {
         self.fallback.as_ref().map_or(&self.desired, |fallback| &fallback.desired)
     }
 
     /// The compose services that wait, with their reasons.
-    pub(super) fn waits(&self) -> &Waits {
+    pub fn waits(&self) -> &Waits {
         static NONE: Waits = Waits { all: None, by_service: BTreeMap::new() };
         self.fallback.as_ref().map_or(&NONE, |fallback| &fallback.waits)
     }
 
     /// Returns true if a compose service has nothing to wait for.
-    pub(super) fn follows_git(&self, key: &ServiceKey) -> bool {
+    pub fn follows_git(&self, key: &ServiceKey) -> bool {
         self.waits().get(key).is_none()
     }
 
     /// Returns true if a compose service is rolled back to the current release, or kept there.
-    pub(super) fn restores(&self, key: &ServiceKey) -> bool {
+    pub fn restores(&self, key: &ServiceKey) -> bool {
         self.waits().by_service.get(key).is_some_and(Wait::restores)
     }
 
     /// The files that may move to the target.
-    pub(super) fn moving(&self) -> Moving {
+    pub fn moving(&self) -> Moving {
         match policy::moving(&self.desired, self.waits()) {
             Moving::AllBut(staying) => Moving::AllBut(&staying | &self.held.paths),
             Moving::Nothing => Moving::Nothing,
@@ -341,12 +335,12 @@ impl Target {
     }
 
     /// Finds the files of the stacks that are not yet as the target commit has them.
-    pub(super) fn unmoved(&self, scope: RunScope<'_>) -> Result<Unmoved, Problem> {
+    pub fn unmoved(&self, scope: RunScope<'_>) -> Result<Unmoved, Problem> {
         scope.cx.worktree.unmoved(scope.name(), self.stacks.paths())
     }
 
     /// All direct and indirect dependencies of a compose service, also in other stacks.
-    pub(super) fn dependencies_of(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
+    pub fn dependencies_of(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
         let (depends_on, sharing) = (self.stacks.depends_on(), ties(&self.desired));
         let (mut found, mut open) = (BTreeSet::new(), vec![key.clone()]);
         while let Some(next) = open.pop() {
@@ -366,7 +360,7 @@ impl Target {
     }
 
     /// The first dependency of a compose service that is among the `failed`.
-    pub(super) fn failed_dependency(
+    pub fn failed_dependency(
         &self,
         key: &ServiceKey,
         failed: &BTreeMap<ServiceKey, Problem>,
@@ -382,7 +376,7 @@ fn unfinished<'r>(
     record: &'r Record,
     key: &ServiceKey,
 ) -> Option<&'r ServiceRecord> {
-    if scope.is_rollback {
+    if scope.is_rollback() {
         return record
             .last_quarantine(key)
             .filter(|entry| !entry.holds())

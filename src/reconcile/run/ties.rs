@@ -19,10 +19,10 @@ use crate::reconcile::observe::mounts;
 use crate::state::ServiceRecord;
 
 /// The direct and indirect dependencies of each compose service.
-pub(super) type AllDependencies = BTreeMap<ServiceKey, BTreeSet<ServiceKey>>;
+pub type AllDependencies = BTreeMap<ServiceKey, BTreeSet<ServiceKey>>;
 
 /// A compose service before and after a change. An empty record stands for its absence.
-pub(super) struct Versions<'a> {
+pub struct Versions<'a> {
     pub key: ServiceKey,
     pub old: ServiceRecord,
     pub new: ServiceRecord,
@@ -33,7 +33,7 @@ pub(super) struct Versions<'a> {
 }
 
 /// Closes the dependencies within each project.
-pub(super) fn all_dependencies(by_project: &BTreeMap<String, Dependencies>) -> AllDependencies {
+pub fn all_dependencies(by_project: &BTreeMap<String, Dependencies>) -> AllDependencies {
     let mut all = AllDependencies::new();
     for (project, depends_on) in by_project {
         for name in depends_on.keys() {
@@ -46,7 +46,7 @@ pub(super) fn all_dependencies(by_project: &BTreeMap<String, Dependencies>) -> A
 }
 
 /// Describes the compose services of a change in which the `failed` ones go back.
-pub(super) fn describe(
+pub fn describe(
     scope: RunScope<'_>,
     versions: &[Versions<'_>],
     dependencies: &AllDependencies,
@@ -79,12 +79,12 @@ pub(super) fn describe(
 }
 
 /// Returns true if `on_failure` says `rollback` explicitly.
-pub(super) fn demands_rollback(scope: RunScope<'_>, key: &ServiceKey) -> bool {
+pub fn demands_rollback(scope: RunScope<'_>, key: &ServiceKey) -> bool {
     scope.service.for_compose_service(&key.service).on_failure == Some(OnFailure::Rollback)
 }
 
 /// Returns true if a container can write data that is not among the `files` of the repository.
-pub(super) fn holds_data(
+pub fn holds_data(
     scope: RunScope<'_>,
     container: &Container,
     files: &BTreeMap<String, String>,

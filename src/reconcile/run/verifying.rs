@@ -3,7 +3,6 @@
 
 use super::applied::Applied;
 use super::at_work::WorkCheck;
-use super::checks::Checks;
 use super::failure;
 use super::own_url::UrlCheck;
 use super::plan::Plan;
@@ -14,7 +13,7 @@ use crate::reconcile::wait::Resumable;
 use crate::state::Record;
 
 /// The part of the step that is due.
-pub(super) enum Verifying {
+pub enum Verifying {
     Soak(Box<Soak>),
     Url(UrlCheck),
     Work(WorkCheck),
@@ -40,7 +39,7 @@ impl Verifying {
         scope: RunScope<'_>,
         plan: &Plan,
         record: &Record,
-        checks: &Checks,
+
         applied: &mut Applied,
     ) -> Resumable<()> {
         loop {
@@ -52,15 +51,9 @@ impl Verifying {
                 Verifying::Url(url) => {
                     url.advance(scope, plan, applied)?;
                     leave_to_next_run(scope, plan, applied);
-                    let failure =
-                        failure::find(scope, plan, record, applied, &checks.turns)?.failure;
-                    Verifying::Work(WorkCheck::start(
-                        scope,
-                        plan,
-                        record,
-                        applied,
-                        failure.as_ref(),
-                    )?)
+                    let failure = failure::find(scope, plan, record, applied)?.failure;
+                    let work = WorkCheck::start(scope, plan, record, applied, failure.as_ref());
+                    Verifying::Work(work?)
                 }
                 Verifying::Work(work) => return work.advance(scope, plan, applied),
             }
@@ -72,7 +65,7 @@ impl Verifying {
 /// of the rollback, and only an ordinary run can undo it.
 fn leave_to_next_run(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
     for (key, problem) in applied.failed() {
-        if scope.is_rollback && applied.action(&key).is_none() && !plan.target.restores(&key) {
+        if scope.is_rollback() && applied.action(&key).is_none() && !plan.target.restores(&key) {
             applied.verdicts.insert(key, Verdict::Undecided(problem.into_parts().message));
         }
     }

@@ -18,7 +18,7 @@ use crate::text::sanitize::short_id;
 const FAILURES_NAMED: usize = 3;
 
 /// Lists the compose services that wait. Without `images`, all that might be quarantined do.
-pub(super) fn from_record(
+pub fn from_record(
     scope: RunScope<'_>,
     record: &Record,
     stacks: &Stacks,
@@ -55,7 +55,7 @@ pub(super) fn from_record(
             .or_insert(Wait::Companion("waits until its data is back".to_owned()));
     }
     for renamed in &stacks.renamed {
-        if scope.is_rollback || record.accepted.contains(&renamed.fingerprint()) {
+        if scope.is_rollback() || record.accepted.contains(&renamed.fingerprint()) {
             continue;
         }
         let wait = Wait::Deferred(format!("project {} may take its place", renamed.to));
@@ -79,7 +79,7 @@ fn hold(scope: RunScope<'_>, record: &Record) -> Option<Wait> {
 }
 
 /// Lists the compose services whose target has failed, also if it is due for another try.
-pub(super) fn of_failed(
+pub fn of_failed(
     scope: RunScope<'_>,
     record: &Record,
     stacks: &Stacks,
@@ -92,7 +92,7 @@ pub(super) fn of_failed(
 
 /// Lists the compose services that stay on the current release after a failed change, whatever git
 /// declares by now.
-pub(super) fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Wait)> {
+pub fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Wait)> {
     record.services().filter(|_| record.went_back).filter_map(|(key, _)| {
         let entry = record.last_quarantine(&key).filter(|entry| entry.holds())?;
         let wait = Wait::Quarantine(describe(entry, record, &key));
@@ -102,7 +102,7 @@ pub(super) fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceK
 
 /// The error of every run of `service` for as long as a failed target keeps a compose service
 /// waiting.
-pub(super) fn problem(service: &str, waits: &Waits) -> Option<Problem> {
+pub fn problem(service: &str, waits: &Waits) -> Option<Problem> {
     let retry = format!("`renew retry {service}` tries it again now");
     let mut failed = Vec::new();
     for (ServiceKey { service: name, .. }, wait) in &waits.by_service {
@@ -142,7 +142,7 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
             for entry in entries.iter().filter(|entry| entry.holds()) {
                 let is_asked_for = scope.cx.clients.urgency.asked_at > Some(entry.since);
                 // If the preflight sees the cause, there is no need to wait for the back-off.
-                let is_due = (entry.checked_locally || is_asked_for) && !scope.is_rollback;
+                let is_due = (entry.checked_locally || is_asked_for) && !scope.is_rollback();
                 failed.push(quarantine::QuarantinedTarget {
                     target: quarantine::ServiceTarget {
                         definition: stacks.comparable_hash(&key, &entry.target),

@@ -10,7 +10,7 @@ use crate::state::Record;
 
 /// Makes sure that the engine keeps the images of the current release. Makes no request if the plan
 /// creates no container and they are known to be kept.
-pub(super) fn secure(scope: RunScope<'_>, plan: &mut Plan, record: &mut LockedRecord<'_>) {
+pub fn secure(scope: RunScope<'_>, plan: &mut Plan, record: &mut LockedRecord<'_>) {
     replace_dropped(scope, plan, record);
     let tags = SecondTags::of(scope.cx.clients, &scope.cx.state, scope.name());
     if plan.actions.iter().any(Action::makes) || tags.are_incomplete(record, &plan.observation) {
@@ -20,12 +20,7 @@ pub(super) fn secure(scope: RunScope<'_>, plan: &mut Plan, record: &mut LockedRe
 }
 
 /// Notes on the changes among `actions` that could not be rolled back.
-pub(super) fn notes(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    record: &Record,
-    actions: &[Action],
-) -> Vec<String> {
+pub fn notes(scope: RunScope<'_>, plan: &Plan, record: &Record, actions: &[Action]) -> Vec<String> {
     let (comparison, mut notes) = (Comparison::new(plan, record), Vec::new());
     for action in actions.iter().filter(|action| action.makes() && comparison.is_change(action)) {
         if let Some(past) = record.service(&action.key()).filter(|past| !past.image_id.is_empty())

@@ -10,11 +10,11 @@ use crate::decide::plan::ServiceKey;
 use crate::state::Record;
 
 /// The compose services that are not rolled back, each with the reason.
-pub(super) type Withheld = BTreeMap<ServiceKey, String>;
+pub type Withheld = BTreeMap<ServiceKey, String>;
 
 /// The reason why a compose service may not go back, if there is one. By default it stays if a
 /// `one_shot` has completed in the change: the old release might not read what that has migrated.
-pub(super) fn hindrance(
+pub fn hindrance(
     scope: RunScope<'_>,
     record: &Record,
     key: &ServiceKey,
@@ -33,17 +33,12 @@ pub(super) fn hindrance(
 }
 
 /// Says `why` a compose service of `service` keeps its new version, and how to take it back.
-pub(super) fn not_rolled_back(
-    service: &str,
-    record: &Record,
-    key: &ServiceKey,
-    why: &str,
-) -> String {
+pub fn not_rolled_back(service: &str, record: &Record, key: &ServiceKey, why: &str) -> String {
     format!("{} is not rolled back, because {why}; {}", key.service, command(service, record, key))
 }
 
 /// The way back for a compose service that keeps its new version.
-pub(super) fn command(service: &str, record: &Record, key: &ServiceKey) -> String {
+pub fn command(service: &str, record: &Record, key: &ServiceKey) -> String {
     let has_earlier =
         record.is_release() && (record.newest_release > 1 || record.attempt(key).is_some());
     match record.service(key) {

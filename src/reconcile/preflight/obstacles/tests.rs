@@ -11,10 +11,11 @@ use crate::decide::waves::{Condition, Dependencies};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::preflight::Blocked;
+use crate::reconcile::preflight::vetoes::{Source, Vetoes};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::{ProjectRecord, Record, ServiceRecord};
 
-fn action(name: &str, step: Step) -> Action {
+pub fn action(name: &str, step: Step) -> Action {
     Action {
         project: "p".into(),
         compose_service: name.into(),
@@ -27,11 +28,11 @@ fn action(name: &str, step: Step) -> Action {
     }
 }
 
-fn pulling(name: &str, step: Step) -> Action {
+pub fn pulling(name: &str, step: Step) -> Action {
     Action { pull: true, ..action(name, step) }
 }
 
-fn again(name: &str) -> Action {
+pub fn again(name: &str) -> Action {
     Action { containers: vec!["c".into()], ..action(name, Step::Start) }
 }
 
@@ -39,7 +40,7 @@ fn unhealthy(name: &str) -> Action {
     Action { reason: Reason::Unhealthy, ..action(name, Step::Recreate) }
 }
 
-fn failed(name: &str) -> UnavailableImages {
+pub fn failed(name: &str) -> UnavailableImages {
     UnavailableImages::from([(name.to_owned(), Problem::engine(Cause::PullFailed, "no", ""))])
 }
 
@@ -114,18 +115,12 @@ fn impossible_actions_are_blocked() {
         (unhealthy("a"), &none, &both, false),
     ];
     for (action, failed, unmoved, expected) in cases {
-        let (desired, record, blocked, delayed) = (&desired, &record, &blocked, &delayed);
+        let (desired, record, vetoes) = (&desired, &record, &mut Vetoes::default());
+        vetoes.add_images(Source::Image, failed.clone());
+        vetoes.add_services(Source::Preflight, blocked.clone());
+        vetoes.add_services(Source::Delay, delayed.clone());
         let depends_on = BTreeMap::new();
-        let obstacles = Obstacles {
-            failed,
-            blocked,
-            delayed,
-            unmoved,
-            desired,
-            record,
-            depends_on,
-            restored: None,
-        };
+        let obstacles = Obstacles { vetoes, unmoved, desired, record, depends_on, restored: None };
         assert_eq!(obstacles.allow(&action), expected, "{action:?} {unmoved:?}");
     }
 }
@@ -139,24 +134,15 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
     ]
     .into();
     let recreate = |name: &str| action(name, Step::Recreate);
-    let (none, desired, record, free) =
-        (UnavailableImages::new(), Desired::default(), Record::default(), unmoved(&[]));
+    let (desired, record, free) = (Desired::default(), Record::default(), unmoved(&[]));
     let blocked =
         Blocked::from([(ServiceKey::new("p", "job"), Problem::engine(Cause::PortTaken, "", ""))]);
     let after = |planned: &[Action], blocked: &Blocked, tried: &[Action]| {
-        let (failed, unmoved, delayed) = (&none, &free, &Blocked::new());
+        let (unmoved, vetoes) = (&free, &mut Vetoes::default());
+        vetoes.add_services(Source::Preflight, blocked.clone());
         let depends_on = BTreeMap::from([("p".to_owned(), waits.clone())]);
         let (desired, record) = (&desired, &record);
-        let obstacles = Obstacles {
-            failed,
-            blocked,
-            delayed,
-            unmoved,
-            desired,
-            record,
-            depends_on,
-            restored: None,
-        };
+        let obstacles = Obstacles { vetoes, unmoved, desired, record, depends_on, restored: None };
         names(&possible(planned, &obstacles, tried, &Observed::default(), |_| true))
     };
     let all = [recreate("job"), recreate("mail"), recreate("web"), recreate("db")];

@@ -24,7 +24,7 @@ use crate::reconcile::wait::{Halt, Resumable, WaitReason};
 use crate::state::BaseImages;
 
 /// The image to build.
-pub(super) struct Order<'a> {
+pub struct Order<'a> {
     pub scope: RunScope<'a>,
     pub plan: &'a Plan,
     pub sources: &'a Sources<'a>,
@@ -34,7 +34,7 @@ pub(super) struct Order<'a> {
 }
 
 /// The progress of one build.
-pub(super) enum Phase {
+pub enum Phase {
     NotBegun,
     Pulling(Pulls, ImagesBeforePull),
     /// Waits for the builder since this monotonic time.

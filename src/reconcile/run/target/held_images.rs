@@ -14,7 +14,7 @@ use crate::state::Record;
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn find(
+pub fn find(
     scope: RunScope<'_>,
     desired: &Desired,
     record: &Record,
@@ -52,7 +52,7 @@ pub(super) fn find(
 }
 
 /// Has a fallback heal from the `held` images, whatever their sources are now.
-pub(super) fn exempt(held: &HeldImages, fallback: &mut Desired) {
+pub fn exempt(held: &HeldImages, fallback: &mut Desired) {
     let all = fallback.stacks.iter_mut().flat_map(|stack| stack.services.values_mut());
     for declared in all.filter(|declared| held.contains_key(&declared.image)) {
         declared.policy.builder = Builder::Operator;

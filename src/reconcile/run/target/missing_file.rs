@@ -5,7 +5,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
 /// Adds the new path to the problem of a missing compose file, or the way to retire its stack.
-pub(super) fn explain(scope: RunScope<'_>, record: &Record, mut problem: Problem) -> Problem {
+pub fn explain(scope: RunScope<'_>, record: &Record, mut problem: Problem) -> Problem {
     let Some(project) = record.projects.keys().next() else { return problem };
     if problem.cause != Cause::ComposeFileMissing {
         return problem;

@@ -34,7 +34,7 @@ impl Target {
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn enter(
+pub fn enter(
     scope: RunScope<'_>,
     stacks: &mut Stacks,
     record: &Record,

@@ -12,10 +12,7 @@ impl Target {
     /// The tool starts the old container again, so that one keeps its files. During a backup its
     /// dependents wait too, since they would fail without it, and so do the containers whose namespace
     /// or volumes it needs to start. A sleep has no foreseeable end, and holds up nothing else.
-    pub(super) fn waits_for_tools(
-        &self,
-        observation: &Observation,
-    ) -> BTreeMap<ServiceKey, String> {
+    pub fn waits_for_tools(&self, observation: &Observation) -> BTreeMap<ServiceKey, String> {
         let Observation { observed, record, .. } = observation;
         let mut waiting = BTreeMap::new();
         for fact in &observed.containers {

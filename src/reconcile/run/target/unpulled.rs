@@ -13,7 +13,7 @@ use crate::reconcile::run::scope::RunScope;
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn keep_images(
+pub fn keep_images(
     scope: RunScope<'_>,
     desired: &Desired,
     unpulled: &BTreeSet<String>,
@@ -23,7 +23,7 @@ pub(super) fn keep_images(
     for stack in &desired.stacks {
         for (name, declared) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
-            if (scope.is_rollback || unpulled.contains(&declared.image))
+            if (scope.is_rollback() || unpulled.contains(&declared.image))
                 && let Some(fact) = observed.images.get_mut(&declared.image)
                 && fact.seen_by(&key).registry == Registry::Newer
                 && let Some(past) = record.service(&key)

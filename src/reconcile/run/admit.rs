@@ -1,0 +1,93 @@
+//! The admit step: runs the checks of a plan in order, for a sync and a preview alike. Each adds its
+//! findings to the vetoes of the plan. Changes no container.
+
+use super::applied::Applied;
+use super::check::Check;
+use super::clearing::{self, Clearing, WayBack};
+use super::handover::{self, PredictRun, TakerWait};
+use super::plan::Plan;
+use super::scope::RunScope;
+use super::{
+    backoff, build, checks, denied, down, lease, pre_script, skipped_updates, snapshot_need,
+};
+use crate::decide::plan::Action;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::wait::{LockWait, Resumable};
+use crate::state::Record;
+
+/// The state of the step while a check waits.
+#[derive(Default)]
+pub struct Admission {
+    n_passed: usize,
+    lock: LockWait,
+    taker: TakerWait,
+}
+
+/// The way on from the step.
+pub enum Course {
+    /// The run takes the actions that have no veto.
+    Ahead,
+    /// The lease is refused, and the current release lacks an image to be healed with.
+    PullAgain,
+    /// Data goes back first.
+    Restore(Box<Clearing>),
+    /// The way back is blocked, so the run needs a plan without it.
+    NoWayBack,
+}
+
+impl Admission {
+    /// Continues the checks.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        (record, applied): (&Record, &mut Applied),
+        notes: &mut Vec<String>,
+        predict_run: PredictRun,
+    ) -> Resumable<Course> {
+        for check in Check::ALL.iter().filter(|it| it.applies_to(scope.kind)).skip(self.n_passed) {
+            let tried = &applied.tried;
+            match check {
+                Check::Gate => plan.ask_gate_again(scope, tried)?,
+                Check::Updates => skipped_updates::go_ahead(scope, plan, record, tried)?,
+                Check::Builds => build::veto_unbuilt(scope, plan),
+                Check::Job => snapshot_need::await_job(scope, plan, record, tried)?,
+                Check::Down => down::fall_back(scope, plan, record, tried)?,
+                Check::Lease => {
+                    let is_newly_refused = lease::take(scope, plan, record, tried, notes)?;
+                    if is_newly_refused && plan.actions.iter().any(Action::pulls) {
+                        return Ok(Course::PullAgain);
+                    }
+                }
+                Check::Provider => handover::await_provider(scope, plan, &mut self.lock)?,
+                Check::Repository => checks::await_repository(scope, &plan.target, &mut self.lock)?,
+                Check::Preflight => {
+                    let impossible = match scope.is_preview() {
+                        true => handover::predict(scope, plan, predict_run)?,
+                        false => {
+                            handover::negotiate(scope, plan, tried, &mut self.taker, predict_run)?
+                        }
+                    };
+                    plan.vetoes.add_services(Source::Preflight, impossible);
+                    plan.vetoes.spare_updates(&plan.actions);
+                }
+                Check::BackOff => notes.extend(backoff::veto(scope, plan, record, tried)),
+                Check::Handover => checks::line_up_turns(scope, plan, tried),
+                Check::OldImages => {
+                    let missing = checks::missing_rollback_image(plan);
+                    plan.vetoes.add(Source::OldImage, Extent::LeftOut, missing);
+                }
+                Check::Refusals => checks::veto_refused(plan, record),
+                Check::Files => denied::veto(scope, plan),
+                Check::WayBack => match clearing::check(scope, plan, record, applied, notes)? {
+                    WayBack::Blocked => return Ok(Course::NoWayBack),
+                    WayBack::Clear(Some(clearing)) => return Ok(Course::Restore(clearing)),
+                    WayBack::Clear(None) => {}
+                },
+                Check::Script => pre_script::ask(scope, plan, applied)?,
+            }
+            *self = Admission { n_passed: self.n_passed + 1, ..Admission::default() };
+        }
+        Ok(Course::Ahead)
+    }
+}

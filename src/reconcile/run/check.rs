@@ -1,0 +1,66 @@
+//! The checks that a plan has to pass, and the kinds of run to which each applies. Pure.
+
+use super::scope::RunKind::{self, *};
+use Check::*;
+
+/// One check of the admit step. docs/reconcile.md says what each looks for.
+#[derive(Clone, Copy)]
+pub enum Check {
+    Gate,
+    Updates,
+    Builds,
+    Job,
+    Down,
+    Lease,
+    Provider,
+    Repository,
+    Preflight,
+    BackOff,
+    Handover,
+    OldImages,
+    Refusals,
+    Files,
+    WayBack,
+    Script,
+}
+
+impl Check {
+    /// All checks in their order. Those up to the lease may still change the plan.
+    pub const ALL: &[Check] = &[
+        Gate, Updates, Builds, Job, Down, Lease, Provider, Repository, Preflight, BackOff,
+        Handover, OldImages, Refusals, Files, WayBack, Script,
+    ];
+
+    /// Returns true if a run of this kind has to pass the check.
+    pub fn applies_to(self, kind: RunKind) -> bool {
+        match self {
+            Preflight | Handover | Refusals | WayBack => match kind {
+                Sync | Plan | PushPlan | HealDuringBuild | Rollback | RollbackDuringBuild => true,
+            },
+            // A failed change may have left the service down, so its rollback waits for nobody.
+            Gate | Updates | Down | BackOff | Files | Script => match kind {
+                Sync | Plan | PushPlan | HealDuringBuild => true,
+                Rollback | RollbackDuringBuild => false,
+            },
+            // A sync without a slot is repeated by itself, but a push ends at that host.
+            Lease => match kind {
+                Sync | PushPlan | HealDuringBuild => true,
+                Plan | Rollback | RollbackDuringBuild => false,
+            },
+            // Only a change takes a snapshot.
+            Job => match kind {
+                Sync | Plan | PushPlan => true,
+                HealDuringBuild | Rollback | RollbackDuringBuild => false,
+            },
+            // A plan expects builds and pulls to succeed, and waits for no lock.
+            Builds | Repository | OldImages => match kind {
+                Sync | HealDuringBuild | Rollback | RollbackDuringBuild => true,
+                Plan | PushPlan => false,
+            },
+            Provider => match kind {
+                Sync | HealDuringBuild => true,
+                Plan | PushPlan | Rollback | RollbackDuringBuild => false,
+            },
+        }
+    }
+}
