@@ -85,7 +85,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/resolve/inputs/host_files.rs",
             "reconcile/stack/secrets.rs",
             "secrets/reading.rs",
-            "reconcile/run/evidence.rs",
+            "reconcile/run/change/evidence.rs",
             "reconcile/resolve/spec.rs",
             "reconcile/source/outlines.rs",
             "sys/exec.rs",

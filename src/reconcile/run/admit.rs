@@ -1,19 +1,31 @@
 //! The admit step: runs the checks of a plan in order, for a sync and a preview alike. Each adds its
 //! findings to the vetoes of the plan. Changes no container.
 
+pub mod blocked;
+pub mod denied;
+pub mod down;
+pub mod footprint;
+pub mod handover;
+pub mod lease;
+pub mod pre_script;
+pub mod preflight;
+pub mod running_hooks;
+pub mod scripts;
+pub mod way_back;
+
 use super::applied::Applied;
+use super::backoff;
 use super::check::Check;
-use super::clearing::{self, Clearing, WayBack};
-use super::handover::{self, PredictRun, TakerWait};
+use super::copies::snapshot_need;
+use super::images::{build, skipped_updates};
 use super::plan::Plan;
 use super::scope::RunScope;
-use super::{
-    backoff, build, checks, denied, down, lease, pre_script, skipped_updates, snapshot_need,
-};
 use crate::decide::plan::Action;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::wait::{LockWait, Resumable};
 use crate::state::Record;
+use handover::{PredictRun, TakerWait};
+use way_back::{Clearing, WayBack};
 
 /// The state of the step while a check waits.
 #[derive(Default)]
@@ -60,7 +72,9 @@ impl Admission {
                     }
                 }
                 Check::Provider => handover::await_provider(scope, plan, &mut self.lock)?,
-                Check::Repository => checks::await_repository(scope, &plan.target, &mut self.lock)?,
+                Check::Repository => {
+                    preflight::await_repository(scope, &plan.target, &mut self.lock)?
+                }
                 Check::Preflight => {
                     let impossible = match scope.is_preview() {
                         true => handover::predict(scope, plan, predict_run)?,
@@ -72,14 +86,14 @@ impl Admission {
                     plan.vetoes.spare_updates(&plan.actions);
                 }
                 Check::BackOff => notes.extend(backoff::veto(scope, plan, record, tried)),
-                Check::Handover => checks::line_up_turns(scope, plan, tried),
+                Check::Handover => preflight::line_up_turns(scope, plan, tried),
                 Check::OldImages => {
-                    let missing = checks::missing_rollback_image(plan);
+                    let missing = preflight::missing_rollback_image(plan);
                     plan.vetoes.add(Source::OldImage, Extent::LeftOut, missing);
                 }
-                Check::Refusals => checks::veto_refused(plan, record),
+                Check::Refusals => preflight::veto_refused(plan, record),
                 Check::Files => denied::veto(scope, plan),
-                Check::WayBack => match clearing::check(scope, plan, record, applied, notes)? {
+                Check::WayBack => match way_back::check(scope, plan, record, applied, notes)? {
                     WayBack::Blocked => return Ok(Course::NoWayBack),
                     WayBack::Clear(Some(clearing)) => return Ok(Course::Restore(clearing)),
                     WayBack::Clear(None) => {}

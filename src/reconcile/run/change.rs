@@ -1,14 +1,26 @@
 //! The apply step of a run: stores the attempt, names built images, removes networks that are to be
 //! recreated, and carries out the actions.
 
+pub mod archive;
+pub mod early;
+pub mod evidence;
+pub mod files;
+pub mod ordered;
+pub mod overlap;
+pub mod restore;
+pub mod revival;
+pub mod snapshot;
+pub mod todo;
+
 use std::thread;
 
+use super::admit::lease;
 use super::applied::Applied;
 use super::comparison::Comparison;
+use super::images::old_images;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use super::todo::Todo;
-use super::{archive, evidence, lease, overlap, ties, way_back};
+use super::ties;
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::apply::set_aside::restore_names;
@@ -22,6 +34,7 @@ use crate::reconcile::record::attempt;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::Resumable;
+use todo::Todo;
 
 /// Notes how the service's URL and the engine are before a change, so that a later failure can be
 /// judged. Returns no watch if there is nothing to apply or verify.
@@ -112,7 +125,7 @@ impl Applying {
             let Todo { actions, turns, .. } = &self.todo;
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
-            report.notes.extend(way_back::notes(scope, plan, record, actions));
+            report.notes.extend(old_images::notes(scope, plan, record, actions));
             // A snapshot has taken the outset before it stopped anything.
             if applied.stopped.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())

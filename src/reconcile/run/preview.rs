@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::admit::{Admission, Course};
+use super::admit::{Admission, Course, blocked, way_back};
 use super::applied::Applied;
+use super::change::{ordered, overlap};
+use super::copies::snapshot_need;
+use super::finish::summary;
+use super::images::{old_images, pull, skipped_updates};
+use super::pause;
 use super::plan::Plan;
+use super::rollback::probation;
 use super::scope::RunScope;
 use super::target::Target;
-use super::{
-    blocked, clearing, ordered, overlap, pause, probation, pull, skipped_updates, snapshot_need,
-    summary, way_back,
-};
 use crate::config::Service;
 use crate::config::risks::MOUNT_LESS;
 use crate::decide::plan::{ServiceKey, Step};
@@ -113,7 +115,7 @@ fn admit(
         Ok(Course::PullAgain) => return admit(scope, plan, record, notes),
         Ok(Course::NoWayBack) => {}
         Ok(Course::Ahead | Course::Restore(_)) => {
-            let copies = clearing::due(record).chain(record.data.at(CopyStage::Restoring));
+            let copies = way_back::due(record).chain(record.data.at(CopyStage::Restoring));
             notes.extend(copies.map(|copy| format!("{} goes back to its copy first", copy.of)));
         }
         Err(Halt::Failed(problem)) => return Err(problem),
@@ -135,7 +137,7 @@ fn add_course(
     let first = report.notes.len();
     report.notes.extend(snapshot_need::foresee(scope, plan));
     overlap::choose(scope, plan, (&plan.actions, &plan.turns), report)?;
-    report.notes.extend(way_back::notes(scope, plan, record, &plan.actions));
+    report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));
     if scope.cx.config.services.len() > 1 {
         report.notes[first..]
             .iter_mut()

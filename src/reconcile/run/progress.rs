@@ -2,21 +2,21 @@
 
 use std::collections::VecDeque;
 
+use super::admit::running_hooks::HookWait;
 use super::admit::{Admission, Course};
 use super::applied::Applied;
-use super::build::Building;
-use super::change::{self, Applying};
-use super::failure::{self, Consequences, Failure};
-use super::meanwhile::Meanwhile;
+use super::change::snapshot::Snapshotting;
+use super::change::todo::Todo;
+use super::change::{self, Applying, early, evidence, ordered, restore, revival};
+use super::copies::data_record;
+use super::images::build::Building;
+use super::images::meanwhile::Meanwhile;
+use super::images::pull::Pulling;
 use super::plan::Plan;
-use super::pull::Pulling;
-use super::rollback::{self, Reversal};
-use super::running_hooks::HookWait;
+use super::rollback::{self, Reversal, forward};
 use super::scope::{LockedRecord, RunScope};
-use super::snapshot::Snapshotting;
-use super::todo::Todo;
-use super::verifying::Verifying;
-use super::{data_record, early, evidence, forward, ordered, restore, revival, soak};
+use super::verify::failure::{self, Consequences, Failure};
+use super::verify::{Verifying, soak};
 use crate::problem::Problem;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::Record;

@@ -1,16 +1,18 @@
 //! The two ends of a rollback: quarantining the failed target, and reporting the result. Between
 //! them an ordinary run restores the current release, so the run after a kill plans the very same.
 
+pub mod forward;
+pub mod probation;
+
+use super::admit::preflight;
 use super::applied::Applied;
-use super::checks;
 use super::comparison::Comparison;
-use super::failure::Failure;
-use super::forward::{self, Returning};
+use super::copies::snapshot_need::names;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use super::snapshot_need::names;
 use super::target::Target;
 use super::ties::demands_rollback;
+use super::verify::failure::Failure;
 use super::withheld::not_rolled_back;
 use crate::decide::backoff::CHANGE;
 use crate::decide::plan::{Action, ServiceKey, Step};
@@ -21,6 +23,7 @@ use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::verify::Verdict;
 use crate::secrets::hide;
 use crate::state::{CopyStage, Forward, Quarantine, Record, ServiceRecord};
+use forward::Returning;
 
 /// Number of times that a change is retried as soon as the preflight no longer sees its obstacle.
 /// The limit is for obstacles that appear only once the old container is gone.
@@ -215,7 +218,7 @@ fn engine_restarted(scope: RunScope<'_>) -> bool {
 }
 
 fn fails_preflight(scope: RunScope<'_>, plan: &Plan, action: &Action) -> bool {
-    let impossible = checks::impossible(scope, plan, std::slice::from_ref(action), &[]);
+    let impossible = preflight::impossible(scope, plan, std::slice::from_ref(action), &[]);
     impossible.is_ok_and(|impossible| !impossible.is_empty())
 }
 

@@ -1,18 +1,20 @@
 //! The state that a run works towards: the stacks of the target commit, and the current release for
 //! compose services that have to wait. Changes no container.
 
+pub mod fallback;
 mod held_images;
 mod missing_file;
 mod mounted_images;
+pub mod sealed_env;
+pub mod settled;
+pub mod shared_files;
 mod suspended;
 mod unpulled;
+pub mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::fallback::Fallback;
 use super::scope::RunScope;
-use super::shared_files::{self, HeldFiles};
-use super::{sealed_env, waits};
 use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, ServiceKey, Wait, Waits, plan, ties,
 };
@@ -31,6 +33,8 @@ use crate::reconcile::stack::upgrade::upgrade_record;
 use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
 use crate::state::{OrderStage, Record, ServiceRecord};
+use fallback::Fallback;
+use shared_files::HeldFiles;
 
 /// The resolved stacks of a service, with their fallback.
 pub struct Target {

@@ -135,6 +135,22 @@ const RECONCILE_ROWS: &[&[&str]] = &[
     &["clients"],
 ];
 
+/// The same for `reconcile::run`: a phase imports only from earlier phases, and from what all share.
+const RUN_ROWS: &[&[&str]] = &[
+    &["progress", "preview"],
+    &["finish"],
+    &["rollback"],
+    &["verify"],
+    &["change"],
+    &["admit"],
+    &["images", "copies"],
+    &["backoff", "comparison"],
+    &["plan", "applied"],
+    &["target"],
+    &["check", "pause", "ties", "withheld"],
+    &["scope"],
+];
+
 #[test]
 fn imports_follow_the_order_of_layers() {
     let texts = modules();
@@ -144,6 +160,7 @@ fn imports_follow_the_order_of_layers() {
     let graph = Graph::new(&texts);
     assert!(graph.imports().len() > texts.len(), "the rule would pass on nothing");
     complain(&violations(&graph));
+    assert!(!may_import("reconcile/run/admit/lease", "reconcile/run/change"));
 }
 
 #[test]
@@ -202,7 +219,7 @@ fn violations(graph: &Graph<'_>) -> Vec<String> {
     for Import { from, to, item, through } in graph.imports() {
         if !may_import(&from, &to) {
             problems.push(format!("{from} must not import {item} from {to}"));
-        } else if reconcile_module(&from).is_some() && through == "reconcile" {
+        } else if child("reconcile/", &from).is_some() && through == "reconcile" {
             problems.push(format!("{from} must import {item} from {to}, not from the facade"));
         }
     }
@@ -210,8 +227,10 @@ fn violations(graph: &Graph<'_>) -> Vec<String> {
 }
 
 fn may_import(from: &str, to: &str) -> bool {
-    if let (Some(from), Some(to)) = (reconcile_module(from), reconcile_module(to)) {
-        return from == to || row(from) < row(to);
+    for (folder, rows) in [("reconcile/run/", RUN_ROWS), ("reconcile/", RECONCILE_ROWS)] {
+        if let (Some(from), Some(to)) = (child(folder, from), child(folder, to)) {
+            return from == to || row(rows, from) < row(rows, to);
+        }
     }
     let (from, to) = (layer(from), layer(to));
     from == to
@@ -223,13 +242,13 @@ fn layer(module: &str) -> &str {
     module.split('/').next().unwrap_or(module)
 }
 
-fn reconcile_module(path: &str) -> Option<&str> {
-    path.strip_prefix("reconcile/")?.split('/').next()
+fn child<'p>(folder: &str, path: &'p str) -> Option<&'p str> {
+    path.strip_prefix(folder)?.split('/').next()
 }
 
-fn row(module: &str) -> usize {
-    let found = RECONCILE_ROWS.iter().position(|row| row.contains(&module));
-    found.unwrap_or_else(|| panic!("reconcile/{module} has no row: add it"))
+fn row(rows: &[&[&str]], module: &str) -> usize {
+    let found = rows.iter().position(|row| row.contains(&module));
+    found.unwrap_or_else(|| panic!("{module} has no row: add it"))
 }
 
 /// The texts below `src` by module path.

@@ -1,0 +1,81 @@
+//! Follows the vetoes through a plan: an action is also blocked if it needs one that has a veto, or a
+//! file that may not move. Changes nothing.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::preflight::Blocked;
+use crate::reconcile::preflight::obstacles::{Obstacles, possible};
+use crate::reconcile::preflight::vetoes::Extent;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::source::unmoved::Unmoved;
+
+/// All obstacles to a plan, given the files that are `unmoved`.
+pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
+    let (Plan { vetoes, target, .. }, record) = (plan, &plan.observation.record);
+    let (desired, depends_on) = (target.effective(), target.stacks.depends_on());
+    Obstacles { vetoes, unmoved, desired, record, depends_on, restored: Some(target.waits()) }
+}
+
+/// Predicts the files that are still unmoved after the move step.
+pub fn expected_unmoved(scope: RunScope<'_>, plan: &Plan) -> Result<Unmoved, Problem> {
+    if plan.vetoes.files_may_move() { Ok(Unmoved::default()) } else { plan.target.unmoved(scope) }
+}
+
+/// Predicts the actions that are possible once the files have moved.
+pub fn expected(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    tried: &[Action],
+) -> Result<Vec<Action>, Problem> {
+    let (unmoved, observed) = (expected_unmoved(scope, plan)?, &plan.observation.observed);
+    Ok(possible(&plan.actions, &obstacles(plan, &unmoved), tried, observed, |_| true))
+}
+
+/// Like [`find`], but lists none under a veto on the whole run, whose error explains them all.
+pub fn to_report(plan: &Plan, unmoved: &Unmoved, tried: &[Action]) -> Blocked {
+    let is_whole = plan.vetoes.cover(&Extent::Stops) || plan.vetoes.cover(&Extent::Changes);
+    if is_whole { Blocked::new() } else { find(plan, &obstacles(plan, unmoved), tried) }
+}
+
+/// Lists the compose services whose action was not `tried` and is not possible, with the obstacle.
+pub fn find(plan: &Plan, obstacles: &Obstacles<'_>, tried: &[Action]) -> Blocked {
+    let able = possible(&plan.actions, obstacles, tried, &plan.observation.observed, |_| true);
+    let able: BTreeSet<ServiceKey> = able.iter().chain(tried).map(Action::key).collect();
+    let mut blocked = Blocked::new();
+    for action in &plan.actions {
+        if action.step != Step::Nothing && !able.contains(&action.key()) {
+            blocked.insert(action.key(), obstacle_of(plan, obstacles, action));
+        }
+    }
+    blocked
+}
+
+/// Rewrites the actions of `blocked` compose services so that the report shows their obstacles.
+pub fn mark(actions: &mut [Action], blocked: &Blocked) {
+    for action in actions {
+        if let Some(problem) = blocked.get(&action.key()) {
+            // The output of a build follows on further lines, for which a table has no room.
+            let headline = problem.message.lines().next();
+            let why = headline.filter(|_| problem.cause == Cause::BuildFailed);
+            let why = format!("{}: {}", problem.cause, why.unwrap_or(&problem.message));
+            crate::decide::plan::blocked(action, &why);
+        }
+    }
+}
+
+/// The obstacle of an action itself, or else a note that it waits for something else.
+fn obstacle_of(plan: &Plan, obstacles: &Obstacles<'_>, action: &Action) -> Problem {
+    if let Some(problem) = plan.vetoes.about(action) {
+        return problem.clone();
+    }
+    let awaited = if obstacles.waits_for_files(action) {
+        "files that cannot be updated yet"
+    } else {
+        "another change that is blocked"
+    };
+    let message = format!("{} waits for {awaited}", action.compose_service);
+    Problem::engine(Cause::NotReached, message, "the next run checks again")
+}

@@ -1,0 +1,89 @@
+//! Heals from the current release what is down and cannot be created as git declares it. It only
+//! changes the plan.
+
+use std::collections::BTreeSet;
+
+use super::preflight::{denied_privileges, impossible};
+use crate::decide::plan::{Action, DangerKind, Memory, Reason, Step, dangers};
+use crate::problem::Problem;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::target::settled::is_refused_elsewhere;
+use crate::state::Record;
+
+/// Finds such compose services among those that were not `tried`, and plans to heal them.
+pub fn fall_back(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    tried: &[Action],
+) -> Result<(), Problem> {
+    let mut down = plan.remaining(tried);
+    down.retain(|action| {
+        is_down_and_wanted(plan, record, action) || is_refused_elsewhere(record, action)
+    });
+    if down.is_empty() {
+        return Ok(());
+    }
+    let impossible = impossible(scope, plan, &down, &[])?;
+    for action in &down {
+        let key = action.key();
+        let denied = denied_privileges(&plan.target, record, std::slice::from_ref(action));
+        let obstacles = [plan.image_problem(action), impossible.get(&key), denied.as_ref()];
+        let obstacle = obstacles.into_iter().flatten().next().cloned();
+        if obstacle.is_some()
+            || is_refused_its_image(plan, action)
+            || is_refused_elsewhere(record, action)
+        {
+            plan.vetoes.add(Source::Down, Extent::LeftOut, obstacle);
+            plan.target.down_and_blocked.insert(key);
+        }
+    }
+    if plan.target.down_and_blocked.is_empty() { Ok(()) } else { plan_healing(scope, plan, record) }
+}
+
+fn plan_healing(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<(), Problem> {
+    plan.target.choose_fallback(scope, record, Some(&plan.observation.observed.images))?;
+    plan.observe_again(scope, record)?;
+    let mut healed = BTreeSet::new();
+    for fresh in plan.decide(scope)? {
+        let key = fresh.key();
+        if fresh.step != Step::Nothing
+            && !fresh.pull
+            && plan.target.down_and_blocked.contains(&key)
+            && let Some(planned) = plan.actions.iter_mut().find(|action| action.belongs_to(&key))
+        {
+            *planned = fresh;
+            healed.insert(key);
+        }
+    }
+    // The others have nothing to fall back to: a one-shot is done, or the old image is gone.
+    plan.target.down_and_blocked = healed;
+    plan.target.choose_fallback(scope, record, Some(&plan.observation.observed.images))
+}
+
+/// Returns true if git wants new containers for a recorded compose service that is down.
+fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
+    let key = action.key();
+    let is_wanted = action.makes()
+        || is_refused_its_image(plan, action)
+        || denied_privileges(&plan.target, record, std::slice::from_ref(action)).is_some();
+    is_wanted
+        && record.service(&key).is_some()
+        && plan.target.follows_git(&key)
+        && !plan.is_running(&key)
+}
+
+/// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`.
+fn is_refused_its_image(plan: &Plan, action: &Action) -> bool {
+    let Plan { target, observation, .. } = plan;
+    action.reason == Reason::Refused
+        && dangers(&target.desired, &Memory::default(), &observation.observed).iter().any(
+            |danger| {
+                danger.kind == DangerKind::VolumeMoved
+                    && danger.project == action.project
+                    && danger.services.contains(&action.compose_service)
+            },
+        )
+}

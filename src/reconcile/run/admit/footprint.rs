@@ -1,0 +1,65 @@
+//! Keeps the runs of related services apart, so that neither is blamed for the other's change. The
+//! runs of unrelated services overlap. Changes nothing.
+
+use crate::decide::plan::{Parent, Step};
+use crate::reconcile::apply::networks;
+use crate::reconcile::context::run_queue::Footprint;
+use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::report::Gate;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::providers::containers_of;
+
+/// Owned by a run that recreates a network, and used by all: a rollback needs the old subnet back.
+const SUBNETS: &str = "subnets";
+/// Owned by a run that needs consent to stop a container. Consent is for one change at a time.
+const CONSENT: &str = "consent";
+
+/// Returns true if the run has to begin again after an unfinished run of its pass.
+pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
+    let queue = &scope.cx.queue;
+    let is_settled = plan.observation.unproven.is_empty()
+        && plan.actions.iter().all(|action| action.step == Step::Nothing && !action.pull);
+    if is_settled && !queue.has_footprints() {
+        return false;
+    }
+    queue.occupy(scope.name(), footprint(scope, plan));
+    // The taker in a handover continues the giver's change, and nobody answers until it has.
+    !scope.cx.clients.stop.is_changing() && queue.defer_if_related(scope.name())
+}
+
+fn footprint(scope: RunScope<'_>, plan: &Plan) -> Footprint {
+    let Plan { target, observation, actions, .. } = plan;
+    let Footprint { mut owns, mut uses } = Footprint::default();
+    uses.insert(SUBNETS.to_owned());
+    for project in target.stacks.projects() {
+        if networks::changes(&target.desired, &observation.record, &project) {
+            owns.insert(SUBNETS.to_owned());
+        }
+        owns.insert(format!("project {project}"));
+    }
+    for stack in &target.stacks.list {
+        owns.extend(containers_of(stack.model()));
+    }
+    for stack in target.desired.stacks.iter().chain(&target.effective().stacks) {
+        owns.extend(stack.makes.iter().cloned());
+        uses.extend(stack.takes.iter().cloned());
+        for tie in stack.services.values().flat_map(|service| &service.ties) {
+            if let Parent::Container(name) = &tie.parent {
+                uses.insert(format!("container {name}"));
+            }
+        }
+    }
+    let service = scope.service;
+    let needs_consent = service.pre_script.is_some() || service.health.peers_required > 0;
+    // The peer that is missing may be the one that another run is replacing.
+    let is_refused = plan.gate(scope).decision() == Gate::Refused;
+    if is_refused || needs_consent && actions.iter().any(|action| stops(action, observation)) {
+        owns.insert(CONSENT.to_owned());
+    }
+    // Services of one lease group would refuse each other.
+    if actions.iter().any(|action| stops(action, observation)) {
+        owns.extend(service.lease.iter().map(|lease| format!("lease {}", lease.group)));
+    }
+    Footprint { owns, uses }
+}

@@ -1,0 +1,218 @@
+//! A run's side of the handovers between services: decides which service goes first, and keeps a
+//! container until its successor can be created. Changes no container.
+
+use std::time::Duration;
+
+use super::{footprint, preflight};
+use crate::config::Service;
+use crate::decide::plan::{Action, Step};
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::context::Context;
+use crate::reconcile::handover::exchange::{Exchange, PredictedRun};
+use crate::reconcile::handover::partners;
+use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::preflight::{Blocked, Preflight};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::wait::{LockWait, Resumable};
+
+/// Time that a run waits for its own lock if it is part of a handover.
+pub const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Time that a giver waits for the lock of a taker. It is shorter, because the giver is locked too.
+const TAKER_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Previews the run of another service. It is a parameter because a preview uses this module.
+pub type PredictRun = fn(&Context<'_>, &Service) -> PredictedRun;
+
+/// Lets another service of the pass go first if it creates something that this plan needs, or if
+/// its run is under way and the two could disturb each other.
+///
+/// # Errors
+/// Fails as interrupted if the run is postponed, and if the engine does not answer.
+pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem> {
+    if scope.is_inner() {
+        return Ok(());
+    }
+    if footprint::follows_another_run(scope, plan) {
+        return Err(postpone(scope));
+    }
+    let (name, mut providers) = (scope.name(), providers(scope, plan)?.into_iter());
+    let found = providers.find(|(other, can_go_first)| *can_go_first || is_due_too(scope, other));
+    let Some((provider, is_in_pass)) = found else { return Ok(()) };
+    if !is_in_pass {
+        scope.cx.queue.run_partner_next(name, &provider);
+    }
+    log::debug!("{name} comes after {provider}, which creates a resource that it needs");
+    Err(postpone(scope))
+}
+
+/// Returns true for a service that this pass of a daemon can still run, and whose turn it is too: this
+/// one has overtaken it, or they are of one `discover` entry, in which nobody has chosen the order.
+fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
+    let RunScope { cx, service, .. } = scope;
+    let entry = |service: &Service| cx.config.entry_of_service(service);
+    let is_of_entry =
+        entry(service).is_some_and(|own| cx.config.service(other).and_then(entry) == Some(own));
+    cx.clients.doorbell.is_some()
+        && !cx.queue.has_run(other)
+        && !cx.queue.is_deadlocked(scope.name())
+        && (is_of_entry || cx.clients.round.overtaken.iter().any(|name| name == other))
+}
+
+/// Waits while another pass works on a service that creates something which this plan lacks. Only
+/// services that are listed earlier count, so that no two wait for each other.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn await_provider(scope: RunScope<'_>, plan: &Plan, wait: &mut LockWait) -> Resumable<()> {
+    // The consent of gate, window and lease to a stop must not grow old.
+    if plan.actions.iter().any(|action| stops(action, &plan.observation)) {
+        return Ok(());
+    }
+    let RunScope { cx, service, .. } = scope;
+    for (provider, _) in providers(scope, plan)? {
+        let mut earlier = cx.config.services.iter().take_while(|other| other.name != service.name);
+        if earlier.any(|other| other.name.as_str() == provider) && busy(cx, &provider).is_some() {
+            return wait.retry(service.verify.timeout, (cx.clients.clock, &cx.clients.cancel));
+        }
+    }
+    Ok(())
+}
+
+fn providers(scope: RunScope<'_>, plan: &Plan) -> Result<Vec<(String, bool)>, Problem> {
+    let (cx, stacks) = (scope.cx, plan.target.effective_stacks());
+    let preflight =
+        Preflight::new(cx.clients, stacks, &plan.observation, &plan.actions, scope.top());
+    preflight.among(cx, scope.name()).providers()
+}
+
+/// Lines up the partners of this run's handovers. Returns the compose services that were not
+/// `tried` and are known to fail, or that have to stay for a partner.
+///
+/// # Errors
+/// Fails as interrupted if the run is postponed, and if the engine does not answer.
+pub fn negotiate(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    tried: &[Action],
+    wait: &mut TakerWait,
+    predict_run: PredictRun,
+) -> Resumable<Blocked> {
+    // Finding the handovers is costly, so it is repeated only when the wait is over.
+    if let Some(taker) = wait.taker.take() {
+        wait.still_busy(scope.cx, &taker)?;
+    }
+    let (name, queue) = (scope.name(), &scope.cx.queue);
+    let remaining = plan.remaining(tried);
+    let exchange = exchange(scope, plan, &remaining, predict_run)?;
+    // A giver goes before its taker, but a taker that has to pull does that first.
+    let first = exchange.givers(name).into_iter().chain(exchange.pulling_takers(name));
+    let first: Vec<String> = first.filter(|other| !queue.has_run(other)).collect();
+    // A run that has done something must report it, so it cannot be postponed.
+    if !first.is_empty() && tried.is_empty() && !queue.is_deadlocked(name) {
+        log::debug!("{name} comes after {first:?}: a port, name or address moves between them");
+        for other in &first {
+            queue.run_partner_next(name, other);
+        }
+        return Err(postpone(scope).into());
+    }
+    let mut impossible = preflight::impossible(scope, plan, &remaining, &[])?;
+    impossible.extend(exchange.blocked_givers(name));
+    let mut free = Vec::new();
+    for taker in exchange.takers(name) {
+        match wait.still_busy(scope.cx, &taker)? {
+            Some(busy) => impossible.extend(exchange.blocked_by_busy_taker(name, &taker, &busy)),
+            None => free.push(taker),
+        }
+    }
+    for taker in &free {
+        queue.run_partner_next(name, taker);
+    }
+    Ok(impossible)
+}
+
+/// Predicts the result of [`negotiate`], assuming that pulls succeed and every service gets its
+/// run.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn predict(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    predict_run: PredictRun,
+) -> Result<Blocked, Problem> {
+    let name = scope.name();
+    if scope.cx.previews_partner.get() {
+        let leaving = partners::containers_of_others(scope.cx, name)?;
+        return preflight::impossible(scope, plan, &plan.actions, &leaving);
+    }
+    // Two services of one project see the same orphan, but only the first run will find it.
+    plan.actions.retain(|action| scope.cx.shared_projects.is_first_to_remove(action));
+    let exchange = exchange(scope, plan, &plan.actions, predict_run)?;
+    let mut impossible =
+        preflight::impossible(scope, plan, &plan.actions, &exchange.given_to(name))?;
+    impossible.extend(exchange.blocked_givers(name));
+    Ok(impossible)
+}
+
+/// Finds the handovers with other services that `actions` involve.
+fn exchange(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    actions: &[Action],
+    predict_run: PredictRun,
+) -> Result<Exchange, Problem> {
+    let (cx, name) = (scope.cx, scope.name());
+    let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
+    if !changes || scope.is_rollback() || !partners::has_other_services(cx, name) {
+        return Ok(Exchange::default());
+    }
+    let own = PredictedRun {
+        actions: actions.to_vec(),
+        made: plan.target.effective_stacks().list.clone(),
+    };
+    if own.keeps_its_claims(&plan.observation.containers) {
+        return Ok(Exchange::default());
+    }
+    partners::exchange(
+        cx,
+        name,
+        own,
+        &plan.target.stacks.list,
+        |other| predict_run(cx, other),
+        |leaving| preflight::impossible(scope, plan, actions, leaving),
+    )
+}
+
+/// Moves the run to a later place in this pass. The returned problem ends the run and is never
+/// shown.
+fn postpone(scope: RunScope<'_>) -> Problem {
+    scope.cx.queue.postpone(scope.name());
+    Problem::interrupted()
+}
+
+/// A giver's wait for the locks of its takers.
+#[derive(Default)]
+pub struct TakerWait {
+    /// The taker that was busy at the last look.
+    taker: Option<String>,
+    lock: LockWait,
+}
+
+impl TakerWait {
+    /// Waits for another run of `taker` to end. Returns the problem if it does not.
+    fn still_busy(&mut self, cx: &Context<'_>, taker: &str) -> Resumable<Option<Problem>> {
+        let busy = busy(cx, taker);
+        if busy.is_some() {
+            self.taker = Some(taker.to_owned());
+            self.lock.retry(TAKER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel))?;
+        }
+        Ok(busy)
+    }
+}
+
+/// The problem of a service whose lock another run holds.
+fn busy(cx: &Context<'_>, service: &str) -> Option<Problem> {
+    cx.state.lock(service).err().filter(|problem| problem.trouble == Trouble::Busy)
+}

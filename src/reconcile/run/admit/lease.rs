@@ -1,0 +1,156 @@
+//! The lease of a run: takes a slot before a container stops. Changes no container.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::{Action, Reason, ServiceKey, Step, Wait};
+use crate::lease::{Slot, TURN_MAX};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::check::Check;
+use crate::reconcile::run::comparison::Comparison;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::{History, Record};
+
+/// Takes the slot if the plan needs it; a preview only looks at it. Without it, the plan is cut down
+/// to healing the current release. Returns true if this call has met the refusal.
+pub fn take(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    tried: &[Action],
+    notes: &mut Vec<String>,
+) -> Result<bool, Problem> {
+    if let Some(earlier) = refusal(plan).cloned() {
+        return only_heal(scope, plan, record, tried, &earlier).map(|_| false);
+    }
+    let mut acting = if scope.service.lease.is_some() { plan.remaining(tried) } else { Vec::new() };
+    acting.retain(|action| action.step != Step::Nothing && plan.image_problem(action).is_none());
+    if !acting.iter().any(|action| needs_slot(plan, record, action)) {
+        return Ok(false);
+    }
+    let answer = if scope.is_preview() { slot(scope).foresee(notes) } else { slot(scope).take() };
+    let Err(mut problem) = answer else { return Ok(false) };
+    // If a change also waits for `renew accept`, this host's turn would not help.
+    let is_stuck = plan.actions.iter().any(|action| action.reason.needs_operator());
+    if problem.trouble == Trouble::Pending && (is_stuck || has_lasted(scope, &problem)) {
+        problem.trouble = Trouble::Refused;
+    }
+    if problem.cause != Cause::LeaseTaken && plan.gate(scope).is_down(&acting, &plan.observation)? {
+        notes.push(format!("down here, so changed without a slot: {}", problem.message));
+    } else if only_heal(scope, plan, record, tried, &problem)? {
+        let source = if problem.trouble == Trouble::Pending { Source::Turn } else { Source::Lease };
+        plan.vetoes.add(source, Extent::LeftOut, problem);
+    }
+    Ok(refusal(plan).is_some())
+}
+
+/// The refusal of a slot, because of which the run only heals.
+pub fn refusal(plan: &Plan) -> Option<&Problem> {
+    plan.vetoes.of(Source::Lease).or(plan.vetoes.of(Source::Turn))
+}
+
+/// Returns true if this very refusal has been the answer for a whole turn. A FleetLock server does
+/// not say since when its slots are taken.
+fn has_lasted(scope: RunScope<'_>, refusal: &Problem) -> bool {
+    let history = History::read_status(&scope.cx.state, scope.name()).unwrap_or_default();
+    history.last.is_some_and(|last| {
+        let was_reported = last.error.is_some_and(|error| error.message == refusal.message);
+        let has_waited = last.waits.iter().any(|wait| wait.detail.contains(&refusal.message));
+        was_reported || has_waited && scope.cx.clients.clock.now() - last.since >= TURN_MAX
+    })
+}
+
+/// Notes the `actions` whose results decide if the slot is given back. Call it just before they are
+/// applied, so that an action which was blocked or objected to cannot keep the slot.
+///
+/// # Errors
+/// Fails if the journal cannot be read or written.
+pub fn cover(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    actions: &[Action],
+) -> Result<(), Problem> {
+    if scope.service.lease.is_none() || !Check::Lease.applies_to(scope.kind) {
+        return Ok(());
+    }
+    let mut changes = BTreeSet::new();
+    for action in actions.iter().filter(|action| concerns_fleet(plan, record, action)) {
+        // Healing under a quarantine must not bring back a brake that an operator has lifted.
+        if !has_failed(plan, action) || begins_undo(plan, record, action) {
+            changes.insert(journal_key(&action.key()));
+        }
+    }
+    if changes.is_empty() { Ok(()) } else { slot(scope).cover(changes) }
+}
+
+/// Returns true unless an action only starts a container of the current release.
+pub fn concerns_fleet(plan: &Plan, record: &Record, action: &Action) -> bool {
+    needs_slot(plan, record, action) || Comparison::new(plan, record).is_change(action)
+}
+
+/// Returns true if an action stops a container, or changes the version of a compose service that is
+/// down: a new version may have failed on another host, and one that failed here must stop there.
+fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
+    let key = action.key();
+    stops(action, &plan.observation)
+        || begins_undo(plan, record, action)
+        || action.makes()
+            && record.service(&key).is_some()
+            && !plan.is_running(&key)
+            && Comparison::new(plan, record).is_change(action)
+}
+
+/// Returns true for the first try to roll back a change that failed after its run, in probation.
+fn begins_undo(plan: &Plan, record: &Record, action: &Action) -> bool {
+    plan.undoes(action) && record.attempt(&action.key()).is_none()
+}
+
+/// Returns true if the compose service of an action stays on the current release after a failure.
+fn has_failed(plan: &Plan, action: &Action) -> bool {
+    plan.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
+}
+
+/// Plans again as if a window were closed, and refuses what would still stop a working container.
+/// Returns true if anything was left out.
+fn only_heal(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    tried: &[Action],
+    refusal: &Problem,
+) -> Result<bool, Problem> {
+    let comparison = Comparison::new(plan, record);
+    let mut left_out = plan.remaining(tried).iter().any(|action| comparison.is_change(action));
+    plan.target.defer(scope, record, "this host gets a lease slot")?;
+    plan.observe_again(scope, record)?;
+    let mut actions = plan.decide(scope)?;
+    let is_down = plan.gate(scope).is_down(&actions, &plan.observation)?;
+    // Undoing a failed change never waits, and takes its dependents along.
+    let undoes = actions.iter().any(|action| plan.undoes(action));
+    for action in &mut actions {
+        let key = action.key();
+        let wanted = plan.actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
+        let was_deferred = wanted.is_some() && action.reason == Reason::Deferred;
+        if let Some(done) = tried.iter().find(|done| done.belongs_to(&key)) {
+            action.clone_from(done);
+        } else if was_deferred || !is_down && !undoes && stops(action, &plan.observation) {
+            let wanted = wanted.unwrap_or(action).wanted();
+            action.detail = format!("{}: {}; {wanted}", refusal.cause, refusal.message);
+            (action.step, action.reason, action.pull) = (Step::Nothing, Reason::Refused, false);
+            left_out = true;
+        }
+    }
+    plan.actions = actions;
+    Ok(left_out)
+}
+
+pub fn journal_key(key: &ServiceKey) -> String {
+    format!("{}/{}", key.project, key.service)
+}
+
+pub fn slot(scope: RunScope<'_>) -> Slot<'_> {
+    scope.cx.clients.slot(scope.cx.config, &scope.cx.state, scope.name())
+}

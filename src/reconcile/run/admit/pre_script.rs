@@ -1,0 +1,39 @@
+//! Asks `pre_script` about a plan. Its objection is a veto on all stops.
+
+use super::blocked;
+use super::scripts::Scripts;
+use crate::decide::plan::Action;
+use crate::problem::Problem;
+use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::copies::snapshot_need;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+
+/// Asks if a running container would stop in order to follow git, or for a snapshot.
+pub fn ask(scope: RunScope<'_>, plan: &mut Plan, applied: &mut Applied) -> Result<(), Problem> {
+    let actions = blocked::expected(scope, plan, &applied.tried)?;
+    let mut forward = actions.iter().filter(|action| !plan.target.restores(&action.key()));
+    let stops_any = forward.any(|action| stops(action, &plan.observation))
+        || !plan.snapshot.is_first_start && !snapshot_need::due(scope, plan, &actions).is_empty();
+    if stops_any { ask_about(scope, plan, &actions, applied) } else { Ok(()) }
+}
+
+/// Runs the script for `actions`, once in a run. A preview only checks that it could be run.
+pub fn ask_about(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    actions: &[Action],
+    applied: &mut Applied,
+) -> Result<(), Problem> {
+    let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
+    let objection = match scope.is_preview() {
+        _ if applied.script_agreed || plan.vetoes.has(Source::Script) => return Ok(()),
+        true => plan.vetoes.would_show(Source::Script).then(|| scripts.unusable()).flatten(),
+        false => scripts.before(&plan.target.stacks, actions, &plan.observation.observed)?,
+    };
+    applied.script_agreed = objection.is_none() && scope.service.pre_script.is_some();
+    plan.vetoes.add(Source::Script, Extent::Stops, objection);
+    Ok(())
+}

@@ -1,0 +1,117 @@
+//! The checks that look at the plan of one service alone. Changes no container.
+
+use super::denied;
+use crate::decide::plan::{Action, Reason, ServiceKey};
+use crate::docker::engine::ContainerId;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::apply::order::blocked_by_unhealthy;
+use crate::reconcile::preflight::accepted::refuses;
+use crate::reconcile::preflight::exposure::not_accepted;
+use crate::reconcile::preflight::handover_order::{turns, unready};
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::preflight::{Blocked, Preflight};
+use crate::reconcile::run::copies::snapshot_need;
+use crate::reconcile::run::images::pull_jobs;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::target::Target;
+use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::stack::Stack;
+use crate::reconcile::stack::containment::not_allowed;
+use crate::reconcile::wait::{LockWait, Resumable};
+use crate::state::Record;
+
+/// Finds the handovers within the plan, and vetoes each side whose other side cannot change.
+pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
+    let (remaining, made) = (plan.remaining(tried), &plan.target.effective_stacks().list);
+    let declared: &[Stack] = if scope.is_rollback() { &[] } else { &plan.target.stacks.list };
+    plan.turns = turns(made, declared, &plan.observation, &remaining);
+    let (later, now): (Vec<_>, Vec<_>) = plan.turns.iter().cloned().partition(|it| it.taker_waits);
+    let waiting_takers = later.iter().map(|turn| turn.taker.clone()).collect();
+    plan.vetoes.add_services(Source::Delay, unready(&later, &waiting_takers));
+    // A rollback restores each side of a handover even if the other side is blocked.
+    if !scope.is_rollback() {
+        plan.vetoes.add_services(Source::Preflight, unready(&now, &plan.vetoed(&remaining)));
+    }
+}
+
+/// Enters what the planner and the gate have refused or deferred, so that its files stay.
+pub fn veto_refused(plan: &mut Plan, record: &Record) {
+    let Plan { target, observation, actions, vetoes, moving, .. } = plan;
+    if refuses(actions, &target.stacks, &target.desired, observation) {
+        vetoes.add_without_error(Source::Refusal);
+    }
+    vetoes.add(Source::Privilege, Extent::LeftOut, denied_privileges(target, record, actions));
+    *moving = target.moving();
+    // A stack that was deleted from git keeps its files for as long as it keeps its containers.
+    let lingers =
+        target.desired.leaving.is_some() && actions.iter().any(|it| it.reason == Reason::Deferred);
+    if lingers || *moving == Moving::Nothing {
+        vetoes.add_without_error(Source::Deferral);
+    }
+}
+
+/// Waits while another run has the repository, if files are to move. The move takes the lock itself,
+/// and reports any failure.
+pub fn await_repository(
+    scope: RunScope<'_>,
+    target: &Target,
+    wait: &mut LockWait,
+) -> Resumable<()> {
+    let may_move =
+        target.fallback.is_none() && target.unmoved(scope).is_ok_and(|it| !it.0.is_empty());
+    let repository = scope.cx.worktree.repository.filter(|_| may_move);
+    repository.map_or(Ok(()), |repository| repository.await_free(wait))
+}
+
+/// Finds the `actions` that are known to fail, assuming that the containers `leaving` give way.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn impossible(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    actions: &[Action],
+    leaving: &[ContainerId],
+) -> Result<Blocked, Problem> {
+    let Plan { target, observation, .. } = plan;
+    let preflight = Preflight::new(
+        scope.cx.clients,
+        target.effective_stacks(),
+        observation,
+        actions,
+        scope.top(),
+    );
+    let mut impossible = preflight.among(scope.cx, scope.name()).given(leaving).blocked()?;
+    if !scope.is_rollback() {
+        let forward: Vec<&Action> = actions.iter().filter(|a| !target.restores(&a.key())).collect();
+        impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
+        impossible.extend(denied::blocked(scope, plan, &forward));
+    }
+    impossible.extend(pull_jobs::without_helpers(scope, plan, actions));
+    impossible.extend(plan.bad_values(scope, actions)?);
+    for (key, problem) in snapshot_need::blocked(scope, plan, actions) {
+        impossible.entry(key).or_insert(problem);
+    }
+    Ok(impossible)
+}
+
+/// The problem of `actions` that were refused for privileges which are neither allowed nor
+/// accepted.
+pub fn denied_privileges(target: &Target, record: &Record, actions: &[Action]) -> Option<Problem> {
+    let refused = actions.iter().filter(|action| action.reason == Reason::Refused);
+    let refused: Vec<ServiceKey> = refused.map(Action::key).collect();
+    not_allowed(&target.desired, refused.iter().cloned())
+        .or_else(|| not_accepted(&target.desired, record, &refused))
+}
+
+/// The problem of a compose service that cannot be rolled back because its old image is
+/// unavailable.
+pub fn missing_rollback_image(plan: &Plan) -> Option<Problem> {
+    plan.actions.iter().filter(|action| plan.target.restores(&action.key())).find_map(|action| {
+        let problem = plan.vetoes.image(action.image.declared.as_ref()?)?;
+        let name = &action.compose_service;
+        let message = format!("{name} cannot go back to the version before: {}", problem.message);
+        Some(Problem::engine(Cause::RollbackImpossible, message, problem.resolution.clone()))
+    })
+}

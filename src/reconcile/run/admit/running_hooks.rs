@@ -1,0 +1,69 @@
+//! Waits for the `pre_start` hooks that a run finds running, after a kill or beside a compose by
+//! hand. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::decide::plan::Step;
+use crate::docker::engine::Container;
+use crate::problem::Problem;
+use crate::reconcile::observe::hooks::{is_disturbed_by, is_overdue, running};
+use crate::reconcile::report::STEP_LOG;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::verify::{POLL_INTERVAL, look_again};
+use crate::reconcile::wait::Resumable;
+
+/// The time that a compose by hand gets after a hook, to start the next one or the container.
+const HANDOFF: Duration = Duration::from_secs(2);
+
+/// A wait for hooks. Its durations are monotonic times.
+pub struct HookWait {
+    began: Duration,
+    last_seen: Duration,
+}
+
+impl HookWait {
+    /// Begins a wait if an action of the plan would disturb a hook.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn begin(scope: RunScope<'_>, plan: &Plan) -> Result<Option<HookWait>, Problem> {
+        let now = scope.cx.clients.clock.monotonic();
+        Ok(in_the_way(scope, plan)?.first().map(|Container { compose_service, name, .. }| {
+            log::info!(target: STEP_LOG, "{}: wait for the pre_start of {compose_service} ({name})", scope.name());
+            HookWait { began: now, last_seen: now }
+        }))
+    }
+
+    /// Waits until the hooks have ended or are overdue. The apply step leaves the latter alone.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer, or renew is asked to stop.
+    pub fn advance(&mut self, scope: RunScope<'_>, plan: &Plan) -> Resumable<()> {
+        let (clients, hooks) = (scope.cx.clients, in_the_way(scope, plan)?);
+        let now = clients.clock.monotonic();
+        let is_over = if hooks.is_empty() {
+            now - self.last_seen >= HANDOFF
+        } else {
+            self.last_seen = now;
+            now - self.began >= scope.service.verify.timeout
+                && hooks.iter().all(|hook| is_overdue(scope.service, hook.created, scope.now()))
+        };
+        if is_over { Ok(()) } else { Err(look_again(clients, POLL_INTERVAL)) }
+    }
+}
+
+/// Lists the running hooks that the plan would disturb. Makes no request for a plan without steps.
+fn in_the_way(scope: RunScope<'_>, plan: &Plan) -> Result<Vec<Container>, Problem> {
+    let acting = plan.actions.iter().filter(|action| action.step != Step::Nothing);
+    let mut hooks = Vec::new();
+    for project in acting.map(|action| &action.project).collect::<BTreeSet<_>>() {
+        hooks.extend(running(scope.cx.clients.engine()?, project)?);
+    }
+    hooks.retain(|hook| {
+        let needs = plan.target.dependencies_of(&hook.key());
+        plan.actions.iter().any(|action| is_disturbed_by(hook, &needs, action))
+    });
+    Ok(hooks)
+}

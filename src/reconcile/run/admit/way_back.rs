@@ -1,0 +1,222 @@
+//! The check of the way back. Nothing stops and no data moves unless the old release can be created.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::{blocked, lease, pre_script, preflight};
+use crate::decide::data::{DataTies, Keys, Role};
+use crate::decide::plan::{Action, Reason, Step};
+use crate::docker::engine::Container;
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::data::members::is_of_release;
+use crate::reconcile::data::survey::check_users;
+use crate::reconcile::data::users::Users;
+use crate::reconcile::observe::local_image::is_here;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::{DataCopy, OrderStage, Record};
+
+/// The result of the check.
+pub enum WayBack {
+    Blocked,
+    /// Nothing is in the way. If data goes back, these containers make way for it.
+    Clear(Option<Box<Clearing>>),
+}
+
+/// The containers that make way for a restore.
+pub struct Clearing {
+    pub ties: DataTies,
+    pub places: BTreeSet<PathBuf>,
+    /// The owners and their clients.
+    pub tied: Keys,
+    /// The containers that mount the data.
+    users: Users,
+    /// The compose services that lose their containers: those, and the ones of another version.
+    pub removed: Keys,
+    /// All containers that stop, in that order.
+    pub stopping: Vec<Container>,
+}
+
+/// Checks the way back of an order, or of data that is due. An obstacle is a veto on the order. A
+/// rollback that renew has begun by itself gets only a note, and goes on without the data.
+pub fn check(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    applied: &mut Applied,
+    notes: &mut Vec<String>,
+) -> Result<WayBack, Problem> {
+    if !record.awaits_way_back() {
+        return Ok(WayBack::Clear(None));
+    }
+    let order = record.order.as_ref().filter(|_| record.is_rehearsal());
+    let clearing = Clearing::of(scope, plan, record)?;
+    let mut obstacle = order.and(lease::refusal(plan)).cloned();
+    obstacle = obstacle.or(find_obstacle(scope, plan, record, clearing.as_ref())?);
+    // Only an order asks the script. Other restores end a change to which it has just agreed.
+    if let (None, Some(clearing), Some(_)) = (&obstacle, &clearing, order) {
+        pre_script::ask_about(scope, plan, &clearing.actions(plan, record), applied)?;
+        obstacle = plan.vetoes.of(Source::Script).cloned();
+    }
+    let Some(mut why) = obstacle else { return Ok(WayBack::Clear(clearing.map(Box::new))) };
+    if let Some(order) = order {
+        let name = scope.name();
+        why.message =
+            format!("{} waits, and nothing has changed: {}", order.describe(), why.message);
+        why.resolution +=
+            &format!("; each run tries again, until `renew follow {name}` calls it off");
+        plan.vetoes.add(Source::WayBack, Extent::LeftOut, why);
+    } else {
+        notes.push(format!("the data stays: {}", why.message));
+    }
+    Ok(WayBack::Blocked)
+}
+
+/// The copies that are to be restored.
+pub fn due(record: &Record) -> impl Iterator<Item = &DataCopy> {
+    record.data.copies.iter().filter(|copy| record.data.due.contains_key(&copy.path))
+}
+
+/// Finds the reason why the old release cannot be created, or its data cannot go back.
+fn find_obstacle(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+
+    clearing: Option<&Clearing>,
+) -> Result<Option<Problem>, Problem> {
+    let concerns = |action: &&Action| {
+        record.is_rehearsal() || clearing.is_some_and(|it| it.removed.contains(&action.key()))
+    };
+    let unmoved = blocked::expected_unmoved(scope, plan)?;
+    let blocked = blocked::find(plan, &blocked::obstacles(plan, &unmoved), &[]);
+    let before = record.before_order(OrderStage::Open);
+    let stays = |key| {
+        before.service(&key).zip(record.service(&key)).is_some_and(|(now, then)| now.runs_as(then))
+    };
+    // One that is down and stays as it is must not keep the others from going back.
+    let needed = plan.actions.iter().filter(concerns).filter(|it| {
+        it.step == Step::Recreate || it.makes() && (clearing.is_some() || !stays(it.key()))
+    });
+    let first = needed
+        .filter_map(|it| blocked.get(&it.key()))
+        .min_by_key(|it| it.cause == Cause::NotReached);
+    if let Some(problem) = first {
+        return Ok(preflight::missing_rollback_image(plan).or(Some(problem.clone())));
+    }
+    if let Some(refused) =
+        plan.actions.iter().filter(concerns).find(|it| it.reason == Reason::Refused)
+    {
+        let message = format!("{}: {}", refused.compose_service, refused.detail);
+        let resolution = "check the other hosts";
+        return Ok(Some(Problem::new(Trouble::Refused, Cause::NotReached, message, resolution)));
+    }
+    clearing.map_or(Ok(None), |clearing| clearing.obstacle(scope, plan, record))
+}
+
+impl Clearing {
+    /// Plans the restore that a record has due, if it has one.
+    fn of(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Option<Clearing>, Problem> {
+        if record.data.due.is_empty() {
+            return Ok(None);
+        }
+        let (members, observation) = (plan.members(scope)?, &plan.observation);
+        let places: BTreeSet<PathBuf> = due(record).map(|copy| copy.place.clone()).collect();
+        let ties = members.ties(&places)?;
+        let paths: Vec<&Path> = places.iter().map(AsRef::as_ref).collect();
+        let users = Users::of(members.engine, &paths, |key| members.keys.contains(key))?;
+        // The later version may have had ties that the earlier one lacks.
+        let mut tied = ties.circle(&ties.owners(&places)).members;
+        tied.extend(due(record).flat_map(|copy| &copy.writers).map(|(key, _)| key.clone()));
+        tied.retain(|key| members.keys.contains(key));
+        let of_other_version = observation.containers.iter().filter(|it| {
+            let key = it.key();
+            tied.contains(&key)
+                && !is_of_release(record, it)
+                && (plan.target.restores(&key) || record.attempt(&key).is_some())
+        });
+        // A one-shot that has completed does not start by itself, and must not run twice.
+        let lasting = users.own.iter().filter(|it| {
+            !observation.is_completed(&it.key()) && !ties.has_role(&it.key(), Role::Job)
+        });
+        let mut removed =
+            ties.with_sidecars(&lasting.chain(of_other_version).map(Container::key).collect());
+        removed.retain(|key| observation.containers.iter().any(|it| it.belongs_to(key)));
+        let stopping = plan.to_stop(scope, &ties, &(&tied | &removed));
+        Ok(Some(Clearing { ties, places, tied, users, removed, stopping }))
+    }
+
+    /// The actions of the plan, with the compose services that are created anew as they were.
+    fn actions(&self, plan: &Plan, record: &Record) -> Vec<Action> {
+        let mut actions = plan.actions.clone();
+        for action in
+            actions.iter_mut().filter(|it| self.removed.contains(&it.key()) && !it.makes())
+        {
+            if record.service(&action.key()).is_some_and(|past| !past.completed) {
+                (action.step, action.reason) = (Step::Recreate, Reason::Dependent);
+            }
+        }
+        actions.retain(|action| action.step != Step::Nothing);
+        actions
+    }
+
+    fn obstacle(
+        &self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &Record,
+    ) -> Result<Option<Problem>, Problem> {
+        let refuse = |why: String, resolution: &str| {
+            Ok(Some(Problem::engine(Cause::RestoreFailed, why, resolution)))
+        };
+        let present: Vec<_> = due(record).filter_map(DataCopy::choice).collect();
+        if let Some((lost, _)) =
+            record.data.due.clone().into_iter().find(|it| !present.contains(it))
+        {
+            return refuse(
+                format!("{} or the data that it is a copy of is gone", lost.display()),
+                "put it back",
+            );
+        }
+        if let Err((why, resolution)) = check_users(scope.service, &self.users) {
+            return refuse(why, resolution);
+        }
+        let is_job =
+            |it: &&Container| self.ties.has_role(&it.key(), Role::Job) && is_of_release(record, it);
+        if let Some(job) = self.stopping.iter().find(is_job) {
+            return refuse(format!("the job {} runs on the data", job.name), "wait for it");
+        }
+        // After a kill, a reboot may have started them.
+        let (members, taken) =
+            (plan.members(scope)?, due(record).map(|it| it.taken).min().unwrap_or_default());
+        if let Some(client) =
+            members.ran(&record.data.held, taken)?.first().filter(|_| !record.is_rehearsal())
+        {
+            return refuse(format!("{} has run since the snapshot", client.compose_service), "");
+        }
+        let mut actions = self.actions(plan, record);
+        for action in actions.iter().filter(|it| it.makes() && self.removed.contains(&it.key())) {
+            let (name, Some(past)) = (&action.compose_service, record.service(&action.key()))
+            else {
+                continue;
+            };
+            if !past.is_known() {
+                return refuse(
+                    format!("it is unknown how {name} was made"),
+                    "restore the folder by hand",
+                );
+            }
+            let will_come = action.pull && scope.is_preview();
+            if !will_come && !is_here(scope.cx.clients, &past.image_id)? {
+                let message = format!("the old image of {name} is no longer on this host");
+                let problem = Problem::engine(Cause::RollbackImpossible, message, "load it again");
+                return Ok(Some(problem));
+            }
+        }
+        actions.retain(|it| plan.target.restores(&it.key()) || it.reason == Reason::Dependent);
+        let mut blocked = preflight::impossible(scope, plan, &actions, &[])?.into_iter();
+        Ok(blocked.find(|(key, _)| self.removed.contains(key)).map(|(_, problem)| problem))
+    }
+}

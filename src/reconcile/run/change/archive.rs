@@ -1,0 +1,42 @@
+//! Keeps the release that a change replaces, so that it can come back.
+
+use crate::decide::plan::Action;
+use crate::problem::Problem;
+use crate::reconcile::run::comparison::Comparison;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::state::{Probation, Record, releases};
+
+/// Archives the current release if `actions` replace it, unless it was never verified.
+///
+/// # Errors
+/// Fails if the state directory cannot be written.
+pub fn add(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &LockedRecord<'_>,
+    actions: &[Action],
+) -> Result<(), Problem> {
+    let unverified = active_probation(scope, record).is_some_and(|probation| probation.unverified);
+    let comparison = Comparison::new(plan, record);
+    if !record.is_release() || unverified || !actions.iter().any(|a| comparison.is_change(a)) {
+        return Ok(());
+    }
+    // One more than configured, so that a change which fails does not push a release out.
+    releases::add(&scope.cx.state, record.lock, record, n_archived(scope) + 1)
+}
+
+/// Number of releases that are kept beside the current one: at least one.
+fn n_archived(scope: RunScope<'_>) -> usize {
+    scope.service.keep_releases.saturating_sub(1).max(1)
+}
+
+fn active_probation<'a>(scope: RunScope<'_>, record: &'a Record) -> Option<&'a Probation> {
+    record.probation.as_ref().filter(|probation| scope.now() < probation.until)
+}
+
+/// The number of earlier releases that stay after a run. It is one more while the release of the `old`
+/// record is on probation: if that fails, the one before it is the last good one.
+pub fn n_kept(scope: RunScope<'_>, old: &Record) -> usize {
+    n_archived(scope) + usize::from(active_probation(scope, old).is_some())
+}

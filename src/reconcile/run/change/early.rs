@@ -1,0 +1,56 @@
+//! The starts that come before the pulls, so that a slow registry keeps nothing down.
+
+use super::todo::Todo;
+use super::{Applying, Part, revival};
+use crate::decide::plan::Action;
+use crate::problem::Problem;
+use crate::reconcile::apply::networks;
+use crate::reconcile::preflight::handover_order::new_data;
+use crate::reconcile::preflight::obstacles::before_pull;
+use crate::reconcile::run::admit::{lease, preflight};
+use crate::reconcile::run::backoff;
+use crate::reconcile::run::copies::snapshot_need;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::declared;
+use crate::state::Record;
+
+/// Selects the starts that need not wait for the pulls.
+pub fn starts(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+) -> Result<Option<Applying>, Problem> {
+    if record.awaits_way_back() {
+        return Ok(None);
+    }
+    let unmoved = plan.target.unmoved(scope)?;
+    let depends_on = plan.target.stacks.depends_on();
+    let mut early = before_pull(&plan.actions, &depends_on, &unmoved, plan.target.effective());
+    early.retain(|action| action.starts_again() || !involves_others(plan, action));
+    let after_snapshot = snapshot_need::due(scope, plan, &early);
+    early.retain(|action| {
+        !after_snapshot.contains(&action.key()) && !revival::is_held(record, action)
+    });
+    if scope.service.lease.is_some() {
+        early.retain(|action| !lease::concerns_fleet(plan, record, action));
+    }
+    let impossible = preflight::impossible(scope, plan, &early, &[])?;
+    let blocked = impossible.into_keys().collect();
+    let delayed = backoff::delayed_services(scope, plan, record, &early, &blocked);
+    early.retain(|a| !blocked.contains(&a.key()) && !delayed.contains_key(&a.key()));
+    let todo = Todo { actions: early, unmoved, ..Todo::default() };
+    Ok((!todo.actions.is_empty()).then(|| Applying::new(Part::EarlyStarts, todo)))
+}
+
+/// Returns true if a network of the action's project is recreated, or if the new container takes
+/// over data. Both involve other containers, so they wait until all images are here.
+fn involves_others(plan: &Plan, action: &Action) -> bool {
+    let Plan { target, observation, .. } = plan;
+    let key = action.key();
+    let definition = declared(&target.effective_stacks().list, &key);
+    networks::changes(&target.desired, &observation.record, &action.project)
+        || definition.is_some_and(|(stack, definition)| {
+            !new_data(&key, stack, definition, observation).is_empty()
+        })
+}

@@ -1,0 +1,99 @@
+//! The step of a run that moves the files of a service: forward to the target, and back for compose
+//! services that are rolled back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::plan::ServiceKey;
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::target::{Target, shared_files};
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
+use crate::state::Record;
+
+/// Moves the files of a service, forward only if no veto keeps them. Returns those that are not as the
+/// target has them then. After a failure the run only starts containers.
+pub fn move_for(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &LockedRecord<'_>,
+) -> Result<Unmoved, Problem> {
+    let Plan { target, vetoes, moving, .. } = plan;
+    // A takeover is stored while the files that its containers were made from are still there.
+    if record.memory().is_takeover()
+        && let Err(problem) = record.store()
+    {
+        log::debug!("{problem}");
+    }
+    let mut forward = Ok(());
+    if vetoes.files_may_move() {
+        let used = target.stacks.used_paths(scope.top());
+        forward =
+            scope.cx.worktree.move_files(scope.service, &used, moving, refuse_redirected_mounts);
+    }
+    shared_files::tell_others(scope, record);
+    let back = move_back(scope, target, record, moving);
+    match forward.and(back).err() {
+        Some(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+        problem => vetoes.add(Source::Move, Extent::Changes, problem),
+    }
+    target.unmoved(scope)
+}
+
+/// Restores the files that rolled-back compose services mount. If no compose service follows git,
+/// it restores all other files of the service too.
+fn move_back(
+    scope: RunScope<'_>,
+    target: &Target,
+    record: &Record,
+    moving: &Moving,
+) -> Result<(), Problem> {
+    if target.fallback.is_none() {
+        return Ok(());
+    }
+    // A file that a following compose service mounts as well stays at the target.
+    let shared = match moving {
+        Moving::AllBut(_) => files_of_followers(target),
+        Moving::Nothing => BTreeSet::new(),
+    };
+    let mut by_commit: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    let mut mounted = BTreeSet::new();
+    for key in target.waits().by_service.keys().filter(|key| target.restores(key)) {
+        let mut files = BTreeSet::new();
+        let mut commit = record.commit.as_str();
+        if let Some(recorded) = record.service(key) {
+            files.extend(recorded.files.keys().cloned());
+            commit = recorded.files_commit(commit);
+        }
+        if let Some(desired) = target.desired.service(key) {
+            files.extend(desired.files.keys().cloned());
+        }
+        by_commit.entry(commit).or_default().extend(&files - &shared);
+        mounted.extend(files);
+    }
+    if *moving == Moving::Nothing && !by_commit.is_empty() {
+        by_commit.entry(&record.commit).or_default().extend(&record.paths - &mounted);
+    }
+    for (commit, paths) in by_commit {
+        if !commit.is_empty() && !paths.is_empty() {
+            scope.cx.worktree.move_back(scope.service, &paths, commit, refuse_redirected_mounts)?;
+        }
+    }
+    Ok(())
+}
+
+/// The files mounted by compose services that have no reason of their own to wait.
+fn files_of_followers(target: &Target) -> BTreeSet<String> {
+    let mut files = BTreeSet::new();
+    for stack in &target.desired.stacks {
+        for (name, service) in &stack.services {
+            if !target.waits().by_service.contains_key(&ServiceKey::new(&stack.project, name)) {
+                files.extend(service.files.keys().cloned());
+            }
+        }
+    }
+    files
+}

@@ -1,0 +1,241 @@
+//! Carries the order of `renew rollback` through a run: tries the earlier release on the record, makes
+//! that stand once the way back has passed its checks, and undoes it if that release fails.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::config::value::choice::FilesAction;
+use crate::decide::plan::ServiceKey;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::data::moves;
+use crate::reconcile::data::unattended::UNATTENDED_MAX;
+use crate::reconcile::images::retain;
+use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::stack::upgrade::{PresentService, complete};
+use crate::state::{
+    DataCopy, DelayKey, Delays, History, OrderStage, Projects, Quarantine, Record, Release,
+    RollbackOrder, ServiceRecord, Standing, releases,
+};
+
+/// Gives a record with an open order the ordered release, in memory only.
+///
+/// # Errors
+/// Fails if the history cannot be read.
+pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem> {
+    let open = record.order.clone().filter(|it| it.stage == OrderStage::Open && !scope.is_inner());
+    let Some(order) = open else { return Ok(()) };
+    let (state, before) = (&scope.cx.state, Standing::of(record));
+    let mut all = [Release::of(record)].into_iter().chain(releases::load(state, scope.name()));
+    // Without it the order stays open, which the status shows.
+    let Some(release) = all.find(|release| release.id == order.release) else { return Ok(()) };
+    quarantine_kept_failures(record, &History::read(state, scope.name())?);
+    let signals = |name: &str| {
+        matches!(scope.service.for_compose_service(name).planner.files, FilesAction::Signal(_))
+    };
+    record.data.due.extend(order.copies.clone());
+    *record = Record {
+        projects: restored_projects(&record.projects, &release.projects, scope.top(), signals),
+        commit: release.commit,
+        behind: false,
+        at: Some(scope.now()),
+        release: release.id,
+        newest_release: record.newest_release.max(record.release),
+        hold: order.hold.clone(),
+        probation: None,
+        attempts: BTreeMap::new(),
+        delays: Delays(record.delays.of_images().cloned().collect()),
+        went_back: false,
+        ..std::mem::take(record)
+    };
+    moves::follow(record, |_| true);
+    record.images.supersede(&before.projects, &record.projects, usize::MAX);
+    record.order = Some(RollbackOrder { stage: OrderStage::Rehearsed(before), ..order });
+    Ok(())
+}
+
+/// Makes a rehearsed order stand, and retains the images that it leaves.
+///
+/// # Errors
+/// Fails if the record cannot be stored. Nothing has changed then.
+pub fn begin(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut LockedRecord<'_>,
+    mut begun: Record,
+) -> Result<(), Problem> {
+    let mut outgoing = retain::Retainers::new();
+    if let Some(RollbackOrder { stage, .. }) = &mut begun.order
+        && let OrderStage::Rehearsed(before) = stage.clone()
+    {
+        *stage = OrderStage::Begun(before);
+        outgoing = retain::outgoing(
+            &record.before_order(OrderStage::Open),
+            plan.actions.iter(),
+            &plan.observation,
+        );
+    }
+    begun.images.retained.extend(outgoing.clone());
+    record.replace(begun)?;
+    let not_retained = retain::create(scope.cx.clients.engine()?, &outgoing);
+    record.images.retained.retain(|id, _| !not_retained.contains(id));
+    Ok(())
+}
+
+/// Returns the record to the time before its order, whose release has met a `failure`. An ordinary run
+/// then brings that version back, with the data that it had. Returns false if there is nothing to undo.
+pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Problem) -> bool {
+    let Some(RollbackOrder { stage: OrderStage::Begun(before), copies, .. }) = &record.order else {
+        return false;
+    };
+    if copies.is_empty() && before.projects == record.projects && before.attempts.is_empty() {
+        return false;
+    }
+    let services = record.services().map(|(key, _)| key).collect();
+    let mut undone =
+        record.before_order(OrderStage::Undoing { failure: failure.message.clone(), services });
+    let replaced = record.data.copies.iter().filter(|copy| copies.contains_key(&copy.path));
+    // After a kill, people may have written to the restored data for long.
+    let is_recent =
+        |copy: &&DataCopy| copy.set_aside_at().is_some_and(|at| scope.now() - at < UNATTENDED_MAX);
+    undone.data.due = replaced.filter(is_recent).filter_map(DataCopy::choice).collect();
+    undone.probation = None;
+    // A failed change that had been left in place has lost its containers, and begins anew.
+    for (project, attempts) in &mut undone.attempts {
+        for (name, attempt) in attempts {
+            attempt.before.extend(plan.observation.ids_of(&ServiceKey::new(project, name)));
+        }
+    }
+    *record = undone;
+    true
+}
+
+/// Ends an order that has been carried out, and the quarantine of each version that it has verified.
+pub fn settle(applied: &Applied, new: &mut Record) {
+    if new.order.take_if(|it| it.stage != OrderStage::Open && applied.open.is_empty()).is_none() {
+        return;
+    }
+    let release = Release::of(new);
+    for (project, services) in &mut new.quarantine {
+        services.retain(|name, entries| {
+            let key = ServiceKey::new(project, name);
+            let good = release
+                .service(&key)
+                .filter(|it| applied.is_good(&key) || it.completed && applied.failed().is_empty());
+            entries
+                .retain(|entry| entry.absent || good.is_none_or(|it| !it.runs_as(&entry.target)));
+            !entries.is_empty()
+        });
+    }
+    new.quarantine.retain(|_, services| !services.is_empty());
+}
+
+/// Makes the failure of an order that was undone the result of the run, and names the way out.
+pub fn report(
+    scope: RunScope<'_>,
+    record: &Record,
+    end: &mut Result<Outcome, Problem>,
+    report: &mut ServiceReport,
+) {
+    let Some(RollbackOrder { stage: OrderStage::Undoing { failure, .. }, release, copies, .. }) =
+        &record.order
+    else {
+        return;
+    };
+    let (Ok(outcome), false) = (end, scope.is_inner()) else { return };
+    let now = match report.error.take() {
+        Some(error) => format!("the version before the command is back, but {}", error.message),
+        None => format!("release {} runs again", record.release),
+    };
+    let name = scope.name();
+    let ordered = releases::load(&scope.cx.state, name).into_iter().find(|it| it.id == *release);
+    let has_snapshot = ordered.is_some_and(|it| !record.data.going_back(record, &it).is_empty());
+    // The folder of a copy has another inode for as long as it holds the data that was replaced.
+    let replaced = record.data.copies.iter().find(|copy| {
+        copy.choice().is_some_and(|(path, inode)| copies.get(&path).is_some_and(|it| *it != inode))
+    });
+    let way_out = match replaced.map(DataCopy::id) {
+        Some(id) => format!(
+            "the restored data stays, since it may have taken writes; \
+             `renew restore {name} --copy {id}` brings back the data that it replaced"
+        ),
+        None if !copies.is_empty() => {
+            format!("that copy needs another version, and `renew status {name}` still lists it")
+        }
+        None if has_snapshot => format!(
+            "if it refuses the newer data, `renew rollback {name} --to {release} --with-data` restores its snapshot too"
+        ),
+        None => "push a fix".to_owned(),
+    };
+    let resolution =
+        format!("{way_out}; `renew why {name}` shows the last output of its container");
+    report.error = Some(Problem::engine(
+        Cause::RollbackFailed,
+        format!("release {release} failed: {failure}; {now}"),
+        resolution,
+    ));
+    *outcome = Outcome::Failed;
+}
+
+/// Returns the projects to record for a return to the release `earlier`.
+///
+/// A compose service that is the same in both releases keeps its containers. A container that has
+/// reloaded other files after a signal no longer counts as part of the earlier release.
+fn restored_projects(
+    current: &Projects,
+    earlier: &Projects,
+    top: &Path,
+    signals: impl Fn(&str) -> bool,
+) -> Projects {
+    let mut restored = earlier.clone();
+    for (project, past) in &mut restored {
+        for (name, service) in &mut past.services {
+            let now = current.get(project).and_then(|now| now.services.get(name));
+            if let Some(now) = now.filter(|now| now.whole) {
+                let ServiceRecord { definition, files, .. } = now;
+                complete(service, PresentService { definition, files, top });
+            }
+            if let Some(now) =
+                now.filter(|now| now.runs_as(service) && now.replicas == service.replicas)
+            {
+                service.clone_from(now);
+            } else if signals(name) && now.is_some_and(|now| now.files != service.files) {
+                service.containers.clear();
+            }
+        }
+    }
+    restored
+}
+
+/// Quarantines the goal of each attempt whose containers ran, failed and were left in place
+/// (`on_failure: keep`). Otherwise `renew follow` would deploy them again after a rollback.
+fn quarantine_kept_failures(record: &mut Record, history: &History) {
+    for (project, attempts) in record.attempts.clone() {
+        for (name, attempt) in attempts {
+            let key = ServiceKey::new(&project, &name);
+            if attempt.ended
+                && let Some(entry) = kept_failure(record, history, &key, attempt.goal)
+            {
+                record.quarantine(&key, entry);
+            }
+        }
+    }
+}
+
+fn kept_failure(
+    record: &Record,
+    history: &History,
+    key: &ServiceKey,
+    goal: ServiceRecord,
+) -> Option<Quarantine> {
+    let problem = &record.delays.find(DelayKey::Service(key))?.failure;
+    // An attempt is stored before its container exists, so only the history has the image.
+    let (run, action) = *history.actions_on(&key.project, &key.service).first()?;
+    let target = ServiceRecord { image_id: action.image.now.clone()?, ..goal };
+    let is_change = record.service(key).is_none_or(|known| !target.runs_as(known));
+    let cause = Cause::from_key(&problem.reason);
+    (is_change && cause.speaks_against_target())
+        .then(|| Quarantine::new(target, &run.commit, run.at, &cause, &problem.message))
+}

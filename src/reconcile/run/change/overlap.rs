@@ -1,0 +1,58 @@
+//! Chooses and reports the order of the changes that are meant to start first. Changes nothing.
+
+use crate::decide::plan::Action;
+use crate::problem::Problem;
+use crate::reconcile::preflight::handover_order::Turn;
+use crate::reconcile::preflight::overlap::{Orders, OverlapCheck};
+use crate::reconcile::report::{Order, ServiceReport};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+
+/// Decides the orders of `actions`, and enters them into the report.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn choose(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    (actions, turns): (&[Action], &[Turn]),
+    report: &mut ServiceReport,
+) -> Result<Orders, Problem> {
+    let check = OverlapCheck {
+        clients: scope.cx.clients,
+        service: scope.service,
+        stacks: plan.target.effective_stacks(),
+        desired: plan.target.effective(),
+        observation: &plan.observation,
+        turns,
+        stopping: &plan.snapshot.stopping,
+    };
+    let orders = check.orders(actions)?;
+    // A rollback may keep the old containers, whatever the order says.
+    for (key, order) in orders.iter().filter(|(key, _)| !plan.target.restores(key)) {
+        let name = &key.service;
+        match order {
+            Order::StopFirst(why) => report.notes.push(format!("{name} stops first: {why}")),
+            Order::StartFirst if scope.is_preview() => {
+                report
+                    .notes
+                    .push(format!("{name} starts first: the old container serves meanwhile"));
+            }
+            Order::StartFirst => {}
+        }
+        report.orders.insert(key.clone(), order.clone());
+    }
+    Ok(orders)
+}
+
+/// Notes on the compose services that declare an order, which only a swarm obeys.
+pub fn ignored_orders(plan: &Plan) -> impl Iterator<Item = String> {
+    let services = plan.target.stacks.list.iter().flat_map(|stack| stack.model().services());
+    services.filter_map(|(name, declared)| {
+        let order = declared["deploy"]["update_config"]["order"].as_str()?;
+        Some(format!(
+            "{name} has deploy.update_config.order: {order}, which compose ignores; \
+             update_order in renew.json chooses the order"
+        ))
+    })
+}

@@ -1,0 +1,116 @@
+//! The step of a run that goes back: makes an order stand, and restores the data that is due.
+
+use std::path::Path;
+
+use super::ordered;
+use crate::docker::engine::{Container, State};
+use crate::problem::Problem;
+use crate::reconcile::apply::vacate;
+use crate::reconcile::data::members::{Members, is_of_release};
+use crate::reconcile::data::moves;
+use crate::reconcile::data::users::Users;
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::run::admit::way_back::Clearing;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::copies::data_record;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::source::target::position;
+use crate::state::{CopyStage, OrderStage, Record, commits};
+
+/// Makes an order stand that restores no data.
+pub fn without_data(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut LockedRecord<'_>,
+    notes: &mut Vec<String>,
+) -> Result<(), Problem> {
+    if !record.awaits_way_back() {
+        return Ok(());
+    }
+    notes.extend(set_out(scope, record)?);
+    ordered::begin(scope, plan, record, Record::clone(record))
+}
+
+/// Leaves an order open, or gives up the restore of a rollback that renew has begun by itself.
+pub fn call_off(record: &mut Record) {
+    match record.is_rehearsal() {
+        true => *record = record.before_order(OrderStage::Open),
+        false => record.data.due.clear(),
+    }
+}
+
+/// Stores what is about to happen, stops clients and owners, and exchanges the data.
+pub fn with_data(
+    clearing: Clearing,
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut LockedRecord<'_>,
+    (applied, report): (&mut Applied, &mut ServiceReport),
+) -> Result<(), Problem> {
+    let cx = scope.cx;
+    report.notes.extend(set_out(scope, record)?);
+    if let Some(tip) = position(cx.config, cx.git).ok().and_then(|it| it.upstream) {
+        commits::note_restore(&cx.state, &tip.id, scope.name())?;
+    }
+    let mut begun = record.clone();
+    enter_copies(&clearing, &plan.members(scope)?, &mut begun);
+    enter_containers(&clearing, plan, &mut begun);
+    ordered::begin(scope, plan, record, begun)?;
+
+    let Clearing { ties, places, stopping, .. } = clearing;
+    let own = stopping.iter().filter(|it| is_of_release(record, it)).map(Container::key).collect();
+    let kills = vacate::stop(cx.clients, record, &stopping, &(&ties.owners(&places) & &own))?;
+    kills.into_iter().for_each(|it| report.warn(it));
+    data_record::resume(scope, record)?;
+    let paths: Vec<&Path> = places.iter().map(AsRef::as_ref).collect();
+    for Container { name, .. } in Users::running_in(cx.clients.engine()?, &paths)? {
+        report.notes.push(format!(
+            "{name} still reads the replaced data; `docker restart {name}` gives it the restored"
+        ));
+    }
+    applied.vacated = Some((ties, stopping));
+    Ok(())
+}
+
+/// Begins the change, unless renew is asked to stop. Returns notes on mounts that leave data behind.
+fn set_out(scope: RunScope<'_>, record: &Record) -> Result<Vec<String>, Problem> {
+    let notes = moves::left_behind(&record.before_order(OrderStage::Open), record);
+    if scope.cx.clients.stop.may_change() { Ok(notes) } else { Err(Problem::interrupted()) }
+}
+
+/// Marks the copies that are due as being restored.
+fn enter_copies(Clearing { ties, .. }: &Clearing, members: &Members<'_>, record: &mut Record) {
+    let before = record.before_order(OrderStage::Open);
+    let chosen = std::mem::take(&mut record.data.due);
+    record.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    for copy in record.data.copies.iter_mut().filter(|copy| chosen.contains_key(&copy.path)) {
+        // After the exchange this folder holds the present data, which the present images wrote.
+        let users = ties.circle(&ties.owners(&[copy.place.clone()].into())).members;
+        copy.writers = members.writers(&users, &before);
+        copy.inode = chosen.get(&copy.path).copied();
+        (copy.stage, copy.is_spare) = (CopyStage::Restoring, false);
+    }
+}
+
+/// Notes the compose services that stop or lose their containers, so that they come back after a kill.
+fn enter_containers(clearing: &Clearing, plan: &Plan, record: &mut Record) {
+    let Clearing { tied, removed, stopping, .. } = clearing;
+    // A container that a person had stopped comes back only if `heal` says so.
+    let rests = |it: &Container| it.state == State::Exited && is_of_release(record, it);
+    let all = plan.observation.containers.iter();
+    let returning = all.filter(|it| removed.contains(&it.key()) && !rests(it)).chain(stopping);
+    let returning = Vec::from_iter(returning.map(Container::key));
+    record.data.stopped.extend(returning);
+    record.data.removed.extend(removed.clone());
+    for key in removed {
+        record.attempts.get_mut(&key.project).and_then(|all| all.remove(&key.service));
+    }
+    record.attempts.retain(|_, all| !all.is_empty());
+    // A failed version must not go forward again: it would migrate the restored data, without a snapshot.
+    for key in tied {
+        let entries =
+            record.quarantine.get_mut(&key.project).and_then(|all| all.get_mut(&key.service));
+        entries.into_iter().flatten().filter(|it| it.holds()).for_each(|it| it.forward = None);
+    }
+}

@@ -1,0 +1,234 @@
+//! Gets the containers working again that a snapshot or a restore has stopped, and those that the stop
+//! has taken along.
+
+use std::collections::VecDeque;
+
+use chrono::TimeDelta;
+
+use super::todo::Todo;
+use super::{Applying, Part};
+use crate::config::Mode;
+use crate::decide::data::{Keys, Role};
+use crate::decide::plan::{Action, ContainerState, FOR_SNAPSHOT, ServiceKey, Step};
+use crate::docker::compose::Launch;
+use crate::docker::engine::{Container, State};
+use crate::problem::Problem;
+use crate::reconcile::apply::launch::Launcher;
+use crate::reconcile::apply::restart;
+use crate::reconcile::data::members::is_of_release;
+use crate::reconcile::model::STOP_GRACE;
+use crate::reconcile::report::{STEP_LOG, ServiceReport};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::wait::Resumable;
+use crate::state::{CopyStage, Record};
+
+/// Splits `todo` into phases. What has stopped for the copy and needs nothing that changes comes first,
+/// owners before clients. The held clients are left out.
+pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Applying> {
+    todo.actions.retain(|action| !is_held(record, action));
+    let mut phases = VecDeque::new();
+    if let Some((ties, _)) = applied.vacated.as_ref().filter(|_| !applied.stopped.is_empty()) {
+        let is_restart =
+            |it: &&Action| it.starts_again() && record.data.stopped.contains(&it.key());
+        let later: Keys =
+            todo.actions.iter().filter(|it| !is_restart(it)).map(Action::key).collect();
+        let first =
+            todo.actions.iter().map(Action::key).filter(|key| ties.needs(key).is_disjoint(&later));
+        for group in ties.in_order(&first.collect()) {
+            let actions = todo.actions.extract_if(.., |it| group.contains(&it.key())).collect();
+            phases.push_back(Applying::revival(actions));
+        }
+    }
+    phases.push_back(Applying::new(Part::Change, todo));
+    phases
+}
+
+/// Carries out one of the `phases` after the other.
+///
+/// # Errors
+/// As [`Applying::advance`].
+pub fn apply(
+    phases: &mut VecDeque<Applying>,
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Resumable<()> {
+    while let Some(phase) = phases.front_mut() {
+        phase.advance(scope, plan, record, applied, report)?;
+        phases.pop_front();
+        follow_addresses(scope, plan, applied);
+    }
+    Ok(())
+}
+
+/// Returns true for the start of a client that has to stay down while its data may go back.
+pub fn is_held(record: &Record, action: &Action) -> bool {
+    action.starts_again()
+        && record.data.held.contains(&action.key())
+        && record.data.at(CopyStage::Fresh).next().is_some()
+}
+
+/// Plans the starts that are owed once the change is judged: of the held clients, of those that did not
+/// come up at their first try, and of those that exited with their database.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn owed(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    applied: &mut Applied,
+) -> Result<VecDeque<Applying>, Problem> {
+    if applied.vacated.is_none() && record.data.held.is_empty() {
+        return Ok(VecDeque::new());
+    }
+    plan.observe_again(scope, record)?;
+    let observed = &mut plan.observation.observed;
+    let victims = observed.containers.iter().filter(|fact| {
+        matches!(fact.state, ContainerState::Exited(_))
+            && applied.ran_before.iter().any(|id| id.0 == fact.id)
+    });
+    let owed = &victims.map(|fact| fact.key()).collect::<Keys>() | &record.data.stopped;
+    // They start whatever `heal` says.
+    observed.begun.extend(owed.clone());
+    let mut actions = plan.target.actions(&plan.observation);
+    actions.retain(|action| {
+        let key = action.key();
+        action.starts_again()
+            && (owed.contains(&key) || action.restarts())
+            && !plan.observation.unproven.contains(&key)
+            && !applied.blocked.contains_key(&key)
+    });
+    for action in &mut actions {
+        FOR_SNAPSHOT.clone_into(&mut action.detail);
+        applied.verdicts.remove(&action.key());
+        applied.tried.retain(|tried| tried.step != Step::Start || tried.key() != action.key());
+    }
+    Ok((!actions.is_empty()).then(|| Applying::revival(actions)).into_iter().collect())
+}
+
+/// Starts the containers of the release that a snapshot has stopped, in this run or in a killed one,
+/// and that the change has not reached. Without the snapshot they would run.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn start_unreached(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    applied: &Applied,
+) -> Result<(), Problem> {
+    let mut keys = record.data.stopped.clone();
+    keys.retain(|key| !applied.verdicts.contains_key(key));
+    if start_exited(scope, plan, record, &keys) {
+        plan.observe_again(scope, record)
+    } else {
+        Ok(())
+    }
+}
+
+/// Starts what a run that ends early has stopped, unless data is about to go back. The old containers
+/// of a change that has begun stay down: it may have migrated their data.
+pub fn after_error(scope: RunScope<'_>, plan: &Plan, record: &Record) {
+    if record.data.due.is_empty() && record.data.removed.is_empty() {
+        let mut keys = record.data.stopped.clone();
+        keys.retain(|key| record.attempt(key).is_none());
+        start_exited(scope, plan, record, &keys);
+    }
+}
+
+/// Starts the exited containers of the release, dependencies first. Returns false if there are none.
+fn start_exited(scope: RunScope<'_>, plan: &Plan, record: &Record, keys: &Keys) -> bool {
+    let lasting = keys.iter().filter(|key| record.service(key).is_some_and(|past| !past.completed));
+    let own = lasting.flat_map(|key| plan.observation.containers_of(key));
+    let mut down: Vec<_> =
+        own.filter(|it| it.state == State::Exited && is_of_release(record, it)).collect();
+    down.sort_by_cached_key(|it| plan.target.dependencies_of(&it.key()).len());
+    start(scope, plan, down.iter().copied());
+    !down.is_empty()
+}
+
+/// Starts containers in their order. The next run heals any that stay down.
+pub fn start<'c>(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    containers: impl Iterator<Item = &'c Container>,
+) {
+    for container in containers {
+        if let Err(problem) = launcher(scope, plan).launch(container, Launch::Start) {
+            log::warn!("{}: cannot start {} again: {problem}", scope.name(), container.name);
+        }
+    }
+}
+
+/// Restarts an nginx or HAProxy whose upstream has come back at another address. Containers that are
+/// down together may trade addresses, and these proxies look a name up only once.
+pub fn follow_addresses(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
+    if let Err(problem) = try_follow_addresses(scope, plan, applied) {
+        log::warn!("{}: a proxy may keep an old address: {problem}", scope.name());
+    }
+}
+
+fn try_follow_addresses(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &mut Applied,
+) -> Result<(), Problem> {
+    let Some((ties, known)) = applied.vacated.as_mut().filter(|(_, known)| known.len() > 1) else {
+        return Ok(());
+    };
+    let engine = scope.cx.clients.engine()?;
+    let mut running = engine.all_compose_containers()?;
+    running.retain(|container| container.state == State::Running);
+    let now = |old: &Container| {
+        running.iter().find(|it| (it.key(), it.number) == (old.key(), old.number))
+    };
+    let keeps_addresses = |key: &ServiceKey| {
+        let image = plan.target.desired.service(key).map_or("", |it| &it.image);
+        ties.has_role(key, Role::Proxy)
+            && (image.contains("nginx") || image.contains("haproxy"))
+            && scope.service.for_compose_service(&key.service).mode == Mode::Apply
+    };
+    let mut followed = Keys::new();
+    for proxy in running.iter().filter(|it| keeps_addresses(&it.key())) {
+        let upstreams = ties.calls(&proxy.key());
+        let before = known.iter().filter(|old| upstreams.contains(&old.key()));
+        // It would not start while one of its names is unknown.
+        let Some(pairs) = before.map(|old| Some((old, now(old)?))).collect::<Option<Vec<_>>>()
+        else {
+            continue;
+        };
+        for (_, moved) in
+            pairs.into_iter().filter(|(old, new)| !old.addresses().eq(new.addresses()))
+        {
+            let started = engine.inspect(&moved.id)?.and_then(|seen| seen.started_at);
+            // `dependent` allows for a time in whole seconds.
+            let since = started.map(|at| at - TimeDelta::seconds(1));
+            if restart::dependent(&launcher(scope, plan), proxy, since, STOP_GRACE)? {
+                let (name, other) = (&proxy.compose_service, &moved.compose_service);
+                log::info!(target: STEP_LOG, "{}: restart {name} ({other} has another address)", scope.name());
+                applied.ran_before.remove(&proxy.id);
+            }
+        }
+        followed.extend(upstreams);
+    }
+    for old in known.iter_mut().filter(|old| followed.contains(&old.key())) {
+        *old = now(old).unwrap_or(old).clone();
+    }
+    Ok(())
+}
+
+fn launcher<'a>(scope: RunScope<'a>, plan: &'a Plan) -> Launcher<'a> {
+    let (stacks, observation) = (&plan.target.stacks, &plan.observation);
+    Launcher {
+        clients: scope.cx.clients,
+        service: scope.service,
+        stacks,
+        observation,
+        state: &scope.cx.state,
+    }
+}

@@ -1,0 +1,188 @@
+//! The snapshot step of a run: before an image changes, stops the owners of the listed data and their
+//! clients, and copies it.
+
+use chrono::{DateTime, Utc};
+
+use super::{evidence, revival};
+use crate::decide::data::Keys;
+use crate::decide::plan::Action;
+use crate::docker::engine::{Container, State};
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::apply::vacate;
+use crate::reconcile::data::copy::{self, Copying};
+use crate::reconcile::data::members::is_of_release;
+use crate::reconcile::data::{delete_unused, impossible};
+use crate::reconcile::preflight::vetoes::Source;
+use crate::reconcile::report::{STEP_LOG, ServiceReport};
+use crate::reconcile::run::admit::blocked;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::copies::data_record;
+use crate::reconcile::run::copies::snapshot_need::{
+    SnapshotPlan, due, restarts, running_job, without_snapshot,
+};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::ties;
+use crate::reconcile::verify::subject::Outset;
+use crate::reconcile::wait::{Halt, Resumable};
+use crate::state::{CopyStage, DataCopy, Record};
+
+/// The state of the step.
+#[derive(Default)]
+pub struct Snapshotting {
+    /// The compose services whose change needs the snapshot.
+    changes: Keys,
+    /// The copies, with the time at which all writers had stopped.
+    copying: Option<(SnapshotPlan, Copying, DateTime<Utc>)>,
+}
+
+impl Snapshotting {
+    /// Takes the snapshot if one is due. If that fails, the containers start again, and the changes that
+    /// needed it are blocked.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or git cannot compare the files.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &mut Applied,
+        report: &mut ServiceReport,
+    ) -> Resumable<()> {
+        let problem = match self.take(scope, plan, record, applied, report) {
+            Err(Halt::Failed(problem)) if !self.changes.is_empty() => problem,
+            result => return result,
+        };
+        self.copying = None;
+        record.data.held.clear();
+        if problem.trouble == Trouble::Interrupted {
+            revival::start(scope, plan, applied.stopped.iter().rev());
+            delete_unused(&mut record.data);
+            return Err(problem.into());
+        }
+        if plan.snapshot.is_first_start {
+            report.warn(without_snapshot(problem));
+            return Ok(());
+        }
+        let source =
+            if plan.vetoes.has(Source::Script) { Source::Script } else { Source::Snapshot };
+        let changes = self.changes.iter().map(|key| (key.clone(), problem.clone()));
+        plan.vetoes.add_services(source, changes.collect());
+        Ok(())
+    }
+
+    fn take(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &mut Applied,
+        report: &mut ServiceReport,
+    ) -> Resumable<()> {
+        if self.copying.is_none() && plan.snapshot.is_wanted {
+            let actions = blocked::expected(scope, plan, &applied.tried)?;
+            self.changes = due(scope, plan, &actions);
+            if self.changes.is_empty() {
+                return Ok(());
+            }
+            // A script or a wait for a lock may have taken long.
+            plan.observe_again(scope, record)?;
+            let Some(snapshot) = SnapshotPlan::of(scope, plan, &actions)? else { return Ok(()) };
+            if let Some(job) = running_job(scope, plan, &actions) {
+                let why = format!("the job {} has just begun", job.name);
+                return Err(impossible(why, "the next run waits for it").into());
+            }
+            plan.vetoes.of(Source::Script).cloned().map_or(Ok(()), Err)?;
+            let copying = prepare(scope, plan, &snapshot, record, report)?;
+            stop(scope, plan, (&snapshot, actions), record, applied, report)?;
+            self.copying = Some((snapshot, copying, scope.now()));
+        }
+        let Some((snapshot, copying, since)) = &mut self.copying else { return Ok(()) };
+        let inodes = copying.advance(scope.cx.clients, *since)?;
+        plan.observe_again(scope, record)?;
+        let mut taken = record.clone();
+        for (path, inode) in inodes {
+            for copy in taken.data.copies.iter_mut().filter(|copy| copy.path == path) {
+                (copy.inode, copy.taken, copy.stage) = (Some(inode), *since, CopyStage::Fresh);
+            }
+        }
+        record.replace(taken)?;
+        snapshot.enter(plan);
+        Ok(())
+    }
+}
+
+/// Stores what is about to happen, and makes room for the copies.
+fn prepare(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    snapshot: &SnapshotPlan,
+    record: &mut LockedRecord<'_>,
+    report: &mut ServiceReport,
+) -> Result<Copying, Problem> {
+    if !scope.cx.clients.stop.may_change() {
+        return Err(Problem::interrupted());
+    }
+    data_record::give_up(scope, record, &snapshot.survey.in_the_way, report)?;
+    let (copies, mut begun) = (entries(scope, plan, snapshot, record)?, record.clone());
+    begun.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    begun.data.copies.extend(copies.clone());
+    begun
+        .data
+        .stopped
+        .extend(snapshot.stopping.iter().map(Container::key).chain(snapshot.held.clone()));
+    begun.data.held.clone_from(&snapshot.held);
+    record.replace(begun)?;
+    Copying::prepare(copies, &scope.cx.state.running(scope.name()))
+}
+
+/// The record's entries for the copies, each with the images that wrote its data.
+fn entries(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    snapshot: &SnapshotPlan,
+    record: &Record,
+) -> Result<Vec<DataCopy>, Problem> {
+    let (SnapshotPlan { survey, ties, circle, .. }, members, now) =
+        (snapshot, plan.members(scope)?, scope.now());
+    let mut users =
+        plan.observation.containers.iter().filter(|it| circle.members.contains(&it.key()));
+    // Then the release has not shown that it runs on this data.
+    let after_failure = users.any(|it| {
+        let is_unproven = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
+        it.state == State::Restarting || is_unproven && it.state != State::Created
+    });
+    let entry = |part| {
+        let copy = copy::plan(part, record.release, now);
+        let users = ties.circle(&ties.owners(&[copy.place.clone()].into())).members;
+        DataCopy { after_failure, writers: members.writers(&users, record), ..copy }
+    };
+    Ok(survey.parts.iter().map(entry).collect())
+}
+
+/// Stops the clients and owners. The change is judged by how things were before that.
+fn stop(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    (snapshot, mut actions): (&SnapshotPlan, Vec<Action>),
+    record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let (clients, SnapshotPlan { ties, stopping, .. }) = (scope.cx.clients, snapshot);
+    plan.gate(scope).listen_before()?;
+    evidence::collect_from_leaving(scope, plan, &actions, applied);
+    applied.remember_addresses(&plan.observation, &actions);
+    restarts(&mut actions, stopping);
+    let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
+    applied.outset = Outset::observe(clients, &plan.observation, &actions, dependencies)?;
+    applied.stopped.clone_from(stopping);
+    applied.vacated = Some((ties.clone(), stopping.clone()));
+    log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());
+    let unchanged_owners = &ties.owners(&snapshot.circle.places) - &snapshot.changed;
+    vacate::stop(clients, record, stopping, &unchanged_owners)?
+        .into_iter()
+        .for_each(|it| report.warn(it));
+    record.store()
+}

@@ -1,0 +1,52 @@
+//! Selects the actions of a plan that can be carried out now, and explains the others. Changes no
+//! container.
+
+use crate::decide::plan::{Action, Step};
+use crate::reconcile::preflight::handover_order::Turn;
+use crate::reconcile::preflight::obstacles::possible;
+use crate::reconcile::preflight::overlap::Orders;
+use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::preflight::vetoes::Extent;
+use crate::reconcile::run::admit::blocked;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::copies::snapshot_need;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::source::unmoved::Unmoved;
+
+/// Actions that are ready to be applied.
+#[derive(Default)]
+pub struct Todo {
+    /// The actions.
+    pub actions: Vec<Action>,
+    /// Files that are not as the target has them.
+    pub unmoved: Unmoved,
+    /// The handovers between the actions.
+    pub turns: Vec<Turn>,
+    /// The orders of the actions; none until the apply begins.
+    pub orders: Orders,
+}
+
+impl Todo {
+    /// Selects the actions that have no obstacle now that the files have moved. Enters the others
+    /// into `applied` and the notes.
+    pub fn select(plan: &Plan, applied: &mut Applied, notes: &mut Vec<String>) -> Todo {
+        let (Plan { vetoes, observation, .. }, unmoved) = (plan, applied.unmoved.clone());
+        let (obstacles, observed) = (blocked::obstacles(plan, &unmoved), &observation.observed);
+        let is_vetoed = |action: &Action| {
+            vetoes.cover(&Extent::Stops) && stops(action, observation)
+                || vetoes.cover(&Extent::Changes) && action.step != Step::Start
+        };
+        let mut actions =
+            possible(&plan.actions, &obstacles, &applied.tried, observed, |it| !is_vetoed(it));
+        snapshot_need::restarts(&mut actions, &applied.stopped);
+        applied.blocked = blocked::to_report(plan, &unmoved, &applied.tried);
+        for action in &plan.actions {
+            if (action.makes() || action.step == Step::Signal) && obstacles.waits_for_files(action)
+            {
+                let name = &action.compose_service;
+                notes.push(format!("{name} waits for files that cannot be updated yet"));
+            }
+        }
+        Todo { actions, unmoved, turns: plan.turns.clone(), ..Todo::default() }
+    }
+}

@@ -1,0 +1,5 @@
+//! What the steps of a run share about copies of data: the need for one, its record, and its return.
+
+pub mod data_back;
+pub mod data_record;
+pub mod snapshot_need;

@@ -1,0 +1,254 @@
+//! Keeps the copies of a service's data in step with its runs: finishes what a run before has
+//! ordered, and lets snapshots go with their releases.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use super::data_back::{self, Change};
+use super::snapshot_need::names;
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::events::Event;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::data::places::contexts_with_copies;
+use crate::reconcile::data::unattended::{has_served, new_containers};
+use crate::reconcile::data::{delete_unused, restore};
+use crate::reconcile::record::publish;
+use crate::reconcile::report::{STEP_LOG, ServiceReport};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::state::{CopyStage, DataCopy, DataRecord, Record, Release, releases};
+use crate::sys::folders;
+use crate::sys::fs::free_bytes;
+
+/// Deletes unused copies, and finishes a restore that has begun.
+///
+/// # Errors
+/// Fails if the restore does. No container may be created then.
+pub fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), Problem> {
+    if delete_unused(&mut record.data)
+        && let Err(problem) = record.store()
+    {
+        log::debug!("{problem}");
+    }
+    if record.data.at(CopyStage::Restoring).next().is_none() {
+        return Ok(());
+    }
+    if !scope.cx.clients.stop.may_change() {
+        return Err(Problem::interrupted());
+    }
+    scope.cx.clients.round.end_engine_look();
+    log::info!(target: STEP_LOG, "{}: restore the data (from its snapshot)", scope.name());
+    restore::finish(scope.cx.clients, scope.name(), record)?;
+    record.store()
+}
+
+/// Decides if the snapshot of a killed run may still be restored by itself.
+///
+/// # Errors
+/// Fails if the engine does not answer, or the record cannot be stored.
+pub fn review(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut LockedRecord<'_>,
+) -> Result<(), Problem> {
+    let Some(taken) = record.data.at(CopyStage::Fresh).map(|copy| copy.taken).next() else {
+        return Ok(());
+    };
+    let Plan { target, observation, .. } = plan;
+    // The old containers are about to be replaced, and with them the evidence that they have run.
+    let others_wrote = || {
+        let changed = plan
+            .actions
+            .iter()
+            .map(Action::key)
+            .filter(|key| record.attempt(key).is_some())
+            .collect();
+        let back = data_back::find(
+            scope,
+            plan,
+            record,
+            &Change { changed: &changed, failed: &changed },
+            &changed,
+        )?;
+        Ok::<_, Problem>(back.is_some_and(|back| back.other_writer.is_some()))
+    };
+    let stage = if record.attempts.is_empty() && record.order.is_none() {
+        CopyStage::Unused
+    } else if new_containers(record, observation).next().is_none()
+        || has_served(scope.cx.clients, &target.stacks, (record, observation), taken)?
+        || others_wrote()?
+    {
+        CopyStage::Kept
+    } else {
+        return Ok(());
+    };
+    record.data.advance(CopyStage::Fresh, stage);
+    record.store()
+}
+
+/// Ends the run's claim on its snapshot in the `new` record, and forgets the stops that are over.
+pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Record) {
+    let is_owed = |key: &ServiceKey| {
+        let mut actions = applied.tried.iter().chain(&plan.actions);
+        !applied.verdicts.contains_key(key)
+            && !plan.is_running(key)
+            && actions.any(|action| action.belongs_to(key) && action.step != Step::Nothing)
+    };
+    let DataRecord { stopped, removed, .. } = &new.data;
+    // A migration that went back with the data has to run with the next change, whatever `heal` says.
+    let is_undone = |key: &&ServiceKey| {
+        new.service(key).is_some_and(|past| past.completed)
+            && plan.observation.containers_of(key).next().is_none()
+    };
+    let undone: Vec<ServiceKey> = stopped.union(removed).filter(is_undone).cloned().collect();
+    new.data.stopped.retain(is_owed);
+    new.data.stopped.extend(undone);
+    new.data.removed.retain(is_owed);
+    new.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    new.data.held.clear();
+    new.data.last_resort.clear();
+    new.data.contexts = contexts_with_copies(scope.service, &plan.target.stacks.list, scope.cx.git);
+}
+
+/// Lets the data go back after all if `on_failure` demands a rollback, whose old version has failed
+/// without it. Returns false if no copy is meant for that.
+pub fn use_last_resort(record: &mut Record) -> bool {
+    record.data.due = std::mem::take(&mut record.data.last_resort);
+    if record.data.due.is_empty() {
+        return false;
+    }
+    record.data.held.clear();
+    true
+}
+
+/// Gives up the snapshots that the `new` record no longer keeps, with `n_kept` earlier releases.
+/// Returns a note on each.
+pub fn expire(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    (old, n_kept): (&Record, usize),
+    new: &mut Record,
+) -> Vec<String> {
+    // An order may need any of them.
+    if new.order.is_some()
+        || new.data.at(CopyStage::Kept).count() + new.images.for_snapshots.len() == 0
+    {
+        return Vec::new();
+    }
+    let (earlier, current) = (releases::load(&scope.cx.state, scope.name()), new.release);
+    let is_kept = |copy: &DataCopy| match current == old.release {
+        _ if copy.release == current => true,
+        true => !copy.is_spare,
+        false => earlier.iter().rev().take(n_kept).any(|release| release.id == copy.release),
+    };
+    // A pull needs room on the disk of the images.
+    let is_short = plan.vetoes.error().is_some_and(|error| error.cause == Cause::DiskLow);
+    let short =
+        is_short.then(|| folders::device(&scope.cx.clients.info()?.image_folder())).flatten();
+    let has_room = |copy: &DataCopy| {
+        free_bytes(&copy.path).is_ok_and(|free| free >= scope.cx.config.disk_floor_bytes)
+            && folders::device(&copy.path) != short
+    };
+    let expired = new.data.expire(is_kept, has_room, scope.now());
+    let spare = earlier.iter().filter(|it| {
+        new.data.at(CopyStage::Kept).any(|copy| copy.is_spare && copy.release == it.id)
+    });
+    let images = spare.flat_map(Release::services).map(|(_, past)| past.image_id.clone());
+    new.images.for_snapshots = images.filter(|id| !id.is_empty()).collect();
+    expired.iter().map(|copy| announce_deletion(scope, copy)).collect()
+}
+
+/// Deletes the snapshots that have a part at one of the `paths`, to make room for a new one.
+///
+/// # Errors
+/// Fails if the record cannot be stored.
+pub fn give_up(
+    scope: RunScope<'_>,
+    record: &mut LockedRecord<'_>,
+    paths: &BTreeSet<PathBuf>,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let mut rest = record.clone();
+    let named = || record.data.copies.iter().filter(|copy| paths.contains(&copy.path));
+    for copy in rest.data.copies.iter_mut().filter(|copy| named().any(|it| it.is_beside(copy))) {
+        report.notes.push(announce_deletion(scope, copy));
+        copy.stage = CopyStage::Unused;
+    }
+    // A half deleted copy must not pass for a snapshot.
+    record.replace(rest)?;
+    delete_unused(&mut record.data);
+    Ok(())
+}
+
+fn announce_deletion(scope: RunScope<'_>, copy: &DataCopy) -> String {
+    let message = format!(
+        "the snapshot of {} for release {} is deleted: {}",
+        copy.of,
+        copy.release,
+        copy.path.display()
+    );
+    let event =
+        Event::Note { reason: "snapshot_deleted", service: Some(scope.name()), message: &message };
+    publish::event(scope.cx.clients, scope.cx.config, event);
+    message
+}
+
+/// Says in the report of a failed change or a rollback what became of the data.
+pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &mut ServiceReport) {
+    let (name, data) = (scope.name(), &record.data);
+    if scope.is_inner() || data.copies.is_empty() {
+        return;
+    }
+    let has_failed = applied.failed().keys().any(|key| !data.held.contains(key));
+    if has_failed && !data.held.is_empty() {
+        report.notes.push(format!(
+            "held down during the change: {}; if the new version needs one of them, say so with depends_on",
+            names(&data.held)
+        ));
+    }
+    let newest = data.copies.iter().filter_map(DataCopy::set_aside_at).max();
+    if let Some(until) = newest.filter(|_| !data.removed.is_empty()) {
+        report.set_aside =
+            data.at(CopyStage::SetAside(until)).map(|copy| copy.describe(name)).collect();
+        report.notes.extend(report.set_aside.clone());
+    } else if let Some(error) =
+        report.error.as_mut().filter(|_| has_failed || !applied.tried.is_empty())
+        && let Some(copy) = snapshot_before_failure(record)
+    {
+        let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
+        let offer = match record.is_release() {
+            true => format!(
+                "`renew rollback {name} --to {} --with-data` restores the snapshot of {taken}",
+                copy.release
+            ),
+            false => format!(
+                "`renew restore {name} --copy {}` restores the snapshot of {taken}",
+                copy.id()
+            ),
+        };
+        let why =
+            applied.other_writer.as_ref().map(|it| format!(", because {it}")).unwrap_or_default();
+        report.notes.push(format!("the data stays as it is{why}; {offer}"));
+        error.resolution = format!("{}; {offer}", error.resolution);
+    }
+}
+
+/// The snapshot of the current release, if its last failure is that of another image on the same data.
+fn snapshot_before_failure(record: &Record) -> Option<&DataCopy> {
+    let all = record.quarantine.values().flat_map(BTreeMap::values).flatten();
+    let last_failure = all.map(|entry| entry.since).max();
+    let has_other_image = |copy: &DataCopy, (key, id): &(ServiceKey, String)| {
+        let failed = record
+            .last_quarantine(key)
+            .filter(|it| Some(it.since) == last_failure && it.since > copy.taken);
+        let left = record.attempt(key).filter(|it| !it.goal.image_id.is_empty());
+        failed.map(|it| &it.target).or(left.map(|it| &it.goal)).is_some_and(|it| it.image_id != *id)
+    };
+    let mut copies = record.data.going_back(record, &Release::of(record)).into_iter();
+    copies.find(|copy| {
+        let is_of_change = copy.stage == CopyStage::Fresh
+            || copy.writers.iter().any(|it| has_other_image(copy, it));
+        record.order.is_none() && (is_of_change || record.hold.is_some())
+    })
+}

@@ -1,0 +1,321 @@
+//! Plans the snapshot of a change: which new images need one, who stops for it, and what keeps it from
+//! being taken. Changes no container.
+
+use std::collections::BTreeMap;
+
+use chrono::TimeDelta;
+
+use crate::decide::data::{Circle, CopyFor, DataTies, Keys, Ran, Role};
+use crate::decide::plan::{Action, FOR_SNAPSHOT, ImagePair, Reason, ServiceKey, Step};
+use crate::docker::engine::Container;
+use crate::problem::Problem;
+use crate::reconcile::data::impossible;
+use crate::reconcile::data::survey::{Listed, Survey, Surveyor};
+use crate::reconcile::preflight::Blocked;
+use crate::reconcile::preflight::obstacles::replanned;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+
+/// The time after which a job that keeps a change waiting needs a human.
+const JOB_PATIENCE: TimeDelta = TimeDelta::hours(1);
+
+/// A snapshot that can be taken.
+pub struct SnapshotPlan {
+    pub survey: Survey,
+    pub ties: DataTies,
+    pub circle: Circle,
+    /// The compose services that the run replaces, signals or removes.
+    pub changed: Keys,
+    /// The containers that stop for it, in that order.
+    pub stopping: Vec<Container>,
+    /// The compose services that stay down until the change is judged.
+    pub held: Keys,
+}
+
+fn surveyor<'a>(scope: RunScope<'a>, plan: &'a Plan) -> Surveyor<'a> {
+    let RunScope { cx, service, .. } = scope;
+    Surveyor { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired }
+}
+
+/// The listed data and the ties to it, found once in a run.
+fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, DataTies), Problem> {
+    let found = plan.snapshot.data.get_or_init(|| {
+        let listed = surveyor(scope, plan).listed()?;
+        let ties = plan.members(scope)?.ties(&listed.keys().cloned().collect())?;
+        Ok((listed, ties))
+    });
+    found.as_ref().map_err(Problem::clone)
+}
+
+/// The compose services to which `actions` give an image that calls for a snapshot. Any may, as long as
+/// the listed data is not found.
+pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
+    let copy_for =
+        if scope.service.starts_first() { CopyFor::Owners } else { CopyFor::OwnersAndClients };
+    let mut due = new_images(scope, plan, actions);
+    due.retain(|key| data(scope, plan).ok().is_none_or(|(_, ties)| ties.needs_copy(key, copy_for)));
+    due
+}
+
+fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
+    let wanted = actions.iter().filter(|action| {
+        plan.snapshot.is_wanted
+            && action.makes()
+            && !plan.snapshot.copied.contains(&action.key())
+            && !scope.service.for_compose_service(&action.compose_service).is_exempt_from_snapshots
+    });
+    wanted.filter(|action| changes_image(plan, action)).map(Action::key).collect()
+}
+
+fn changes_image(plan: &Plan, action: &Action) -> bool {
+    let (key, observation) = (action.key(), &plan.observation);
+    let Some(declared) =
+        plan.target.desired.service(&key).filter(|_| plan.target.follows_git(&key))
+    else {
+        return false;
+    };
+    let image = observation.observed.image_of(&key, &declared.image).unwrap_or_default();
+    matches!(action.reason, Reason::Image | Reason::Build)
+        || plan.snapshot.begun.contains(&key)
+        || observation.record.service(&key).is_none_or(|past| match &image.local_id {
+            Some(id) => *id != past.image_id && !image.aliases.contains(&past.image_id),
+            None => declared.image != past.image,
+        })
+}
+
+fn changed(actions: &[Action]) -> Keys {
+    let acting = actions.iter().filter(|it| it.step != Step::Nothing && !it.starts_again());
+    acting.map(Action::key).collect()
+}
+
+impl SnapshotPlan {
+    /// Plans the snapshot for `actions`; `None` if they need none, or there is no data yet.
+    ///
+    /// # Errors
+    /// Fails with the obstacle to it.
+    pub fn of(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        actions: &[Action],
+    ) -> Result<Option<SnapshotPlan>, Problem> {
+        let due = due(scope, plan, actions);
+        if due.is_empty() {
+            return Ok(None);
+        }
+        let ((listed, ties), own) = (data(scope, plan)?, plan.members(scope)?.keys);
+        let (circle, changed) = (ties.circle(&due), changed(actions));
+        let owners = ties.owners(&circle.places);
+        if let Some(owner) = plan
+            .actions
+            .iter()
+            .find(|it| it.reason == Reason::Refused && owners.contains(&it.key()))
+        {
+            // It may still run on other data than git declares.
+            let why =
+                format!("the change of {} is refused ({})", owner.compose_service, owner.detail);
+            return Err(impossible(why, "settle that first"));
+        }
+        let mut surveys = plan.snapshot.surveys.borrow_mut();
+        let survey = surveys.entry(circle.places.clone()).or_insert_with(|| {
+            let mut listed = listed.clone();
+            listed.retain(|place, _| circle.places.contains(place));
+            surveyor(scope, plan)
+                .survey(&listed, &plan.observation.record.data, |key| own.contains(key))
+        });
+        let survey = survey.clone()?;
+        if survey.parts.iter().all(|part| plan.snapshot.is_first_start && part.is_empty()) {
+            return Ok(None);
+        }
+        let (stopping, mut stops) = (plan.to_stop(scope, ties, &circle.members), Vec::new());
+        restarts(&mut stops, &stopping);
+        plan.gate(scope).check(&mut stops, &plan.observation)?;
+        if let Some(refused) = stops.into_iter().find(|action| action.reason == Reason::Refused) {
+            return Err(impossible(
+                refused.detail,
+                "check the other hosts; the next run asks again",
+            ));
+        }
+        // One that is down and would be healed is held too. One that rests stays as it is.
+        let starting = actions.iter().filter(|it| it.starts_again()).map(Action::key);
+        let running: Keys = stopping.iter().map(Container::key).chain(starting).collect();
+        let held = &ties.held(&circle, &changed) & &running;
+        Ok(Some(SnapshotPlan { survey, ties: ties.clone(), circle, changed, stopping, held }))
+    }
+
+    /// Makes the stops and starts of settled compose services actions of the plan.
+    pub fn enter(&self, plan: &mut Plan) {
+        let mut starts = Vec::new();
+        restarts(&mut starts, &self.stopping);
+        for action in plan
+            .actions
+            .iter_mut()
+            .filter(|it| matches!(it.reason, Reason::Settled | Reason::Unknown))
+        {
+            if let Some(start) = starts.iter().find(|start| start.key() == action.key()) {
+                *action = Action { image: action.image.clone(), ..start.clone() };
+            }
+        }
+        plan.snapshot.stopping = starts.iter().map(Action::key).collect();
+    }
+
+    /// Says what is copied and who stops.
+    pub fn describe(&self) -> String {
+        let names: Vec<&str> = self.stopping.iter().map(|it| it.name.as_str()).collect();
+        let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
+        format!("{}; {names} will stop for it", self.survey)
+    }
+
+    /// Says what a failure would mean for the data, and names those of whom renew cannot know.
+    fn outlook(&self, plan: &Plan) -> Vec<String> {
+        let mut notes = vec![format!("a snapshot is taken first: {}", self.describe())];
+        if !self.held.is_empty() {
+            notes.push(format!(
+                "held, and started again once the change is judged: {}",
+                names(&self.held)
+            ));
+        }
+        let writer = |of_changed| {
+            let mut ran = BTreeMap::new();
+            for key in self.circle.members.difference(&self.held) {
+                let unchanged = plan.is_running(key).then_some(Ran::Unchanged);
+                let how = if self.changed.contains(key) { Some(of_changed) } else { unchanged };
+                ran.extend(how.map(|how| (key.clone(), how)));
+            }
+            self.ties.other_writer(&ran).filter(|_| !plan.snapshot.is_first_start)
+        };
+        if let Some(writer) = writer(Ran::Failed) {
+            notes.push(format!("if the change fails, the data stays: {writer}"));
+        } else if let Some(writer) = writer(Ran::Good).filter(|_| self.changed.len() > 1) {
+            notes.push(format!("if only a part of the change fails, the data may stay: {writer}"));
+        }
+        let mut beside: Keys = plan.observation.containers.iter().map(Container::key).collect();
+        beside = &beside - &self.ties.with_sidecars(&self.circle.members);
+        let has_known_routes = |key: &ServiceKey| {
+            self.ties.has_role(key, Role::Proxy) && !self.ties.calls(key).is_empty()
+        };
+        beside.retain(|key| plan.is_running(key) && !has_known_routes(key));
+        if !beside.is_empty() {
+            notes.push(format!(
+                "these run on beside the copied data: {}; one that writes to it needs depends_on, or its writes may go back",
+                names(&beside)
+            ));
+        }
+        notes
+    }
+}
+
+/// The names of some compose services, for a message.
+pub fn names<'k>(keys: impl IntoIterator<Item = &'k ServiceKey>) -> String {
+    keys.into_iter().map(|key| key.service.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+/// Blocks the changes among `actions` that need a snapshot, if none can be taken.
+pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
+    let obstacle =
+        SnapshotPlan::of(scope, plan, actions).err().filter(|_| !plan.snapshot.is_first_start);
+    due(scope, plan, actions).into_iter().filter_map(|key| Some((key, obstacle.clone()?))).collect()
+}
+
+/// Finds a job that runs on the data which `actions` need copied. A stop would make it begin anew.
+pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Option<Container> {
+    let due = Some(due(scope, plan, actions)).filter(|due| !due.is_empty())?;
+    let (_, ties) = data(scope, plan).ok()?;
+    let mut stopping = plan.to_stop(scope, ties, &ties.circle(&due).members).into_iter();
+    stopping.find(|it| ties.has_role(&it.key(), Role::Job) && !changed(actions).contains(&it.key()))
+}
+
+/// Defers the changes of a plan while a job runs on their data. After an hour that is an error.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn await_job(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    tried: &[Action],
+) -> Result<(), Problem> {
+    let Some(Container { id, name, .. }) = running_job(scope, plan, &plan.actions) else {
+        return Ok(());
+    };
+    plan.target.defer(scope, record, &format!("the job {name} has ended"))?;
+    plan.observe_again(scope, record)?;
+    plan.actions = replanned(&[], plan.decide(scope)?, &plan.vetoes.images(), tried);
+    let started = scope.cx.clients.engine()?.inspect(&id)?.and_then(|seen| seen.started_at);
+    if started.is_some_and(|at| scope.now() - at > JOB_PATIENCE) {
+        let why = format!("the job {name} has been running on the data for over an hour");
+        let resolution = format!("wait for it, or end it with `docker stop {name}`");
+        plan.vetoes.add(Source::Job, Extent::LeftOut, impossible(why, resolution));
+    }
+    Ok(())
+}
+
+/// Makes `actions` start the `stopped` containers again, unless they replace or remove them.
+pub fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
+    for container in stopped {
+        let (key, id) = (container.key(), container.id.0.clone());
+        // A start delivers changed files too.
+        actions.retain(|action| !action.belongs_to(&key) || action.step != Step::Signal);
+        let mut own = actions.iter_mut().filter(|action| action.belongs_to(&key));
+        match own.find(|action| action.step != Step::Remove || action.containers.contains(&id)) {
+            Some(action) if action.starts_again() && !action.containers.contains(&id) => {
+                action.containers.push(id)
+            }
+            Some(_) => {}
+            None => actions.push(Action {
+                project: key.project,
+                compose_service: key.service,
+                step: Step::Start,
+                pull: false,
+                reason: Reason::Dependent,
+                detail: FOR_SNAPSHOT.to_owned(),
+                image: ImagePair {
+                    running: Some(container.image_id.0.clone()),
+                    ..ImagePair::default()
+                },
+                containers: vec![id],
+            }),
+        }
+    }
+}
+
+/// The warning of a first start that goes ahead in spite of an `obstacle` to its snapshot.
+pub fn without_snapshot(obstacle: Problem) -> Problem {
+    let message = format!("the first start goes ahead, although {}", obstacle.message);
+    obstacle.with_message(message)
+}
+
+/// Enters the snapshot into the plan of a preview. Returns notes on it, on listed data that it leaves
+/// out, and on the obstacles that a later one would meet.
+pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
+    let (mut notes, mut copied) = (Vec::new(), Circle::default());
+    match SnapshotPlan::of(scope, plan, &plan.actions) {
+        Ok(Some(snapshot)) => {
+            notes = snapshot.outlook(plan);
+            snapshot.enter(plan);
+            copied = snapshot.circle;
+        }
+        Err(obstacle) => return vec![without_snapshot(obstacle).to_string()],
+        // The row of a blocked change has its obstacle.
+        Ok(None) if plan.snapshot.surveys.borrow().values().any(Result::is_err) => {}
+        Ok(None) => {
+            notes.extend(surveyor(scope, plan).lasting_obstacles().iter().map(Problem::to_string))
+        }
+    }
+    let untied = &(&new_images(scope, plan, &plan.actions) - &due(scope, plan, &plan.actions))
+        - &copied.members;
+    let all =
+        if untied.is_empty() && copied.places.is_empty() { None } else { data(scope, plan).ok() };
+    let left =
+        all.iter().flat_map(|(listed, _)| listed).filter(|(it, _)| !copied.places.contains(*it));
+    let left: Vec<String> = left.map(|(_, (data, _))| data.to_string()).collect();
+    if !left.is_empty() && !plan.snapshot.is_first_start {
+        let advice = match scope.service.starts_first() {
+            true => "with start_first, only a new image of its owner copies it",
+            false => "a compose service that uses it needs depends_on on its owner",
+        };
+        notes.push(format!("not copied for this change: {}; {advice}", left.join(", ")));
+    }
+    notes
+}

@@ -1,0 +1,132 @@
+//! The error and the result of a run that was not rolled back.
+
+use super::release;
+use crate::decide::plan::{Reason, ServiceKey, Step};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::change::evidence;
+use crate::reconcile::run::images::skipped_updates::awaits_age;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::target::{Target, waits};
+use crate::reconcile::run::verify::soak;
+use crate::reconcile::run::withheld::{command, not_rolled_back};
+use crate::reconcile::verify::Verdict;
+use crate::state::Record;
+
+/// Looks for crash loops, stores the record, and gives the report its error. Returns the result.
+pub fn record(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &LockedRecord<'_>,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Result<Outcome, Problem> {
+    let unrecorded = soak::find_crash_loops(scope, plan, record, &mut applied.verdicts)?;
+    plan.vetoes.add(Source::Failure, Extent::LeftOut, unrecorded);
+    evidence::collect_from_failed(scope, &plan.observation, applied);
+    let root = root_cause(plan, applied).filter(|_| plan.vetoes.would_show(Source::Failure));
+    let failure = explain_withheld(scope, record, applied, root, report);
+    plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
+    let quarantined = waits::problem(scope.name(), plan.target.waits());
+    plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
+    let stored = release::store(scope, plan, record, applied, &mut report.notes);
+    plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
+    report.error = plan.vetoes.error().cloned();
+    Ok(result(plan, record, applied))
+}
+
+/// Says for each compose service that is not good why it is not rolled back. For the `root` cause that
+/// goes into its problem, which is returned.
+fn explain_withheld(
+    scope: RunScope<'_>,
+    record: &Record,
+    applied: &Applied,
+    root: Option<(ServiceKey, Problem)>,
+    report: &mut ServiceReport,
+) -> Option<Problem> {
+    let mut withheld = applied.withheld.clone();
+    let root = root.map(|(key, mut problem)| {
+        let earlier = record.attempt(&key).and_then(|attempt| attempt.left_because.clone());
+        if let Some(why) = withheld.remove(&key).or(earlier) {
+            problem.message = format!("{}; not rolled back, because {why}", problem.message);
+            problem.resolution =
+                format!("{}; {}", problem.resolution, command(scope.name(), record, &key));
+        }
+        problem
+    });
+    for (key, why) in withheld {
+        let note = not_rolled_back(scope.name(), record, &key, &why);
+        if matches!(applied.verdicts.get(&key), Some(Verdict::Undecided(_))) {
+            report.undecided.insert(key, note.clone());
+        }
+        report.notes.push(note);
+    }
+    root
+}
+
+/// Sums a run up in one word.
+fn result(plan: &Plan, record: &Record, applied: &Applied) -> Outcome {
+    if let Some(error) = plan.vetoes.error() {
+        return result_with_error(&plan.target, applied, error);
+    }
+    let has = |reason| plan.actions.iter().any(|action| action.reason == reason);
+    if plan.vetoes.has(Source::Refusal) {
+        Outcome::Refused
+    } else if !applied.open.is_empty()
+        || applied.verdicts.values().any(|verdict| *verdict == Verdict::Starting)
+    {
+        Outcome::Unverified
+    } else if has(Reason::Deferred) || applied.tried.is_empty() && awaits_age(plan) {
+        Outcome::Deferred
+    } else if applied.tried.is_empty() && has(Reason::Observed) {
+        Outcome::Observed
+    } else if record.hold.is_some() {
+        Outcome::Held
+    } else if applied.tried.is_empty() {
+        Outcome::Ok
+    } else {
+        Outcome::Changed
+    }
+}
+
+fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Outcome {
+    // Starting a stopped container is healing, even while its target is quarantined.
+    let went_back = applied.tried.iter().any(|action| {
+        let key = action.key();
+        action.step != Step::Start && target.restores(&key) && applied.verdicts.contains_key(&key)
+    });
+    if matches!(error.trouble, Trouble::Refused | Trouble::Pending) {
+        Outcome::Refused
+    } else if went_back && matches!(error.cause, Cause::Quarantined | Cause::RetriedLater) {
+        Outcome::RolledBack
+    } else if error.cause == Cause::Quarantined {
+        Outcome::Quarantined
+    } else {
+        Outcome::Failed
+    }
+}
+
+/// The problem of the first compose service that fails or is in back-off while its dependencies are
+/// well. The order is that of the names, so the error stays the same from run to run.
+fn root_cause(plan: &Plan, applied: &Applied) -> Option<(ServiceKey, Problem)> {
+    let (target, mut failing) = (&plan.target, plan.vetoes.services_of(Source::Delay));
+    failing.extend(applied.failed());
+    let root = failing.iter().find(|(key, _)| target.failed_dependency(key, &failing).is_none());
+    root.or(failing.first_key_value()).map(|(key, problem)| (key.clone(), problem.clone()))
+}
+
+/// The problem of an action whose wave never came, because an earlier wave was not good.
+fn not_reached(applied: &Applied) -> Option<Problem> {
+    let waiting = applied.tried.iter().find(|action| {
+        matches!(action.step, Step::Recreate | Step::Start | Step::Signal)
+            && !applied.verdicts.contains_key(&action.key())
+    })?;
+    Some(Problem::engine(
+        Cause::NotReached,
+        format!("{} waits for a service that is not ready yet", waiting.compose_service),
+        "the next run continues the change",
+    ))
+}

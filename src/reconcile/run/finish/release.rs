@@ -1,0 +1,173 @@
+//! The record step of a run: stores the new release, numbers it, and puts it on probation.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::TimeDelta;
+
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::problem::Problem;
+use crate::reconcile::data::delete_unused;
+use crate::reconcile::images::prune::supersede;
+use crate::reconcile::images::tags;
+use crate::reconcile::preflight::accepted::still_accepted;
+use crate::reconcile::record::{Deployment, after_run};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::backoff;
+use crate::reconcile::run::change::{archive, ordered};
+use crate::reconcile::run::comparison::Comparison;
+use crate::reconcile::run::copies::data_record;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::target::shared_files;
+use crate::reconcile::stack::builds::Sources;
+use crate::reconcile::verify::Verdict;
+use crate::state::{Probation, Record, releases};
+
+/// Stores the record as it is after this run. An unchanged record causes no write.
+pub fn store(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    old: &LockedRecord<'_>,
+    applied: &Applied,
+    notes: &mut Vec<String>,
+) -> Result<(), Problem> {
+    let Plan { target, observation, actions, .. } = plan;
+    let unmoved = &applied.unmoved;
+    // An old container that a snapshot has stopped starts again although its change is blocked.
+    let mut verdicts = applied.verdicts.clone();
+    for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
+        if applied.action(&key).is_some_and(Action::starts_again) {
+            verdicts.remove(&key);
+        }
+    }
+    let deployment = Deployment {
+        stacks: target.effective_stacks(),
+        desired: target.effective(),
+        actions,
+        verdicts: &verdicts,
+        open: &applied.open,
+        withheld: &applied.withheld,
+        observation,
+        commit: &scope.cx.target.id,
+        arrived: target.fallback.is_none()
+            && !plan.vetoes.keep_commit()
+            && applied.open.is_empty()
+            && unmoved.0.is_empty()
+            && !actions.iter().any(|a| a.reason.keeps_commit()),
+        unmoved,
+    };
+    let mut new = after_run(old, &deployment, scope.now());
+    for entry in new.left_down.iter().filter(|entry| !old.left_down.contains(entry)) {
+        let level = if entry.stopped_by.is_some() { log::Level::Info } else { log::Level::Warn };
+        log::log!(level, "{}: {}", scope.name(), entry.describe());
+    }
+    new.local_url_answered = plan.gate(scope).answered();
+    new.delays = backoff::after_run(scope, plan, old, applied);
+    new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
+    number_release(scope, plan, old, applied, &mut new);
+    let n_kept = archive::n_kept(scope, old);
+    if !scope.is_beside_build() {
+        ordered::settle(applied, &mut new);
+        data_record::settle(scope, plan, applied, &mut new);
+        notes.extend(data_record::expire(scope, plan, (old, n_kept), &mut new));
+    }
+    supersede(scope.cx, scope.service, (old, n_kept), &mut new, observation);
+    if !scope.is_beside_build() {
+        tags::tidy(scope.cx, &Sources::of(&target.stacks, scope.service), &mut new, observation);
+    }
+
+    let mut stored = scope.cx.state.store(old.lock, &new);
+    if stored.is_ok() && new.release != old.release {
+        stored = releases::trim(&scope.cx.state, old.lock, n_kept);
+    }
+    // Only now, or a half deleted copy could pass for a snapshot.
+    if stored.is_ok() && delete_unused(&mut new.data) {
+        stored = scope.cx.state.store(old.lock, &new);
+    }
+    shared_files::tell_others(scope, &new);
+    stored
+}
+
+/// Makes `new` the next release if the run deployed or removed something.
+fn number_release(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    old: &LockedRecord<'_>,
+    applied: &Applied,
+    new: &mut Record,
+) {
+    let comparison = Comparison::new(plan, old);
+    let is_first = (old.projects.is_empty() || old.provisional) && !new.projects.is_empty();
+    let mut deployed = comparison.changed(applied);
+    deployed.retain(|key, _| {
+        matches!(applied.verdicts.get(key), Some(Verdict::Good | Verdict::Starting))
+            && !applied.open.contains(key)
+    });
+    let removed_any = applied.tried.iter().any(|action| {
+        action.step == Step::Remove
+            && comparison.is_change(action)
+            && old.service(&action.key()).is_some()
+            && !applied.verdicts.contains_key(&action.key())
+    });
+    // A first deployment is a release once nothing of it has failed or is open.
+    new.provisional = is_first && deployed.is_empty() && !new.attempts.is_empty();
+    let has_changed = !deployed.is_empty() || is_first || removed_any;
+    if new.provisional || !has_changed && !has_adopted_other_version(old, new) {
+        return;
+    }
+    if !has_changed && let Err(problem) = releases::add(&scope.cx.state, old.lock, old, usize::MAX)
+    {
+        log::warn!("{}: {problem}", scope.name());
+    }
+    new.newest_release = new.newest_release.max(new.release) + 1;
+    new.release = new.newest_release;
+    new.went_back = false;
+    new.probation = begin_probation(scope, applied, &deployed);
+    // A success ends the retries of a compose service. A quarantine without an end stays.
+    for (project, services) in &mut new.quarantine {
+        services.retain(|name, entries| {
+            if deployed.contains_key(&ServiceKey::new(project, name)) {
+                entries.retain(|entry| entry.until.is_none());
+            }
+            !entries.is_empty()
+        });
+    }
+    new.quarantine.retain(|_, services| !services.is_empty());
+}
+
+/// Returns true if containers of another version have become the release without a change of this
+/// run, as after `docker compose up` by hand. A number never changes its content.
+fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
+    new.services().any(|(key, now)| {
+        old.service(&key).is_some_and(|past| {
+            let is_redefined = past.definition_sha256 != now.definition_sha256
+                && past.compose_version == now.compose_version;
+            let both_exist = !past.image_id.is_empty() && !now.image_id.is_empty();
+            both_exist
+                && past.containers != now.containers
+                && (past.image_id != now.image_id || is_redefined)
+        })
+    })
+}
+
+/// The probation of those `deployed` compose services for which containers were created.
+fn begin_probation(
+    scope: RunScope<'_>,
+    applied: &Applied,
+    deployed: &BTreeMap<ServiceKey, bool>,
+) -> Option<Probation> {
+    let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (key, _) in deployed.iter().filter(|(_, created)| **created) {
+        services.entry(key.project.clone()).or_default().insert(key.service.clone());
+    }
+    let length = TimeDelta::from_std(scope.service.verify.probation).ok()?;
+    if services.is_empty() || length.is_zero() {
+        return None;
+    }
+    Some(Probation {
+        until: scope.now().checked_add_signed(length)?,
+        unverified: !deployed.keys().all(|key| applied.is_good(key)),
+        services,
+        ran_before: applied.ran_before.iter().map(|id| id.0.clone()).collect(),
+    })
+}

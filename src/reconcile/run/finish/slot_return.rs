@@ -1,0 +1,106 @@
+//! Gives the lease slot back once the change is good. A slot that is kept after a failure stops the
+//! other hosts. Changes no container.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::{Action, Reason, ServiceKey, Wait};
+use crate::problem::Problem;
+use crate::reconcile::run::admit::lease::{journal_key, refusal, slot};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::target::waits;
+use crate::reconcile::source::target::short;
+use crate::reconcile::verify::Verdict;
+use crate::state::Record;
+use crate::state::leases::{self, Journal};
+
+/// The state of the changes that were made under a slot.
+enum Progress {
+    /// They are verified, or no longer wanted.
+    Done,
+    /// One is unfinished or unverified.
+    Open,
+    /// The change of this compose service failed, and its target is still the same.
+    Failed(ServiceKey),
+}
+
+/// Gives the slot back, unless a change made under it is open or has failed. Also finds the slot of
+/// a run that was killed. Asks no server if the journal is empty, or if it has just refused.
+pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<(), Problem> {
+    let journal = leases::load(&scope.cx.state, scope.name())?;
+    if journal.is_empty() || refusal(plan).is_some() {
+        return Ok(());
+    }
+    if scope.service.lease.is_none() {
+        return slot(scope).release();
+    }
+    // The stored record has the results of this run and of its rollback.
+    let record = scope.cx.state.record(scope.name())?;
+    match progress(scope, plan, &record, applied, &journal) {
+        Progress::Done => slot(scope).release(),
+        Progress::Failed(key) if journal.kept.is_none() || is_new_try(plan, applied, &key) => {
+            let commit = short(&scope.cx.target.id);
+            let why = format!("the change of {} failed at commit {commit}", key.service);
+            slot(scope).keep(&why, Some(journal_key(&key)))
+        }
+        Progress::Failed(_) | Progress::Open => Ok(()),
+    }
+}
+
+/// Judges the compose services that were changed under the slot; all of them if that is unknown.
+fn progress(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+    journal: &Journal,
+) -> Progress {
+    let Plan { target, observation, .. } = plan;
+    let images = Some(&observation.observed.images);
+    let waits = waits::from_record(scope, record, &target.stacks, &target.desired, images);
+    let failed = waits::of_failed(scope, record, &target.stacks, &target.desired, images);
+    let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
+    keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));
+    let mut progress = Progress::Done;
+    for key in keys {
+        let (verdict, wait) = (applied.verdicts.get(&key), waits.get(&key));
+        if matches!(verdict, Some(Verdict::Bad(_)))
+            || matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
+        {
+            return Progress::Failed(key);
+        }
+        // Whatever keeps the target from being tried hides its failure, and mends nothing.
+        let hides_failure = record.hold.is_some()
+            || applied.blocked.contains_key(&key)
+            || is_put_off(plan, &key) && failed.contains_key(&key)
+            || target.stacks.fallen_back.is_some();
+        if journal.kept.is_some() && hides_failure
+            || wait.is_some_and(Wait::follows_failure)
+            || record.attempt(&key).is_some()
+            || !applied.is_good(&key) && is_unwell(plan, record, &key)
+        {
+            progress = Progress::Open;
+        }
+    }
+    progress
+}
+
+/// Returns true if a window or the gate holds the change of a compose service back.
+fn is_put_off(plan: &Plan, key: &ServiceKey) -> bool {
+    let mut own = plan.actions.iter().filter(|action| action.belongs_to(key));
+    own.any(|action| matches!(action.reason, Reason::Deferred | Reason::Refused))
+}
+
+/// Returns true if a compose service is not healthy, or neither runs nor has done its work.
+fn is_unwell(plan: &Plan, record: &Record, key: &ServiceKey) -> bool {
+    let should_run = plan.target.effective().service(key).is_some_and(|it| it.replicas > 0)
+        && !plan.observation.is_completed(key)
+        && !record.service(key).is_some_and(|recorded| recorded.completed);
+    plan.observation.lacks_health(key) || should_run && !plan.is_running(key)
+}
+
+/// Returns true if this run tried the target of a compose service, and not only healed it.
+fn is_new_try(plan: &Plan, applied: &Applied, key: &ServiceKey) -> bool {
+    applied.action(key).is_some_and(Action::makes) && plan.target.follows_git(key)
+}

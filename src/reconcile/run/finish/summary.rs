@@ -1,0 +1,193 @@
+//! The report of a run: its beginning, its end with `clean_script`, and findings that need no
+//! action.
+
+use chrono::{DateTime, Utc};
+
+use super::slot_return;
+use crate::decide::plan::{self, Registry, ServiceKey};
+use crate::problem::{Cause, Problem, SET_VARIABLES};
+use crate::reconcile::preflight::exposure::Exposure;
+use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
+use crate::reconcile::run::admit::blocked;
+use crate::reconcile::run::admit::scripts::Scripts;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::change::ordered;
+use crate::reconcile::run::copies::data_record;
+use crate::reconcile::run::images::skipped_updates;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::target::{Target, sealed_env};
+use crate::reconcile::run::verify::own_url;
+use crate::reconcile::stack::builds::Sources;
+use crate::reconcile::verify::Verdict;
+use crate::state::Record;
+
+/// Begins the report with the findings of the resolve step. A rollback does not repeat them.
+pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceReport {
+    let mut report = ServiceReport::new(scope.name());
+    if scope.is_rollback() {
+        return report;
+    }
+    // The values of an earlier model say nothing about a target that does not resolve.
+    if target.stacks.fallen_back.is_none() {
+        warn_of_values(scope, target, &mut report);
+    }
+    for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
+        report.notes.push(format!("per_service has {name}, which is in no compose file"));
+    }
+    for (_, source) in Sources::of(&target.stacks, scope.service).own() {
+        for what in &source.recipe.unfollowed {
+            report
+                .notes
+                .push(format!("{} is not built again for a change of {what}", source.key.service));
+        }
+    }
+    if !scope.is_preview() {
+        report.baseline = baseline(scope, target, record);
+    }
+    report
+}
+
+/// Warns of variables that nothing sets, and of values that are still encrypted.
+fn warn_of_values(scope: RunScope<'_>, target: &Target, report: &mut ServiceReport) {
+    for (project, names) in target.stacks.unset_variables() {
+        if !scope.cx.config.acknowledges(Some(scope.service), &Cause::UnsetVariable) {
+            let message = format!("{project}: nothing sets {}", names.join(", "));
+            let problem = Problem::setup(Cause::UnsetVariable, message, SET_VARIABLES);
+            report.warn(sealed_env::explain(scope, problem));
+        }
+    }
+    for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
+        report.notes.push(problem.to_string());
+        report.warnings.push(problem);
+    }
+}
+
+/// Runs `clean_script` if it is due, and completes the report.
+///
+/// # Errors
+/// Fails with the error of `result` if nothing was tried, and in a rollback.
+pub fn finish(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+    result: &mut Result<Outcome, Problem>,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    ordered::report(scope, record, result, report);
+    data_record::report(scope, record, applied, report);
+    let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
+    if !scope.is_rollback() {
+        report.remarks = Some(remarks(scope, plan));
+        // A good verdict without an action completes the change of an interrupted run.
+        let verified_any = applied.open.is_empty()
+            && applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);
+        if applied.script_agreed || verified_any || !applied.tried.is_empty() {
+            let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
+            report.notes.extend(scripts.after(&plan.target.stacks, &applied.tried, outcome));
+        }
+        for note in own_url::notes(scope, plan, applied).unwrap_or_default() {
+            log::warn!("{}: {note}", scope.name());
+            report.notes.push(note);
+        }
+        // Only the run that builds can tell if the change under a slot has ended.
+        if !scope.is_beside_build()
+            && let Err(problem) = slot_return::settle(scope, plan, applied)
+        {
+            report.notes.push(format!("the lease slot may still be held: {problem}"));
+        }
+    }
+    if let Err(problem) = result.clone() {
+        if scope.is_rollback() || applied.tried.is_empty() {
+            return Err(problem);
+        }
+        report.error = Some(problem);
+    }
+    report.result = Some(outcome);
+    report.gate = plan.gate(scope).decision();
+    report.actions.clone_from(&plan.actions);
+    blocked::mark(&mut report.actions, &applied.blocked);
+    mark_unbuilt(plan, report);
+    skipped_updates::mark(scope, plan, report);
+    report.tried.clone_from(&applied.tried);
+    report.evidence.extend_from_slice(&applied.evidence);
+    Ok(())
+}
+
+/// Says in the actions of a report which images a person has to build again.
+pub fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
+    let (desired, observed) = (&plan.target.desired, &plan.observation.observed);
+    report.unbuilt = plan::mark_unbuilt(&mut report.actions, desired, observed);
+}
+
+/// Collects the findings that lead to no action.
+pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
+    let mut remarks = Remarks::default();
+    for (name, image) in &plan.observation.observed.images {
+        // In the containerd store the request for the image's own digest may be the one that failed.
+        let mut asked = [name].into_iter().chain(&image.digests);
+        if matches!(image.registry, Registry::Unknown(_))
+            && let Some(failure) = asked.find_map(|it| scope.cx.clients.lookup_failure(it))
+        {
+            remarks.unasked.push((name.clone(), failure));
+        }
+    }
+    for stack in &plan.target.stacks.list {
+        for name in &stack.resolved.services {
+            let key = ServiceKey::new(stack.project(), name);
+            // Another stack, or another service, may have the profile on.
+            if stack.model().service(name).is_none()
+                && plan.target.desired.service(&key).is_none()
+                && plan.is_running(&key)
+                && !belongs_to_another_service(scope, &key)
+            {
+                remarks.inactive.insert(key);
+            }
+        }
+    }
+    remarks.exposures = plan.target.exposures.iter().map(Exposure::warning).collect();
+    remarks
+}
+
+fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
+    scope.cx.worktree.ownership().recorded_owners(key).iter().any(|owner| owner != scope.name())
+        || scope.cx.shared_projects.is_claimed(key)
+}
+
+fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
+    let stays = target.stacks.fallen_back.is_some() || record.hold.is_some();
+    let mut baseline = Baseline {
+        from: record.commit.clone(),
+        commit: if stays { record.commit.clone() } else { scope.cx.target.id.clone() },
+        used: target.stacks.paths(),
+        ..Baseline::default()
+    };
+    let recipes = target.stacks.list.iter().flat_map(|stack| stack.resolved.recipes.values());
+    baseline.used.extend(recipes.flat_map(|recipe| recipe.paths.values().cloned()));
+    for (project, recorded) in &record.projects {
+        for (name, service) in &recorded.services {
+            let key = ServiceKey::new(project, name);
+            if target.effective().service(&key).is_some_and(|new| new.replicas > service.replicas)
+                || record.data.is_undone(&key, service)
+            {
+                baseline.grown.insert(key.clone());
+            }
+            baseline.images.insert(key, service.image.clone());
+        }
+    }
+    let untracked = target.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked);
+    let env_file = scope.service.env_file.as_ref();
+    for path in untracked.map(|(path, _)| path).chain(env_file) {
+        let Ok(meta) = path.metadata() else { continue };
+        let shown = path.strip_prefix(scope.top()).unwrap_or(path).display().to_string();
+        let written = meta.modified().ok().map(DateTime::<Utc>::from);
+        if meta.is_file() && record.at.is_some() && written > record.at {
+            baseline.edited.push(shown.clone());
+        }
+        if Some(path) != env_file {
+            baseline.untracked.push(shown);
+        }
+    }
+    baseline
+}

@@ -1,0 +1,131 @@
+//! The build step of a run: makes the images that the plan needs, one after the other, and plans
+//! again. It moves no public name to another image, and stops no container.
+
+mod one_image;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::decide::plan::Action;
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::images::UnavailableImages;
+use crate::reconcile::images::prune::prune;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::target::Target;
+use crate::reconcile::run::{backoff, pause};
+use crate::reconcile::stack::builds::Sources;
+use crate::reconcile::wait::{Halt, Resumable};
+use crate::state::Record;
+use one_image::{Order, Phase};
+
+/// The state of the build step.
+pub struct Building {
+    /// The references that remain, beginning with the present one.
+    queue: VecDeque<String>,
+    present: Phase,
+    /// The outcome of each build so far: the id of its image, or its problem.
+    results: BTreeMap<String, Result<String, Problem>>,
+    /// The images that are not built, because they failed before.
+    in_backoff: UnavailableImages,
+    /// True if the change waits for an image while the current release may need healing.
+    pub is_waiting: bool,
+}
+
+impl Building {
+    /// Selects the builds that the plan needs, and those of their base images.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Building, Problem> {
+        let mut wanted: Vec<Action> = plan
+            .actions
+            .iter()
+            .filter(|a| !plan.builds_for(scope, a).is_empty())
+            .cloned()
+            .collect();
+        let blocked = plan.bad_values(scope, &wanted)?;
+        wanted.retain(|action| !blocked.contains_key(&action.key()));
+        let references = wanted.iter().flat_map(|action| plan.builds_for(scope, action));
+        let in_backoff = backoff::skipped_images(scope, record, references.clone(), plan).all;
+        let sources = Sources::of(&plan.target.stacks, scope.service);
+        let ordered = sources.in_order(references.filter(|it| !in_backoff.contains_key(*it)));
+        let is_due = |reference: &&String| {
+            let image = plan.observation.observed.images.get(*reference);
+            image.and_then(|image| image.build.as_ref()).is_some_and(|build| build.is_due)
+        };
+        let queue: VecDeque<String> = ordered.into_iter().filter(is_due).cloned().collect();
+        let is_waiting = !queue.is_empty() || !in_backoff.is_empty() && record.went_back;
+        let (present, results) = (Phase::NotBegun, BTreeMap::new());
+        Ok(Building { queue, present, results, in_backoff, is_waiting })
+    }
+
+    /// Continues the builds. A failure blocks only the compose services that need its image.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or the engine does not answer.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &mut Applied,
+    ) -> Resumable<()> {
+        // A pause ends the builds, and so frees the service for other commands.
+        let is_paused = self.is_waiting && pause::paused(scope.cx, scope.service)?.is_some();
+        if is_paused {
+            (self.present, self.queue) = (Phase::NotBegun, VecDeque::new());
+        }
+        let sources = Sources::of(&plan.target.stacks, scope.service);
+        while let Some(reference) = self.queue.front() {
+            let order = Order { scope, plan, sources: &sources, reference, earlier: &self.results };
+            let result = match self.present.advance(&order, record) {
+                Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
+                    Err(problem)
+                }
+                waiting_or_done => Ok(waiting_or_done?),
+            };
+            self.present = Phase::NotBegun;
+            self.results.extend(self.queue.pop_front().map(|reference| (reference, result)));
+        }
+        if self.is_waiting {
+            replan(scope, plan, record, applied)?;
+        }
+        plan.vetoes.add_images(Source::NotRequested, self.in_backoff.clone());
+        plan.vetoes.add_images(Source::Image, self.in_backoff.clone());
+        for (reference, result) in self.results.clone() {
+            plan.vetoes.add(Source::Image, Extent::Image(reference), result.err());
+        }
+        Ok(())
+    }
+}
+
+/// Plans from the start. A build or a hook takes long, so a window, the gate and the containers may
+/// be different by now.
+pub fn replan(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
+) -> Result<(), Problem> {
+    let mut target = Target::resolve(scope, record)?;
+    if pause::paused(scope.cx, scope.service)?.is_some() {
+        target.defer(scope, record, "the pause has ended")?;
+    }
+    let observation = target.observe(scope, record, &[].into())?;
+    prune(scope.cx, scope.service, record, &observation);
+    applied.ran_before = Applied::new(&observation, record).ran_before;
+    *plan = Plan::draft(scope, target, observation, record);
+    plan.ask_gate(scope)
+}
+
+/// Vetoes the builds that have become due since the build step, as when a pull moved a base image.
+pub fn veto_unbuilt(scope: RunScope<'_>, plan: &mut Plan) {
+    let due = plan.actions.iter().flat_map(|action| plan.builds_for(scope, action));
+    for image in due.cloned().collect::<Vec<String>>() {
+        let message = format!("the image {image} is not built yet");
+        let problem = Problem::engine(Cause::NotReached, message, "the next run builds it");
+        plan.vetoes.add(Source::Image, Extent::Image(image), problem);
+    }
+}

@@ -1,0 +1,229 @@
+//! Builds one image: pulls its base images, waits for the builder, and records the result.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::decide::plan::{Fetch, ImageFact, Registry};
+use crate::docker::engine::ImageId;
+use crate::docker::reference::listed;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::images::UnavailableImages;
+use crate::reconcile::images::build::{Build, OwnBases, take_builder};
+use crate::reconcile::images::order::{PullOrder, PullOrders};
+use crate::reconcile::images::prune::ImagesBeforePull;
+use crate::reconcile::images::pull::Pulls;
+use crate::reconcile::images::tags::{as_tag, name_publicly, private_name, tag};
+use crate::reconcile::observe::builds::names_here;
+use crate::reconcile::observe::local_image::local_id;
+use crate::reconcile::run::images::pull::record_pull_time;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::stack::builds::{Source, Sources};
+use crate::reconcile::stack::containment::not_allowed;
+use crate::reconcile::wait::{Halt, Resumable, WaitReason};
+use crate::state::BaseImages;
+
+/// The image to build.
+pub struct Order<'a> {
+    pub scope: RunScope<'a>,
+    pub plan: &'a Plan,
+    pub sources: &'a Sources<'a>,
+    pub reference: &'a str,
+    /// The outcomes of this run's earlier builds.
+    pub earlier: &'a BTreeMap<String, Result<String, Problem>>,
+}
+
+/// The progress of one build.
+pub enum Phase {
+    NotBegun,
+    Pulling(Pulls, ImagesBeforePull),
+    /// Waits for the builder since this monotonic time.
+    Queued(BaseImages, Duration),
+    Running(BaseImages, Box<Build>),
+}
+
+impl Phase {
+    /// Continues the build, and returns the id of its image.
+    ///
+    /// # Errors
+    /// Fails if the build does, or a base image is not available.
+    pub fn advance(
+        &mut self,
+        order: &Order<'_>,
+        record: &mut LockedRecord<'_>,
+    ) -> Resumable<String> {
+        let RunScope { cx, service, .. } = order.scope;
+        let Some(source) = order.sources.get_own(order.reference) else {
+            return Err(Problem::interrupted().into());
+        };
+        loop {
+            if cx.clients.cancel.is_set() {
+                return Err(Problem::interrupted().into());
+            }
+            *self = match self {
+                Phase::NotBegun => {
+                    // Another compose service may want the image that this one must not build.
+                    let desired = &order.plan.target.desired;
+                    not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
+                    order.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
+                    let pulls = Pulls::new(order.base_pulls(), UnavailableImages::new());
+                    Phase::Pulling(pulls, ImagesBeforePull::list(cx.clients, service))
+                }
+                Phase::Pulling(pulls, before) => {
+                    let failed = pulls.advance(cx, service.timeouts.pull)?;
+                    Phase::Queued(
+                        order.bases(&failed, before, record)?,
+                        cx.clients.clock.monotonic(),
+                    )
+                }
+                Phase::Queued(bases, since) => {
+                    let Some(builder) = take_builder(cx)? else {
+                        return Err(Halt::keep_waiting(
+                            cx.clients.clock,
+                            *since,
+                            WaitReason::Build,
+                        ));
+                    };
+                    let (private, own_bases) = order.name_privately(bases, record)?;
+                    let build = Build::start(cx, service, source, (&private, &own_bases), builder)?;
+                    Phase::Running(std::mem::take(bases), Box::new(build))
+                }
+                Phase::Running(bases, build) => {
+                    build.poll(cx, service)?;
+                    return Ok(order.record_result(source, std::mem::take(bases), record)?);
+                }
+            };
+        }
+    }
+}
+
+impl Order<'_> {
+    fn fact(&self, reference: &str) -> Option<&ImageFact> {
+        self.plan.observation.observed.images.get(reference)
+    }
+
+    /// The names that the image gets when it is deployed.
+    fn public_names<'s>(&'s self, source: &'s Source<'_>) -> impl Iterator<Item = &'s str> {
+        source.recipe.tags.iter().map(String::as_str).chain([self.reference])
+    }
+
+    /// The base images that are missing, or whose tags have moved.
+    fn base_pulls(&self) -> PullOrders {
+        let mut orders = PullOrders::new();
+        let Some(Source { key, .. }) = self.sources.get_own(self.reference) else { return orders };
+        let Some(service) = self.plan.target.desired.service(key) else { return orders };
+        for (name, _) in
+            self.sources.bases_of(self.reference).into_iter().filter(|it| it.1.is_none())
+        {
+            if let Some(base) = self.plan.observation.observed.image_of(key, name)
+                && (base.local_id.is_none() || base.registry == Registry::Newer)
+            {
+                // The platform of a base is the Dockerfile's choice.
+                let order = PullOrder::new(name, &service.policy, Some(&base));
+                orders.insert(PullOrder { platform: None, ..order });
+            }
+        }
+        orders
+    }
+
+    /// Finds the base images as they are after their pulls and builds, and records the pulls.
+    fn bases(
+        &self,
+        failed: &UnavailableImages,
+        before: &ImagesBeforePull,
+        record: &mut LockedRecord<'_>,
+    ) -> Result<BaseImages, Problem> {
+        let (mut bases, pulled) = (BaseImages::new(), self.base_pulls());
+        for (name, own) in self.sources.bases_of(self.reference) {
+            let fact = self.fact(own.unwrap_or(name));
+            let names = match (own.and_then(|own| self.earlier.get(own)), failed.get(name)) {
+                (Some(built), _) => BTreeSet::from([built.clone()?]),
+                // The builder fetches an image for another processor by itself.
+                (None, Some(problem)) if problem.cause == Cause::ImagePlatform => {
+                    fact.into_iter().filter_map(|fact| fact.meant.clone()).collect()
+                }
+                (None, Some(problem)) => {
+                    let message =
+                        format!("{} needs its base image: {}", self.reference, problem.message);
+                    return Err(problem.clone().with_message(message));
+                }
+                (None, None) if pulled.iter().any(|order| order.reference == *name) => {
+                    let image =
+                        record_pull_time(self.scope, self.plan, record, name, Fetch::Follow)?;
+                    let Some(image) = image else { continue };
+                    before.record_one(&mut record.images, name, image.id.as_str());
+                    image.repo_digests.into_iter().chain([image.id.0]).collect()
+                }
+                (None, None) => fact.map(names_here).unwrap_or_default(),
+            };
+            bases.extend((!names.is_empty()).then(|| (name.clone(), names)));
+        }
+        Ok(bases)
+    }
+
+    /// Stores the private names that the build will use. Returns that of the image, and those of
+    /// the `bases` that renew has built, which get them now.
+    fn name_privately(
+        &self,
+        bases: &BaseImages,
+        record: &mut LockedRecord<'_>,
+    ) -> Result<(String, OwnBases), Problem> {
+        let RunScope { cx, service, .. } = self.scope;
+        let (private, mut own_bases) = (private_name(cx, service, self.reference), OwnBases::new());
+        for (name, own) in self.sources.bases_of(self.reference) {
+            own_bases.extend(own.map(|own| (name.clone(), private_name(cx, service, own))));
+        }
+        record.images.private.extend(own_bases.values().chain([&private]).cloned());
+        record.store()?;
+        for (name, private) in &own_bases {
+            let id = bases.get(name).and_then(BTreeSet::first);
+            id.map_or(Ok(()), |id| tag(cx.clients, id, private))?;
+        }
+        Ok((private, own_bases))
+    }
+
+    /// Records the image that has been built, and returns its id.
+    fn record_result(
+        &self,
+        source: &Source<'_>,
+        bases: BaseImages,
+        record: &mut LockedRecord<'_>,
+    ) -> Result<String, Problem> {
+        let (RunScope { cx, service, .. }, name) = (self.scope, &source.key.service);
+        let Some(new) = local_id(cx.clients, &private_name(cx, service, self.reference))? else {
+            let message = format!("the build of {name} left no image in the engine");
+            return Err(Problem::engine(
+                Cause::BuildFailed,
+                message,
+                "the next run builds it again",
+            ));
+        };
+        let same = match local_id(cx.clients, self.reference)? {
+            Some(public) if self.is_same(&new, &public)? => Some(public),
+            Some(_) | None => None,
+        };
+        let id = same.as_ref().unwrap_or(&new).as_str();
+        if same.is_none() || record.images.pulled.contains_key(id) {
+            let names = self.public_names(source);
+            record.images.pulled.entry(id.to_owned()).or_default().extend(names.filter_map(listed));
+        }
+        let built = source.recipe.built(id.to_owned(), bases, self.scope.now());
+        record.images.record_build(self.reference, built);
+        if same.is_some() {
+            log::info!("{}: the image of {name} is the same as before", service.name);
+            // The section may have more tags now.
+            name_publicly(cx.clients, &record.images, self.reference, id)?;
+        }
+        record.store().map(|()| id.to_owned())
+    }
+
+    /// Returns true if two images are one. In the containerd store they may differ in their ids by
+    /// an attestation alone.
+    fn is_same(&self, one: &ImageId, other: &ImageId) -> Result<bool, Problem> {
+        let engine = self.scope.cx.clients.engine()?;
+        Ok(one == other || {
+            let manifests = engine.manifests(other)?;
+            engine.manifests(one)?.iter().any(|manifest| manifests.contains(manifest))
+        })
+    }
+}

@@ -1,0 +1,109 @@
+//! Keeps the current release up while a run builds. That run has the lock of the service, so it
+//! starts another that only heals, whenever it sees a compose service go down.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, State};
+use crate::problem::foreign::engine::StatusText;
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::record::history;
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::run::pause;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::wait::{Halt, Resumable};
+use crate::state::Record;
+
+/// The time between two looks at the containers. An event of the engine brings one forward.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// The time after which healing is tried again for what it has left down.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+/// The number of containers that each compose service lacks.
+type Down = BTreeMap<ServiceKey, usize>;
+
+/// The watch over the containers during a build.
+#[derive(Default)]
+pub struct Meanwhile {
+    /// The monotonic time of the next look.
+    next_look: Duration,
+    /// The time of the last look.
+    looked_at: DateTime<Utc>,
+    /// The containers that the last healing left down, on purpose or not.
+    left_down: Down,
+    /// The monotonic time at which those count again.
+    retry_at: Duration,
+}
+
+impl Meanwhile {
+    /// Returns true if a compose service has gone down. An engine that does not answer is left to
+    /// the build.
+    pub fn needs_healing(&mut self, scope: RunScope<'_>, record: &Record) -> bool {
+        let clients = scope.cx.clients;
+        if !clients.fault.swap(false, Ordering::SeqCst)
+            && clients.clock.monotonic() < self.next_look
+        {
+            return false;
+        }
+        (self.next_look, self.looked_at) = (clients.clock.monotonic() + LOOK_EVERY, scope.now());
+        let Ok(down) = down(scope, record) else { return false };
+        let is_due = clients.clock.monotonic() >= self.retry_at;
+        self.left_down.retain(|key, _| down.contains_key(key) && !is_due);
+        down != self.left_down && matches!(pause::paused(scope.cx, scope.service), Ok(None))
+    }
+
+    /// Publishes the result of a healing, and reads the record that it has stored.
+    ///
+    /// # Errors
+    /// Passes on a wait. Fails if renew is asked to stop, or the engine does not answer.
+    pub fn conclude(
+        &mut self,
+        scope: RunScope<'_>,
+        healed: Resumable<ServiceReport>,
+        record: &mut LockedRecord<'_>,
+    ) -> Resumable<()> {
+        match healed {
+            Ok(report) if report.tried.is_empty() => {}
+            Ok(report) => {
+                history::publish(scope.cx, record.lock, &report.without_secrets(), self.looked_at);
+            }
+            Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
+                log::warn!("{}: {problem}", scope.name());
+            }
+            Err(halt) => return Err(halt),
+        }
+        // A stop waits for healing, and not for the rest of the build.
+        scope.cx.clients.stop.end_change();
+        **record = scope.load_record()?;
+        self.left_down = down(scope, record)?;
+        self.retry_at = scope.cx.clients.clock.monotonic() + RETRY_AFTER;
+        Ok(())
+    }
+}
+
+/// The compose services of the current release that have too few containers at work.
+fn down(scope: RunScope<'_>, record: &Record) -> Result<Down, Problem> {
+    let is_at_work = |container: &&Container| {
+        [State::Running, State::Paused].contains(&container.state)
+            && !StatusText::Unhealthy.is_in(&container.status)
+    };
+    let mut containers = Vec::new();
+    for project in record.projects.keys() {
+        containers.extend(scope.cx.clients.engine()?.containers(project)?);
+    }
+    let mut down = Down::new();
+    for (key, past) in record.services().filter(|(_, past)| !past.completed) {
+        let own = containers.iter().filter(is_at_work).filter(|it| it.belongs_to(&key));
+        // After a failure on probation, the containers may still be those that failed.
+        let count = own.filter(|it| !record.went_back || it.image_id.0 == past.image_id).count();
+        if let lacking @ 1.. = (past.replicas as usize).saturating_sub(count) {
+            down.insert(key, lacking);
+        }
+    }
+    Ok(down)
+}

@@ -1,0 +1,65 @@
+//! The images that a rollback needs: keeps them before a run pulls or builds, and says which are gone.
+
+use crate::decide::plan::Action;
+use crate::reconcile::images::second_tags::SecondTags;
+use crate::reconcile::observe::local_image::is_here;
+use crate::reconcile::run::comparison::Comparison;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::state::Record;
+
+/// Makes sure that the engine keeps the images of the current release. Makes no request if the plan
+/// creates no container and they are known to be kept.
+pub fn secure(scope: RunScope<'_>, plan: &mut Plan, record: &mut LockedRecord<'_>) {
+    replace_dropped(scope, plan, record);
+    let tags = SecondTags::of(scope.cx.clients, &scope.cx.state, scope.name());
+    if plan.actions.iter().any(Action::makes) || tags.are_incomplete(record, &plan.observation) {
+        tags.update(scope.service, record);
+        plan.observation.record.images.made_here.extend(record.images.made_here.iter().cloned());
+    }
+}
+
+/// Notes on the changes among `actions` that could not be rolled back.
+pub fn notes(scope: RunScope<'_>, plan: &Plan, record: &Record, actions: &[Action]) -> Vec<String> {
+    let (comparison, mut notes) = (Comparison::new(plan, record), Vec::new());
+    for action in actions.iter().filter(|action| action.makes() && comparison.is_change(action)) {
+        if let Some(past) = record.service(&action.key()).filter(|past| !past.image_id.is_empty())
+            && record.images.pullable(past).is_none()
+            && equal_image(plan, &past.image_id).is_none()
+            && matches!(is_here(scope.cx.clients, &past.image_id), Ok(false))
+        {
+            notes.push(format!(
+                "{} has no way back, and cannot be rolled back if this change fails: its old image \
+                 is no longer on this host, and no registry is known to have it",
+                action.compose_service
+            ));
+        }
+    }
+    notes
+}
+
+/// Records an equal image in place of one that the engine has dropped, as it does when a build by
+/// hand changes nothing but the attestation.
+fn replace_dropped(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) {
+    let ids: Vec<String> = record.image_pairs().map(|(_, id)| id.to_owned()).collect();
+    for id in ids {
+        if let Some(equal) = equal_image(plan, &id).cloned()
+            && matches!(is_here(scope.cx.clients, &id), Ok(false))
+        {
+            let both =
+                record.projects.values_mut().chain(plan.observation.record.projects.values_mut());
+            for past in
+                both.flat_map(|it| it.services.values_mut()).filter(|past| past.image_id == id)
+            {
+                past.image_id.clone_from(&equal);
+                past.image_digests.clear();
+            }
+        }
+    }
+}
+
+/// The id of a declared image that has the manifest which containers run under another `id`.
+fn equal_image<'p>(plan: &'p Plan, id: &str) -> Option<&'p String> {
+    let mut images = plan.observation.observed.images.values();
+    images.find(|image| image.aliases.contains(id))?.local_id.as_ref()
+}

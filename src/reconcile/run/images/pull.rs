@@ -1,0 +1,160 @@
+//! The pull step of a run. It stops no container.
+
+use super::pull_jobs;
+use crate::decide::plan::{Action, Fetch};
+use crate::docker::engine::Image;
+use crate::docker::reference::Reference;
+use crate::problem::Problem;
+use crate::reconcile::images::UnavailableImages;
+use crate::reconcile::images::disk_space::failing_pulls;
+use crate::reconcile::images::order::PullOrders;
+use crate::reconcile::images::prune::{ImagesBeforePull, prune};
+use crate::reconcile::images::pull::Pulls;
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::backoff;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::wait::Resumable;
+use crate::state::Record;
+
+/// The state of the pull step.
+pub struct Pulling {
+    /// The actions that need their own image pulled.
+    wanted: Vec<Action>,
+    orders: PullOrders,
+    pulls: Option<(Pulls, ImagesBeforePull)>,
+}
+
+impl Pulling {
+    /// Selects the pulls that a plan needs, if there are any.
+    pub fn select(scope: RunScope<'_>, plan: &Plan) -> Result<Option<Box<Pulling>>, Problem> {
+        let mut wanted = plan.actions.clone();
+        wanted.retain(|it| !pull_jobs::of(scope, plan, std::slice::from_ref(it)).is_empty());
+        let blocked = plan.bad_values(scope, &wanted)?;
+        wanted.retain(|action| !blocked.contains_key(&action.key()));
+        let orders = pull_jobs::of(scope, plan, &wanted);
+        wanted.retain(Action::pulls);
+        Ok((!orders.is_empty()).then(|| Box::new(Pulling { wanted, orders, pulls: None })))
+    }
+
+    /// Pulls the images, then observes and plans again: a pull that changes nothing is no drift.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        tried: &[Action],
+    ) -> Resumable<()> {
+        let (RunScope { cx, service, .. }, Pulling { wanted, orders, pulls }) = (scope, self);
+        let (pulls, before) = pulls.get_or_insert_with(|| {
+            let before = ImagesBeforePull::list(cx.clients, service);
+            (Pulls::new(orders.clone(), hopeless(scope, plan, record, (orders, &[]))), before)
+        });
+        plan.vetoes.add_images(Source::Image, pulls.advance(cx, service.timeouts.pull)?);
+        record_pull_times(scope, plan, record, wanted)?;
+        // A pull can take long, so the gate and the window may have closed meanwhile.
+        plan.gate(scope).outdate_consent();
+        plan.target.recheck_window(scope, record)?;
+        plan.observe_again(scope, record)?;
+        refuse_other_platforms(plan, wanted);
+        before.record_pulled(&mut record.images, wanted, &plan.vetoes.images(), &plan.observation);
+        prune(cx, service, record, &plan.observation);
+        if let Err(problem) = record.store() {
+            // An image that is not recorded is never pruned, which does no harm.
+            log::debug!("{problem}");
+        }
+        Ok(plan.revise(scope, tried)?)
+    }
+}
+
+/// Vetoes the builds and pulls of a preview that are known to fail, and plans as if the others were done.
+pub fn foresee(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<(), Problem> {
+    let orders = pull_jobs::of(scope, plan, &plan.actions);
+    let builds =
+        Vec::from_iter(plan.actions.iter().flat_map(|it| plan.builds_for(scope, it)).cloned());
+    let mut failing = failing_pulls(scope.cx, &orders, !scope.cx.previews_partner.get());
+    failing.extend(hopeless(scope, plan, record, (&orders, &builds)));
+    plan.vetoes.add_images(Source::Image, failing);
+    let pulled = plan.actions.iter().filter(|it| it.pull && plan.image_problem(it).is_none());
+    let pulled = pulled.flat_map(|action| &action.image.declared).collect();
+    if plan.target.foresee_pulls(&pulled) {
+        plan.observe_again(scope, record)?;
+        plan.actions = plan.decide(scope)?;
+    }
+    Ok(())
+}
+
+/// Finds the images that are not even tried: they are in back-off, or their platforms clash.
+fn hopeless(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    (orders, builds): (&PullOrders, &[String]),
+) -> UnavailableImages {
+    let images = orders.iter().map(|order| &order.reference).chain(builds);
+    let mut skipped = backoff::skipped_images(scope, record, images, plan);
+    skipped.all.extend(pull_jobs::clashing(scope, plan, orders));
+    plan.vetoes.add_images(Source::NotRequested, skipped.in_backoff);
+    skipped.all
+}
+
+/// Counts a pull as failed if it has left the tag with an image for another platform.
+fn refuse_other_platforms(plan: &mut Plan, wanted: &[Action]) {
+    let orders: Vec<_> = wanted.iter().filter_map(|action| pull_jobs::own(plan, action)).collect();
+    for order in orders {
+        let fact = plan.observation.observed.images.get(&order.reference);
+        if fact.is_some_and(|fact| fact.lacks.contains(&order.platform)) {
+            let problem = order.other_platform("the image is made for another one");
+            plan.vetoes.add(Source::Image, Extent::Image(order.reference), problem);
+        }
+    }
+}
+
+/// Records the pulls whose time limits the next one: `pull_policy` has a period, or the pull did
+/// not bring the digest that the registry had named.
+fn record_pull_times(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut Record,
+    wanted: &[Action],
+) -> Result<(), Problem> {
+    for action in wanted {
+        let Some(name) = action.image.declared.as_ref() else { continue };
+        if plan.vetoes.image(name).is_none() {
+            let desired = plan.target.desired.service(&action.key());
+            let fetch = desired.map(|service| service.policy.fetch).unwrap_or_default();
+            record_pull_time(scope, plan, record, name, fetch)?;
+        }
+    }
+    Ok(())
+}
+
+/// Records one pull as [`record_pull_times`] does, and returns its image.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn record_pull_time(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut Record,
+    name: &str,
+    fetch: Fetch,
+) -> Result<Option<Image>, Problem> {
+    let Ok(reference) = Reference::parse(name) else { return Ok(None) };
+    let Some(local) = scope.cx.clients.engine()?.image(&reference)? else { return Ok(None) };
+    let has_own_digest = !local.repo_digests.is_empty();
+    if !has_own_digest || local.unproven_digest().is_some() {
+        record.images.from_registry.insert(local.id.0.clone());
+    }
+    let remote = plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
+    let withheld = remote.filter(|digest| has_own_digest && !local.repo_digests.contains(digest));
+    if withheld.is_some() {
+        log::info!("the pull of {name} did not bring the image that the registry lists");
+    }
+    if matches!(fetch, Fetch::Every(_)) || withheld.is_some() {
+        record.images.record_pull(name, local.id.as_str(), withheld, scope.now());
+    } else {
+        record.images.fetched.remove(name);
+    }
+    Ok(Some(local))
+}

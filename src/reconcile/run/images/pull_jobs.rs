@@ -1,0 +1,108 @@
+//! The pulls that the actions of a plan need: of their own images, and of those that compose needs
+//! beside them, as for a hook. Pulls nothing.
+
+use crate::decide::plan::{Action, Fetch};
+use crate::docker::engine::Platform;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::images::UnavailableImages;
+use crate::reconcile::images::order::{PullOrder, PullOrders};
+use crate::reconcile::observe::local_image::local_id;
+use crate::reconcile::preflight::Blocked;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::declared;
+
+/// Lists the pulls for some `actions` of a plan.
+pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullOrders {
+    let mut orders = PullOrders::new();
+    for action in actions {
+        orders.extend(own(plan, action));
+        if let Some(service) = plan.target.effective().service(&action.key())
+            && service.policy.fetch != Fetch::Never
+        {
+            let helpers = missing_helpers(scope, plan, action).into_iter();
+            orders.extend(helpers.map(|image| PullOrder::new(&image, &service.policy, None)));
+        }
+    }
+    // One pull serves all compose services of a tag, and that of the aged digest suits them all.
+    for aged in orders.clone().into_iter().filter(|order| order.aged.is_some()) {
+        orders.remove(&PullOrder { aged: None, ..aged });
+    }
+    orders
+}
+
+/// Finds the `orders` that would take a tag away from a compose service of another platform. Only
+/// the containerd store has room for both.
+pub fn clashing(scope: RunScope<'_>, plan: &Plan, orders: &PullOrders) -> UnavailableImages {
+    let mut clashing = UnavailableImages::new();
+    let services = plan.target.effective().stacks.iter().flat_map(|stack| &stack.services);
+    for (name, other) in services.filter(|(_, it)| it.replicas > 0) {
+        let theirs = &other.policy.platform;
+        for order in
+            orders.iter().filter(|it| it.reference == other.image && it.platform != *theirs)
+        {
+            let Some(info) = scope.cx.clients.info().filter(|it| !it.containerd_store()) else {
+                continue;
+            };
+            let [one, other] = [&order.platform, theirs].map(|text| {
+                text.as_deref().and_then(Platform::parse).unwrap_or_else(|| info.platform.clone())
+            });
+            if one.architecture != other.architecture {
+                let why = format!("{name} has the same tag for another platform");
+                clashing.insert(order.reference.clone(), order.other_platform(&why));
+            }
+        }
+    }
+    clashing
+}
+
+/// The pull of an action's own image, if it needs one.
+pub fn own(plan: &Plan, action: &Action) -> Option<PullOrder> {
+    let image = action.image.declared.as_ref().filter(|_| action.pulls())?;
+    let service = plan.target.effective().service(&action.key());
+    let fact = plan.observation.observed.images.get(image);
+    let order = service.map(|service| PullOrder::new(image, &service.policy, fact));
+    Some(order.unwrap_or_else(|| PullOrder::plain(image)))
+}
+
+/// Finds the `actions` that lack an image beside their own. A preview expects it to be pulled.
+pub fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
+    let mut blocked = Blocked::new();
+    for action in actions {
+        let service = plan.target.effective().service(&action.key());
+        let will_come =
+            scope.is_preview() && service.is_some_and(|it| it.policy.fetch != Fetch::Never);
+        let problem = missing_helpers(scope, plan, action).into_iter().find_map(|image| {
+            let name = &action.compose_service;
+            let message = format!("{name} also needs the image {image}, which is not on this host");
+            let missing =
+                Problem::engine(Cause::ImageNotFound, message, format!("`docker pull {image}`"));
+            plan.vetoes.image(&image).cloned().or((!will_come).then_some(missing))
+        });
+        let mut mounted = plan.builds_for(scope, action);
+        mounted.retain(|image| action.image.declared.as_ref() != Some(image));
+        let problem = problem.or(mounted.into_iter().find_map(|it| plan.vetoes.image(it)).cloned());
+        blocked.extend(problem.map(|problem| (action.key(), problem)));
+    }
+    blocked
+}
+
+/// The images beside its own that an action needs, and that this host is not known to have.
+fn missing_helpers(scope: RunScope<'_>, plan: &Plan, action: &Action) -> Vec<String> {
+    let definition = declared(&plan.target.effective_stacks().list, &action.key());
+    // No hook runs before a restart, or before a start beside a running replica.
+    let starts_first =
+        action.starts_again() && !action.restarts() && !plan.is_running(&action.key());
+    let Some((stack, service)) = definition.filter(|_| action.makes() || starts_first) else {
+        return Vec::new();
+    };
+    let is_built = |image: &String| {
+        plan.observation.observed.images.get(image).is_some_and(|fact| fact.build.is_some())
+    };
+    let helpers = stack.model().helper_images(&action.compose_service, service).into_iter();
+    helpers
+        .filter(|image| {
+            !is_built(image) && !matches!(local_id(scope.cx.clients, image), Ok(Some(_)))
+        })
+        .collect()
+}

@@ -1,0 +1,152 @@
+//! The moved tags that a run does not take, because the image is too new or cannot be pulled. Their
+//! compose services get all other changes on the image that they have. Changes no container.
+
+use std::collections::BTreeSet;
+
+use chrono::{DateTime, Local, Utc};
+
+use crate::config::value::duration;
+use crate::decide::plan::{Action, KeptUntil, Reason, Registry, Step};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::{DelayKey, Record};
+
+/// Plans again without the updates that could not be pulled, if one of them holds up another change.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn go_ahead(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    tried: &[Action],
+) -> Result<(), Problem> {
+    keep_open(plan, record);
+    let mut failed = plan.remaining(tried);
+    failed.retain(|action| {
+        let problem = plan.image_problem(action).filter(|_| has_update(plan, action));
+        problem.is_some_and(|problem| problem.trouble != Trouble::Interrupted)
+    });
+    if !failed.iter().any(|action| has_other_change(plan, action)) {
+        return Ok(());
+    }
+    let mut unpulled = plan.vetoes.images();
+    unpulled.retain(|image, _| failed.iter().any(|it| it.image.declared.as_ref() == Some(image)));
+    plan.vetoes.add_images(Source::Update, unpulled);
+    plan.observe_again(scope, record)?;
+    plan.actions.retain(|action| !failed.contains(action));
+    plan.revise(scope, tried)
+}
+
+/// Reports a failed pull also in a run that only creates a missing container, and so tries none.
+fn keep_open(plan: &mut Plan, record: &Record) {
+    for action in plan.actions.iter().filter(|action| action.step == Step::Start && !action.pull) {
+        if let Some(image) = action.image.declared.as_ref().filter(|_| has_update(plan, action))
+            && let Some(delay) = record.delays.find(DelayKey::Image(image))
+            && !plan.actions.iter().any(|it| it.pull && it.image.declared.as_ref() == Some(image))
+        {
+            for source in [Source::Update, Source::NotRequested] {
+                plan.vetoes.add(source, Extent::Image(image.clone()), delay.last_problem());
+            }
+        }
+    }
+}
+
+/// Returns true if a compose service has an image for its reference, and would take a newer one.
+fn has_update(plan: &Plan, action: &Action) -> bool {
+    let (key, Plan { target, observation, .. }) = (action.key(), plan);
+    let declared =
+        target.desired.service(&key).filter(|_| observation.record.service(&key).is_some());
+    declared.is_some_and(|declared| {
+        let image = observation.observed.image_of(&key, &declared.image);
+        !declared.build
+            && target.follows_git(&key)
+            && image.is_some_and(|image| {
+                image.registry == Registry::Newer
+                    && image.local_id.is_some()
+                    && !image.lacks.contains(&declared.policy.platform)
+            })
+    })
+}
+
+/// Returns true if git has changed a compose service, its reference included.
+fn has_other_change(plan: &Plan, action: &Action) -> bool {
+    let (key, Plan { target, observation, .. }) = (action.key(), plan);
+    let both = target.desired.service(&key).zip(observation.record.service(&key));
+    both.is_some_and(|(declared, past)| {
+        (&declared.image, &declared.files, declared.replicas)
+            != (&past.image, &past.files, past.replicas)
+            || past.env_sha256.is_some() && declared.env != past.env_sha256
+            || target
+                .stacks
+                .memory(&observation.record)
+                .service(&key)
+                .is_some_and(|it| it.definition != declared.definition)
+    })
+}
+
+/// The waits for the age of an image: the action, the reference and the end of each.
+fn waits_for_age(plan: &Plan) -> impl Iterator<Item = (&Action, &String, DateTime<Utc>)> {
+    plan.actions.iter().flat_map(|action| {
+        plan.observation.observed.images.iter().filter_map(move |(reference, image)| {
+            let KeptUntil::Aged(at) = image.kept.get(&action.key())?.until else { return None };
+            Some((action, reference, at))
+        })
+    })
+}
+
+/// Returns true if a compose service has nothing to do but to wait for the age of an image.
+pub fn awaits_age(plan: &Plan) -> bool {
+    waits_for_age(plan).any(|(action, ..)| is_idle(action))
+}
+
+fn is_idle(action: &Action) -> bool {
+    action.step == Step::Nothing
+        && (action.reason.is_in_sync() || action.reason == Reason::Completed)
+}
+
+/// Says in the actions of a report which updates were skipped, and warns of tags that never rest.
+pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
+    let date = |at: DateTime<Utc>| at.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S %:z");
+    let mut restless = BTreeSet::new();
+    for (action, reference, at) in waits_for_age(plan) {
+        let key = action.key();
+        let Some(service) = plan.target.desired.service(&key) else { continue };
+        let (age, cause) = (service.policy.image_min_age, Cause::ImageTooNew);
+        let mut detail = format!("{cause}: the new image of {reference} waits until {}", date(at));
+        let seen = plan.observation.record.images.tags.get(reference);
+        if let Some(since) = seen.and_then(|seen| seen.restless_since(age, scope.now())) {
+            let (since, age) = (date(since), duration::show(age));
+            let why = format!("has not kept one image for {age} since {since}");
+            detail = format!("{detail}; the tag {why}");
+            restless.insert(format!("{reference} {why}"));
+        }
+        match report.actions.iter_mut().find(|it| it.belongs_to(&key)) {
+            Some(shown) if is_idle(shown) => {
+                (shown.reason, shown.detail) = (Reason::Deferred, detail)
+            }
+            Some(shown) => shown.detail = format!("{}; {detail}", shown.detail),
+            None => {}
+        }
+    }
+    if !restless.is_empty() {
+        let name = scope.name();
+        let resolution = format!(
+            "lower image_min_age, or use a tag that moves less often; `renew sync --now {name}` \
+             takes the present image"
+        );
+        let message = Vec::from_iter(restless).join("; ");
+        report.warnings.push(Problem::engine(Cause::ImageTooNew, message, resolution));
+    }
+    let unpulled = plan.vetoes.images_of(Source::Update);
+    for action in report.actions.iter_mut().filter(|action| is_idle(action)) {
+        let image = action.image.declared.as_ref().filter(|it| unpulled.contains(*it));
+        if let Some(problem) = image.and_then(|image| plan.vetoes.image(image)) {
+            action.reason = Reason::Blocked;
+            action.detail = format!("{}: {}", problem.cause, problem.message);
+        }
+    }
+}

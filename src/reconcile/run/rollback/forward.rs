@@ -1,0 +1,107 @@
+//! Finds the compose services whose old version fails in a rollback although the new one worked.
+//! They go forward again: most likely the new version has migrated their data.
+
+use std::collections::BTreeMap;
+
+use chrono::TimeDelta;
+
+use crate::decide::plan::{ServiceKey, Wait};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::observe::crash_loop::looping;
+use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::verify::restarting;
+use crate::state::{Forward, Quarantine, Record};
+
+/// The compose services that go forward again, with the failure that causes it.
+pub type Returning = BTreeMap<ServiceKey, Problem>;
+
+/// Finds the compose services whose rollback has failed, and the dependencies that went back too.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn find(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+) -> Result<Returning, Problem> {
+    let mut returning = Returning::new();
+    if !plan.target.waits().by_service.keys().any(|key| entry_of(plan, record, key).is_some()) {
+        return Ok(returning);
+    }
+    let mut failed = applied.failed();
+    // The old version may crash only after its soak.
+    for container in looping(scope.cx.clients, &plan.observation.containers)? {
+        let problem = restarting(&container.compose_service, &container.name, 0);
+        if !applied.verdicts.contains_key(&container.key()) {
+            failed.insert(container.key(), problem);
+        }
+    }
+    let probation = TimeDelta::from_std(scope.service.verify.probation).unwrap_or(TimeDelta::MAX);
+    for (key, problem) in failed {
+        let Some(entry) = entry_of(plan, record, &key) else { continue };
+        let is_recent = record.attempt(&key).is_some() || scope.now() - entry.since < probation;
+        let is_worse = match problem.cause {
+            Cause::Exited | Cause::Restarting => true,
+            Cause::Unhealthy => entry.with.is_some(),
+            _ => false,
+        };
+        // A rollback that was blocked has left the failed containers, which say nothing of the old.
+        let old = plan.observation.record.service(&key);
+        let is_old =
+            old.is_some_and(|old| plan.observation.ids_of(&key).is_subset(&old.containers));
+        if is_old && is_recent && is_worse {
+            for needed in plan.target.dependencies_of(&key) {
+                if entry_of(plan, record, &needed).is_some_and(|entry| entry.with.is_some()) {
+                    returning.entry(needed).or_insert_with(|| problem.clone());
+                }
+            }
+            returning.insert(key, problem);
+        }
+    }
+    Ok(returning)
+}
+
+/// The entry that keeps a compose service on its old version, if it may leave that again.
+fn entry_of<'r>(plan: &Plan, record: &'r Record, key: &ServiceKey) -> Option<&'r Quarantine> {
+    plan.target.waits().get(key).filter(|wait| Wait::follows_failure(wait))?;
+    record.last_quarantine(key).filter(|entry| entry.forward == Some(Forward::Possible))
+}
+
+/// Releases the targets of the `returning` compose services. An ordinary run then deploys them.
+pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &Returning) {
+    for (key, problem) in returning {
+        let entries =
+            record.quarantine.get_mut(&key.project).and_then(|of| of.get_mut(&key.service));
+        if let Some(entry) = entries.and_then(|entries| entries.last_mut()) {
+            entry.forward = Some(Forward::Taken);
+        }
+        log::warn!("{}: {}", scope.name(), describe(key, problem));
+    }
+    if let Err(problem) = record.store() {
+        log::warn!("{}: {problem}", scope.name());
+    }
+}
+
+/// Merges the report of the run that went forward into that of the rollback, and returns the result.
+pub fn conclude(
+    returning: &Returning,
+    forward: ServiceReport,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Outcome {
+    report.notes.extend(returning.iter().map(|(key, problem)| describe(key, problem)));
+    report.error = forward.error;
+    applied.tried.extend(forward.tried);
+    match forward.result {
+        Some(Outcome::Quarantined) => Outcome::RolledBack,
+        result => result.unwrap_or(Outcome::Failed),
+    }
+}
+
+fn describe(key: &ServiceKey, problem: &Problem) -> String {
+    format!("{} went forward again, because in the rollback {}", key.service, problem.message)
+}

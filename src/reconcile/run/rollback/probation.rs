@@ -1,0 +1,283 @@
+//! Finds changes that were verified and then failed within their probation. It only returns the
+//! record to the earlier release; the plan then rolls the containers back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, TimeDelta};
+
+use crate::decide::failure::KEPT;
+use crate::decide::plan::ServiceKey;
+use crate::decide::rollback::kept;
+use crate::decide::verdict::excuse::{ChangeTimes, Relation};
+use crate::decide::verdict::{Period, Ruling, Sign, Time, judge};
+use crate::docker::engine::{Container, Inspected, Outgoing, State};
+use crate::docker::temporary_name::is_temporary;
+use crate::problem::foreign::engine::StatusText;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::data::moves;
+use crate::reconcile::model::Model;
+use crate::reconcile::model::hosts::names;
+use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
+use crate::reconcile::observe::crash_loop::crashes;
+use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
+use crate::reconcile::preflight::vanished;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::ties::{self, AllDependencies, Versions};
+use crate::reconcile::run::withheld::{Withheld, hindrance};
+use crate::reconcile::verify::neighbours::{Neighbours, Setting};
+use crate::state::{Forward, Probation, Quarantine, Record, Release, releases};
+
+/// The compose services that have failed on probation.
+type Faults = BTreeMap<ServiceKey, (Cause, String)>;
+
+/// A change on probation.
+struct Review<'a> {
+    scope: RunScope<'a>,
+    record: &'a Record,
+    probation: &'a Probation,
+    times: ChangeTimes,
+}
+
+/// Sets the record back to the earlier release if a change on probation has failed, and stores it
+/// unless the run is a preview. Returns the failures that are not rolled back.
+///
+/// # Errors
+/// Fails if the engine does not answer, or the record cannot be stored.
+pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Problem> {
+    let (now, verify, mut withheld) = (scope.now(), scope.service.verify, Withheld::new());
+    let probation = record.probation.as_ref().filter(|probation| now < probation.until);
+    let Some(probation) = probation.filter(|_| !scope.is_rollback()) else { return Ok(withheld) };
+    let [length, timeout] = [verify.probation, verify.timeout]
+        .map(|time| TimeDelta::from_std(time).unwrap_or(TimeDelta::MAX));
+    let changed = probation.until.checked_sub_signed(length).unwrap_or(DateTime::UNIX_EPOCH);
+    if changed > now {
+        // The clock was set back, so events before and after the change look alike.
+        return Ok(withheld);
+    }
+    let times = ChangeTimes { changed, well_since: Some(changed), timeout };
+    let review = Review { scope, record, probation, times };
+    let mut faults = review.find_faults(&mut withheld)?;
+    // Read even without a fault, so that a broken file is logged before it is needed.
+    let releases = releases::load(&scope.cx.state, scope.name());
+    let earlier = releases.iter().rev().find(|release| release.id < record.release);
+    faults.retain(|key, (_, message)| {
+        let why = review
+            .hindrance(key)
+            .or_else(|| earlier.is_none().then(|| "there is no earlier release".to_owned()));
+        let Some(why) = why else { return true };
+        log::warn!("{}: {message}; not rolled back, because {why}", scope.name());
+        withheld.insert(key.clone(), why);
+        false
+    });
+    let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else { return Ok(withheld) };
+    *record = review.go_back(&faults, earlier, &mut withheld)?;
+    for (_, message) in faults.values() {
+        log::warn!("{}: within its probation: {message}", scope.name());
+    }
+    if let Some(lock) = scope.lock {
+        scope.cx.state.store(lock, record)?;
+    }
+    Ok(withheld)
+}
+
+impl Review<'_> {
+    /// Finds the compose services of which a recorded container failed by itself. Adds those that a
+    /// neighbour excuses to `withheld`.
+    fn find_faults(&self, withheld: &mut Withheld) -> Result<Faults, Problem> {
+        let (clients, mut faults) = (self.scope.cx.clients, Faults::new());
+        for (project, names) in &self.probation.services {
+            for container in clients.observed_containers(project)? {
+                let key = container.key();
+                // A later run of a completed one-shot is somebody else's.
+                let recorded = self.record.service(&key).filter(|recorded| !recorded.completed);
+                if names.contains(&key.service)
+                    && !is_steady(&container)
+                    && !is_temporary(&container.name)
+                    && Outgoing::of(&container).is_none()
+                    && recorded.is_some_and(|known| known.containers.contains(&container.id.0))
+                    && let Some(seen) = clients.engine()?.inspect(&container.id)?
+                    && let Some(fault) = self.fault(&container, &seen, withheld)?
+                {
+                    withheld.remove(&key);
+                    faults.entry(key).or_insert(fault);
+                }
+            }
+        }
+        Ok(faults)
+    }
+
+    /// Judges one container.
+    fn fault(
+        &self,
+        container: &Container,
+        seen: &Inspected,
+        withheld: &mut Withheld,
+    ) -> Result<Option<(Cause, String)>, Problem> {
+        let (clients, now, key) = (self.scope.cx.clients, self.scope.now(), container.key());
+        let Inspected { restart_count: times, exit_code, .. } = *seen;
+        // The restarts of a container that ran before the change may be older than it.
+        let exits = match self.probation.ran_before.contains(&seen.id.0) {
+            true => None,
+            false => crashes(clients.engine()?, container, seen, now)?,
+        };
+        // Anybody may have sent these signals.
+        let has_crashed = ![0, KILLED, TERMINATED].contains(&exit_code) || seen.oom_killed;
+        let is_unhealthy = seen.state == State::Running && seen.is_unhealthy();
+        if !(is_unhealthy || exits.is_some() || seen.state == State::Exited && has_crashed)
+            || !self.failed_by_itself(seen)?
+        {
+            return Ok(None);
+        }
+        if let Some(path) = vanished::of_container(clients.engine()?, container)?.first() {
+            withheld.insert(key, format!("{} has vanished from this host", path.display()));
+            return Ok(None);
+        }
+        let neighbours = self.neighbours(&key, seen)?;
+        let (name, started) = (&key.service, seen.started_at.unwrap_or(now));
+        let (sign, cause, message) = if let Some(exits) = exits.filter(|_| !is_unhealthy) {
+            // Each run began after the exit before it.
+            let runs = [&self.times.changed].into_iter().chain(&exits).zip(&exits);
+            let excused =
+                runs.filter(|(from, to)| neighbours.excuse(**from..**to).is_some()).count();
+            let sign = Sign::Restarted { times, unexcused: times.saturating_sub(excused as u64) };
+            (sign, Cause::Restarting, format!("{name} restarted {times} times after its change"))
+        } else if is_unhealthy {
+            let is_unproven = started > self.times.changed || self.probation.unverified;
+            let is_early = is_unproven && now - started < self.times.timeout;
+            let sign = if is_early { Sign::NotYetHealthy } else { Sign::TurnedUnhealthy };
+            (sign, Cause::Unhealthy, format!("{name} became unhealthy soon after its change"))
+        } else {
+            let message = format!("{name} exited with code {exit_code} soon after its change");
+            (Sign::Exited, Cause::Exited, message)
+        };
+        let failed_at = seen.finished_at.filter(|_| !is_unhealthy).unwrap_or(now);
+        let (excuse, by) = neighbours.excuse(started.min(failed_at)..failed_at).unzip();
+        if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
+            return Ok(Some((cause, message)));
+        }
+        withheld.extend(by.map(|by| (key, format!("{by} was down or had just started"))));
+        Ok(None)
+    }
+
+    /// Returns false if a person or an engine shutdown stopped the container, or if a restarted
+    /// engine started it: that starts all containers at once, regardless of their dependencies.
+    fn failed_by_itself(&self, seen: &Inspected) -> Result<bool, Problem> {
+        let (clients, now) = (self.scope.cx.clients, self.scope.now());
+        let has_ended = seen.state == State::Exited;
+        if has_ended && was_stopped(clients, seen, &self.record.stopped)? {
+            return Ok(false);
+        }
+        // A new connection, because an engine that is shutting down still answers on the old one.
+        let engine = clients.connect_engine()?;
+        let started = seen.started_at.unwrap_or(now) - SETTLING;
+        let since = if has_ended { seen.finished_at } else { None };
+        is_up_since(&engine, since.unwrap_or(self.times.changed.max(started)), now)
+    }
+
+    /// The neighbours of a container, with the recorded compose services that it needs or names
+    /// and that have lost their containers.
+    fn neighbours(&self, key: &ServiceKey, seen: &Inspected) -> Result<Neighbours, Problem> {
+        let RunScope { cx, .. } = self.scope;
+        let changed: Vec<ServiceKey> = self.probation.keys().collect();
+        let definition = self.record.service(key).map(|own| &own.definition["service"]);
+        let mut setting = Setting::new(key, &self.dependencies(), changed.iter(), self.times);
+        // The container may have waited for one that changed with it, and give up only now.
+        for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
+            let is_named = definition.is_some_and(|own| names(own, &other.service));
+            if is_named || setting.relation(&other) == Relation::Dependency {
+                setting.unproven.insert(other);
+            }
+        }
+        let mut neighbours = Neighbours::of(cx.clients, seen, &setting)?;
+        let existing = cx.clients.engine()?.all_compose_containers()?;
+        for service in cx.config.here() {
+            for (other, known) in
+                cx.state.record(service.name.as_str()).unwrap_or_default().services()
+            {
+                let own_name = known.definition["service"]["container_name"].as_str();
+                let mut hosts = own_name.into_iter().chain([other.service.as_str()]);
+                let is_needed = setting.relation(&other) == Relation::Dependency
+                    || definition.is_some_and(|own| hosts.any(|host| names(own, host)));
+                let is_gone = !existing.iter().any(|container| container.belongs_to(&other));
+                if is_needed && is_gone && !known.completed && known.replicas > 0 {
+                    neighbours.add_missing(&other.service, self.scope.now());
+                }
+            }
+        }
+        Ok(neighbours)
+    }
+
+    /// The dependencies according to the cached models.
+    fn dependencies(&self) -> AllDependencies {
+        let mut all = AllDependencies::new();
+        for index in 0..self.scope.service.stacks.len() {
+            if let Some(stack) = self.scope.cx.state.cached(self.scope.name(), index) {
+                let model = Model::new(&stack.model);
+                let by_project = [(model.project().to_owned(), model.depends_on())];
+                all.extend(ties::all_dependencies(&by_project.into()));
+            }
+        }
+        all
+    }
+
+    fn hindrance(&self, key: &ServiceKey) -> Option<String> {
+        let mut changed = self.probation.keys();
+        let one_shot = changed.find(|key| self.record.service(key).is_some_and(|it| it.completed));
+        let versions = self.record.last_quarantine(key).zip(self.record.service(key));
+        if versions.is_some_and(|(entry, now)| !entry.holds() && entry.target.runs_as(now)) {
+            return Some("its old version has failed in a rollback".to_owned());
+        }
+        hindrance(self.scope, self.record, key, one_shot.as_ref())
+    }
+
+    /// Returns the record in which the failed compose services are as in `earlier`, with all that
+    /// go back along.
+    fn go_back(
+        &self,
+        faults: &Faults,
+        earlier: &Release,
+        withheld: &mut Withheld,
+    ) -> Result<Record, Problem> {
+        let containers = self.scope.cx.clients.engine()?.all_compose_containers()?;
+        let keys = self.record.services().chain(earlier.services()).map(|(key, _)| key);
+        let mut versions = Vec::new();
+        for key in keys.collect::<BTreeSet<_>>() {
+            let [new, old] = [self.record.service(&key), earlier.service(&key)];
+            if !new.zip(old).is_some_and(|(new, old)| new.runs_as(old)) {
+                versions.push(Versions {
+                    old: old.cloned().unwrap_or_default(),
+                    new: new.cloned().unwrap_or_default(),
+                    containers: containers.iter().filter(|c| c.belongs_to(&key)).collect(),
+                    is_good: new.is_some() && !faults.contains_key(&key),
+                    key,
+                });
+            }
+        }
+        let failed = faults.keys().cloned().collect();
+        let all = ties::describe(self.scope, &versions, &self.dependencies(), &failed);
+        let (kept, mut record) = (kept(&failed, &all), self.record.clone());
+        withheld.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
+        let now = self.scope.now();
+        for Versions { key, new, .. } in versions {
+            let fault = faults.get_key_value(&key).or(faults.first_key_value());
+            let goes = !kept.contains(&key) && self.hindrance(&key).is_none();
+            let Some((culprit, (cause, message))) = fault.filter(|_| goes) else { continue };
+            let entry = Quarantine {
+                absent: self.record.service(&key).is_none(),
+                with: (*culprit != key).then(|| culprit.clone()),
+                forward: Some(Forward::Possible),
+                ..Quarantine::new(new, &self.record.commit, now, cause, message)
+            };
+            record.set_back(&key, earlier.service(&key), entry);
+        }
+        record.return_to(earlier);
+        moves::follow(&mut record, |_| true);
+        Ok(record)
+    }
+}
+
+/// Returns true if the list shows that a container is well, which spares an inspection.
+fn is_steady(container: &Container) -> bool {
+    let doubts = [StatusText::Unhealthy, StatusText::UpUnderTwoMinutes];
+    container.state == State::Running && !doubts.iter().any(|doubt| doubt.is_in(&container.status))
+}

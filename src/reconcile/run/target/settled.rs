@@ -1,0 +1,83 @@
+//! The observe step of a run. Facts that other runs have collected are good enough to find that
+//! there is nothing to do, and for nothing else. Changes nothing.
+
+use std::sync::atomic::Ordering;
+
+use super::Target;
+use crate::decide::plan::{Action, Reason, Step};
+use crate::docker::engine::Outgoing;
+use crate::problem::Problem;
+use crate::reconcile::clients::freshness::Freshness;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::source::worktree::Moving;
+use crate::reconcile::wait::{Halt, Resumable};
+use crate::state::{Record, leases};
+
+/// Observes a service. If the result gives it work, the engine was asked by this run and the remote
+/// by this pass.
+///
+/// # Errors
+/// Fails if the engine does not answer. Halts with [`Halt::Repeat`] if the run needs fresher facts
+/// about the repository.
+pub fn observe(
+    scope: RunScope<'_>,
+    target: &mut Target,
+    record: &Record,
+) -> Resumable<Observation> {
+    let sharing = &scope.cx.clients.round;
+    scope.cx.clients.fault.store(false, Ordering::SeqCst);
+    let is_shared = sharing.engine_look().is_some();
+    let observation = target.observe(scope, record, &[].into());
+    sharing.end_engine_look();
+    let observation = observation?;
+    if let Some(needed) = sharing.needed() {
+        return Err(Halt::Repeat(needed));
+    }
+    let freshness = sharing.freshness.get();
+    if (is_shared || freshness != Freshness::Own) && !has_work(scope, target, &observation)? {
+        if freshness == Freshness::Shared && needs_git(target) {
+            return Err(Halt::Repeat(Freshness::Local));
+        }
+        return Ok(observation);
+    }
+    sharing.expect_change();
+    if freshness != Freshness::Own {
+        return Err(Halt::Repeat(Freshness::Own));
+    }
+    Ok(if is_shared { target.observe(scope, record, &[].into())? } else { observation })
+}
+
+/// Returns true if the run may pull, move files, change containers or judge an earlier change.
+fn has_work(
+    scope: RunScope<'_>,
+    target: &Target,
+    observation: &Observation,
+) -> Result<bool, Problem> {
+    let actions = target.actions(observation);
+    let may_move = target.moving() != Moving::Nothing;
+    Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
+        || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
+        || !observation.unproven.is_empty()
+        || observation.record.awaits_way_back()
+        || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
+        || !observation.record.images.private.is_empty()
+        || observation.observed.images.values().any(|image| image.is_untagged)
+        // An older commit would pass for a revert, and free a slot that has to be kept.
+        || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
+        || may_move && !target.unmoved(scope)?.0.is_empty())
+}
+
+/// Returns true if even a run without work checks files with git: those that a rollback has
+/// restored, and those in large file storage.
+fn needs_git(target: &Target) -> bool {
+    target.waits().by_service.keys().any(|key| target.restores(key))
+        || target.stacks.list.iter().any(|stack| !stack.resolved.large.is_empty())
+}
+
+/// Returns true if an action is refused for a compose service of another directory. The data guard
+/// lets git create nothing for it, so only the current release can heal it.
+pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
+    action.reason == Reason::Refused
+        && record.service(&action.key()).is_some_and(|past| past.elsewhere.is_some())
+}

@@ -1,0 +1,151 @@
+//! A file that several services mount goes back for all of them when one fails with it. Each reads
+//! that from the quarantine of the failed one. Changes no container.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey, Wait};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::withheld::hindrance;
+use crate::reconcile::source::path_owners::{FailedFile, failed_files, overlaps};
+use crate::reconcile::stack::Stacks;
+use crate::state::{Forward, Quarantine, Record, ServiceRecord, releases};
+
+/// The files of a service that stay behind the target because another service failed with them.
+#[derive(Default)]
+pub struct HeldFiles {
+    /// Their paths.
+    pub paths: BTreeSet<String>,
+    /// The compose services that mount them.
+    pub waits: BTreeMap<ServiceKey, Wait>,
+}
+
+/// Finds the held files of a service. Sets the compose services that have changed with them back to
+/// their earlier release, and stores that record unless the run is a preview.
+///
+/// # Errors
+/// Fails if git cannot compare the files, or the record cannot be stored.
+pub fn review(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    desired: &Desired,
+    record: &mut Record,
+) -> Result<HeldFiles, Problem> {
+    let (worktree, mut held) = (&scope.cx.worktree, HeldFiles::default());
+    let failed = worktree.ownership().failed_for_others(scope.name());
+    for file in failed.iter().filter(|file| overlaps(&stacks.paths(), &file.path)) {
+        let mut paths = worktree.unmoved(scope.name(), stacks.paths())?.0;
+        paths.retain(|path| overlaps(&BTreeSet::from([file.path.clone()]), path));
+        if paths.is_empty() || !is_same(scope, &file.failed_commit, &scope.cx.target.id, &paths)? {
+            continue;
+        }
+        for stack in &desired.stacks {
+            for (name, service) in &stack.services {
+                let key = ServiceKey::new(&stack.project, name);
+                let mounted = service.files.keys().cloned().collect();
+                let own: BTreeSet<String> =
+                    paths.iter().filter(|path| overlaps(&mounted, path)).cloned().collect();
+                if own.is_empty() {
+                    continue;
+                }
+                match wait_of(scope, record, &key, service, file, &own)? {
+                    Some(wait) => drop(held.waits.insert(key, wait)),
+                    None => paths = &paths - &own,
+                }
+            }
+        }
+        held.paths.extend(paths);
+    }
+    Ok(held)
+}
+
+/// The wait of a compose service that mounts these `paths` of a failed `file`. It has none on its
+/// way forward again.
+fn wait_of(
+    scope: RunScope<'_>,
+    record: &mut Record,
+    key: &ServiceKey,
+    declared: &DesiredService,
+    file: &FailedFile,
+    paths: &BTreeSet<String>,
+) -> Result<Option<Wait>, Problem> {
+    let FailedFile { service, key: failed, path, .. } = file;
+    let deferred = Wait::Deferred(format!("{} of {service} works with {path}", failed.service));
+    let description = format!(
+        "waits for {} of {service}, which failed with {path}; pushing a fix or `renew retry \
+         {service}` lifts it",
+        failed.service
+    );
+    let Some(current) = record.service(key).cloned() else { return Ok(Some(deferred)) };
+    let went_forward = record.last_quarantine(key).is_some_and(|entry| {
+        entry.forward == Some(Forward::Taken) && entry.target.files == declared.files
+    });
+    if !is_same(scope, current.files_commit(&record.commit), &file.failed_commit, paths)? {
+        return Ok((!went_forward).then_some(Wait::Companion(description)));
+    }
+    if went_forward
+        || declared.policy.changes == Changes::Observed
+        || record.hold.is_some()
+        || hindrance(scope, record, key, None).is_some()
+    {
+        return Ok(Some(deferred));
+    }
+    for release in releases::load(&scope.cx.state, scope.name()).iter().rev() {
+        let Some(earlier) = release.service(key) else { continue };
+        let commit = earlier.files_commit(&release.commit).to_owned();
+        if is_same(scope, &commit, &file.good_commit, paths)? {
+            let entry = Quarantine {
+                with: Some(failed.clone()),
+                forward: Some(Forward::Possible),
+                ..Quarantine::new(
+                    current,
+                    &file.failed_commit,
+                    scope.now(),
+                    &Cause::Quarantined,
+                    &description,
+                )
+            };
+            // A container that reloaded the files after a signal keeps what it has read.
+            let containers = BTreeSet::new();
+            record.set_back(
+                key,
+                Some(&ServiceRecord { commit, containers, ..earlier.clone() }),
+                entry,
+            );
+            record.return_to(release);
+            if let Some(lock) = scope.lock {
+                scope.cx.state.store(lock, record)?;
+            }
+            return Ok(Some(Wait::Companion(description)));
+        }
+    }
+    Ok(Some(deferred))
+}
+
+/// Returns true if two commits agree in `paths`. A commit that is gone agrees with none.
+fn is_same(
+    scope: RunScope<'_>,
+    one: &str,
+    other: &str,
+    paths: &BTreeSet<String>,
+) -> Result<bool, Problem> {
+    if one == other {
+        return Ok(true);
+    }
+    match scope.cx.git.differ_in((one, other), paths) {
+        Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
+        differ => Ok(differ.is_ok_and(|differ| !differ)),
+    }
+}
+
+/// Gives another run to the services that use a file with which this one has just failed, or
+/// works again.
+pub fn tell_others(scope: RunScope<'_>, record: &Record) {
+    if record.quarantine.is_empty() {
+        return;
+    }
+    let files = failed_files(scope.name(), record);
+    for other in scope.cx.worktree.set_failed_files(scope.name(), files) {
+        scope.cx.queue.run_again(scope.name(), &other);
+    }
+}

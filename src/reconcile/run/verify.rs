@@ -1,0 +1,76 @@
+//! The verify step of a run, once each wave has its verdicts: the soak, the service's own URL, and
+//! the look at work in progress.
+
+pub mod at_work;
+pub mod failure;
+pub mod own_url;
+pub mod soak;
+
+use super::applied::Applied;
+use super::plan::Plan;
+use super::scope::RunScope;
+use crate::reconcile::verify::Verdict;
+use crate::reconcile::wait::Resumable;
+use crate::state::Record;
+use at_work::WorkCheck;
+use own_url::UrlCheck;
+use soak::Soak;
+
+/// The part of the step that is due.
+pub enum Verifying {
+    Soak(Box<Soak>),
+    Url(UrlCheck),
+    Work(WorkCheck),
+}
+
+impl Verifying {
+    /// Begins with the soak.
+    pub fn begin(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &Record,
+        applied: &Applied,
+    ) -> Verifying {
+        Verifying::Soak(Box::new(Soak::new(scope, plan, record, applied)))
+    }
+
+    /// Completes the verdicts.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or the engine does not answer.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &Record,
+
+        applied: &mut Applied,
+    ) -> Resumable<()> {
+        loop {
+            *self = match self {
+                Verifying::Soak(soak) => {
+                    soak.advance(scope, plan, applied)?;
+                    Verifying::Url(UrlCheck::new(scope, plan, record, applied))
+                }
+                Verifying::Url(url) => {
+                    url.advance(scope, plan, applied)?;
+                    leave_to_next_run(scope, plan, applied);
+                    let failure = failure::find(scope, plan, record, applied)?.failure;
+                    let work = WorkCheck::start(scope, plan, record, applied, failure.as_ref());
+                    Verifying::Work(work?)
+                }
+                Verifying::Work(work) => return work.advance(scope, plan, applied),
+            }
+        }
+    }
+}
+
+/// A rollback also sees the rest of the change, which it has left alone. A failure there is none
+/// of the rollback, and only an ordinary run can undo it.
+fn leave_to_next_run(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
+    for (key, problem) in applied.failed() {
+        if scope.is_rollback() && applied.action(&key).is_none() && !plan.target.restores(&key) {
+            applied.verdicts.insert(key, Verdict::Undecided(problem.into_parts().message));
+        }
+    }
+}

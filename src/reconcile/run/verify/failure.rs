@@ -1,0 +1,237 @@
+//! Collects the facts from which `decide::failure` finds the changes to roll back. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::config::value::choice::OnFailure;
+use crate::decide::data::{Keys, Writer};
+use crate::decide::failure::{self, Fault, Ruling, Verdicts};
+use crate::decide::plan::{Action, Lifetime, ServiceKey};
+use crate::decide::rollback::{ChangedServices, tied_to};
+use crate::docker::engine::State;
+use crate::problem::{Blame, Cause, Problem};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::preflight::handover_order::bound_to;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::comparison::Comparison;
+use crate::reconcile::run::copies::data_back::{self, Change, DataBack};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::ties::{self, Versions};
+use crate::reconcile::run::withheld::{Withheld, hindrance};
+use crate::state::Record;
+
+/// A change that was cut off this often counts as failed.
+const CUT_OFF_MAX: u32 = 3;
+
+/// A change that has to be rolled back.
+#[derive(Default)]
+pub struct Failure {
+    /// The compose services that failed by themselves, with their problems.
+    pub culprits: BTreeMap<ServiceKey, Problem>,
+    /// The compose services that go back with them.
+    pub companions: BTreeSet<ServiceKey>,
+    /// Those of both that go back with their data.
+    pub with_data: Keys,
+    /// The snapshot that they have run on.
+    pub data: DataBack,
+}
+
+/// The consequences of the verdicts of a run.
+#[derive(Default)]
+pub struct Consequences {
+    /// The change to roll back.
+    pub failure: Option<Failure>,
+    /// The changes that stay in place although they are not good.
+    pub withheld: Withheld,
+    /// The compose services whose change the next run judges.
+    pub open: BTreeSet<ServiceKey>,
+    /// The reason why the data of a failed change stays.
+    pub other_writer: Option<Writer>,
+}
+
+/// Finds the changes of this run that have to be rolled back. Healing is never rolled back.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn find(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+) -> Result<Consequences, Problem> {
+    let mut failed = against_change(plan, record, applied);
+    if applied.undecided().next().is_none() && (failed.is_empty() || scope.is_rollback()) {
+        return Ok(Consequences::default());
+    }
+    let mut run = verdicts(scope, plan, record, applied, &failed);
+    let (changed, faulty): (Keys, Keys) =
+        (run.changed.keys().cloned().collect(), run.faults.keys().cloned().collect());
+    let mut blamed = &faulty & &changed;
+    blamed.retain(|key| !scope.service.for_compose_service(&key.service).is_exempt_from_snapshots);
+    let change = Change { changed: &changed, failed: &faulty };
+    let data = data_back::find(scope, plan, record, &change, &tied_to(&blamed, &run.changed))?;
+    let data = data.unwrap_or_default();
+    if data.other_writer.is_none() {
+        run.restorable.clone_from(&data.users);
+    }
+    let Ruling { culprits, companions, with_data, withheld, open } = failure::find(&run);
+    failed.retain(|key, _| culprits.contains(key));
+    let other_writer = data.other_writer.clone();
+    let failure =
+        (!failed.is_empty()).then_some(Failure { culprits: failed, companions, with_data, data });
+    Ok(Consequences { failure, withheld, open, other_writer })
+}
+
+/// The facts about a run in which some compose services have `failed`, but for those about data.
+fn verdicts(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+    failed: &BTreeMap<ServiceKey, Problem>,
+) -> Verdicts {
+    let Plan { target, observation, turns, .. } = plan;
+    let created = Comparison::new(plan, record).changed(applied);
+    let all: Keys = created.keys().chain(failed.keys()).cloned().collect();
+    let select = |is_it: &dyn Fn(&ServiceKey) -> bool| {
+        all.iter().filter(|key| is_it(key)).cloned().collect()
+    };
+    let is_one_shot = |key: &ServiceKey| {
+        target.desired.service(key).is_some_and(|it| it.lifetime == Lifetime::OneShot)
+    };
+    let mut faults = BTreeMap::new();
+    for (key, problem) in failed.iter().filter(|_| !scope.is_rollback()) {
+        if created.contains_key(key) || !record.is_release() && record.service(key).is_none() {
+            let fault = Fault {
+                has_run: problem.cause.blame() == Blame::Change,
+                needs: target.dependencies_of(key),
+                bound: bound_to(&[key.clone()].into(), &target.stacks.depends_on(), turns),
+            };
+            faults.insert(key.clone(), fault);
+        }
+    }
+    Verdicts {
+        changed: describe(
+            scope,
+            plan,
+            record,
+            applied,
+            created.keys(),
+            &failed.keys().cloned().collect(),
+        ),
+        faults,
+        undecided: applied.undecided().map(|(key, why)| (key.clone(), why.clone())).collect(),
+        verified: applied.verified.clone(),
+        acted_on: applied.tried.iter().map(Action::key).collect(),
+        unproven: observation.unproven.clone(),
+        completed: select(&|key| observation.is_completed(key)),
+        migrations: select(&|key| {
+            created.get(key) == Some(&true) && is_one_shot(key) && observation.is_completed(key)
+        }),
+        hindered: all
+            .iter()
+            .filter_map(|key| Some((key.clone(), hindrance(scope, record, key, None)?)))
+            .collect(),
+        insistent: select(&|key| ties::demands_rollback(scope, key)),
+        still_served: select(&|key| observation.is_still_served(key)),
+        renamed: select(&|key| target.stacks.renamed.iter().any(|it| key.project == it.to)),
+        in_rename: select(&|key| target.stacks.had_another_name(&key.project)),
+        restorable: Keys::new(),
+    }
+}
+
+/// The failures that speak against a target, or leave a compose service down.
+fn against_change(
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+) -> BTreeMap<ServiceKey, Problem> {
+    let comparison = Comparison::new(plan, record);
+    let mut failed = applied.failed();
+    failed.retain(|key, problem| {
+        counts(key, problem, &plan.observation)
+            && applied.action(key).and_then(|action| comparison.repeats_release(action))
+                != Some(true)
+    });
+    failed
+}
+
+/// Describes the `changed` compose services, with their ties.
+fn describe<'k>(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+    changed: impl Iterator<Item = &'k ServiceKey>,
+    failed: &BTreeSet<ServiceKey>,
+) -> ChangedServices {
+    let comparison = Comparison::new(plan, record);
+    let mut versions = Vec::new();
+    for key in changed {
+        versions.push(Versions {
+            key: key.clone(),
+            old: record.service(key).cloned().unwrap_or_default(),
+            new: comparison.goal(key, applied.action(key)).unwrap_or_default(),
+            containers: plan.observation.containers.iter().filter(|c| c.belongs_to(key)).collect(),
+            is_good: applied.verified.contains(key) && !failed.contains(key),
+        });
+    }
+    ties::describe(scope, &versions, &applied.outset.dependencies, failed)
+}
+
+/// Finds the changes among `actions` that were cut off too often to be tried again.
+pub fn cut_off_too_often(
+    scope: RunScope<'_>,
+    record: &Record,
+    actions: &[Action],
+) -> Option<Failure> {
+    if scope.is_rollback() || !record.is_release() {
+        return None;
+    }
+    let mut culprits = BTreeMap::new();
+    for action in actions.iter().filter(|action| action.makes()) {
+        let name = &action.compose_service;
+        let attempt = record.attempt(&action.key());
+        if record.projects.contains_key(&action.project)
+            && attempt.is_some_and(|attempt| !attempt.ended && attempt.cuts() >= CUT_OFF_MAX)
+            && scope.service.for_compose_service(name).on_failure != Some(OnFailure::Keep)
+        {
+            let problem = Problem::engine(
+                Cause::CutOff,
+                format!("the change of {name} was cut off {CUT_OFF_MAX} times before it finished"),
+                "find out what kills renew or compose (`journalctl -k` shows out-of-memory kills)",
+            );
+            culprits.insert(action.key(), problem);
+        }
+    }
+    (!culprits.is_empty()).then(|| Failure { culprits, ..Failure::default() })
+}
+
+/// Finds a compose service that has failed in the earlier version or on the data which this run has
+/// brought back.
+pub fn of_old_version(plan: &Plan, record: &Record, applied: &Applied) -> Option<Problem> {
+    let mut failed = applied.failed();
+    failed.retain(|key, problem| {
+        let was_made = applied.action(key).is_some_and(Action::makes)
+            || plan.observation.unproven.contains(key);
+        let has_other_data = !record.data.removed.is_empty() && record.data.stopped.contains(key);
+        (was_made && plan.target.restores(key) || has_other_data)
+            && counts(key, problem, &plan.observation)
+    });
+    failed
+        .iter()
+        .find(|(key, _)| plan.target.failed_dependency(key, &failed).is_none())
+        .map(|(_, it)| it.clone())
+}
+
+/// Returns true if a problem speaks against a version, or leaves its compose service down.
+fn counts(key: &ServiceKey, problem: &Problem, observation: &Observation) -> bool {
+    problem.cause.blame() != Blame::Disturbed
+        && (problem.cause.speaks_against_target() || is_down(key, observation))
+}
+
+fn is_down(key: &ServiceKey, observation: &Observation) -> bool {
+    !observation
+        .containers_of(key)
+        .any(|container| matches!(container.state, State::Running | State::Paused))
+}

@@ -1,0 +1,257 @@
+//! The check of `health.local_url` after a change, and the commonest cause of its silence: a
+//! dependent that keeps the old address of a replaced container.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use crate::config::value::choice::UpdateOrder;
+use crate::decide::plan::{Action, Changes, ServiceKey, Step};
+use crate::docker::engine::{Container, ContainerId, State};
+use crate::health::HealthUrl;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::apply::launch::Launcher;
+use crate::reconcile::apply::restart;
+use crate::reconcile::model::hosts::calls;
+use crate::reconcile::preflight::quorum_gate::OwnUrl;
+use crate::reconcile::report::STEP_LOG;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::comparison::Comparison;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::declared;
+use crate::reconcile::verify::Verdict;
+use crate::reconcile::verify::neighbours::Neighbours;
+use crate::reconcile::wait::Resumable;
+use crate::state::Record;
+
+/// The silence after which dependents are restarted. Most find a new address sooner by themselves.
+const RESTART_AFTER: Duration = Duration::from_secs(5);
+
+/// The wait for `health.local_url`.
+pub struct UrlCheck {
+    /// The compose services that its silence speaks against.
+    changed: BTreeSet<ServiceKey>,
+    /// The dependents that are still to be restarted if it stays silent, each with the time at which
+    /// the last container that it needs was replaced.
+    stale: BTreeMap<ContainerId, (Container, Option<DateTime<Utc>>)>,
+    /// The monotonic time since which it is asked.
+    since: Duration,
+    patience: Duration,
+}
+
+impl UrlCheck {
+    /// Prepares to ask, unless nothing has changed or a changed compose service is not good.
+    pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> UrlCheck {
+        let mut changed = BTreeSet::new();
+        if scope.service.health.local_url.is_some() && !scope.service.is_leaving() {
+            let comparison = Comparison::new(plan, record);
+            let acted = applied.tried.iter().filter(|action| {
+                action.makes() || comparison.is_change(action) || plan.undoes(action)
+            });
+            changed.extend(acted.map(Action::key).chain(plan.observation.unproven.iter().cloned()));
+            changed.retain(|key| !plan.observation.is_completed(key));
+        }
+        let is_removed = |key| applied.action(key).is_some_and(|it| it.step == Step::Remove);
+        if !changed.iter().all(|key| applied.is_good(key) || is_removed(key)) {
+            changed.clear();
+        }
+        let (containers, mut stale) = (&plan.observation.containers, BTreeMap::new());
+        for key in &changed {
+            // After a rollback a dependent may have either of two earlier addresses.
+            if !plan.target.restores(key) && has_moved(applied, key, containers) == Some(false) {
+                continue;
+            }
+            let replaced = plan.observation.containers_of(key).filter_map(|c| c.created).max();
+            for dependent in running_dependents(plan, applied, key, containers) {
+                let entry = stale.entry(dependent.id.clone()).or_insert((dependent.clone(), None));
+                entry.1 = entry.1.max(replaced);
+            }
+        }
+        let since = scope.cx.clients.clock.monotonic();
+        UrlCheck { changed, stale, since, patience: scope.service.verify.timeout }
+    }
+
+    /// Waits for the URL to answer. The silence of one that did not answer before proves nothing.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or TLS cannot be set up.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &mut Applied,
+    ) -> Resumable<()> {
+        while !self.changed.is_empty() {
+            let is_last = self.stale.is_empty();
+            let patience = if is_last { self.patience } else { self.patience.min(RESTART_AFTER) };
+            match plan.gate(scope).own_url(self.since, patience)? {
+                OwnUrl::Answers | OwnUrl::Unknown => break,
+                OwnUrl::Silent(message) if is_last => {
+                    let verdict = self.judge_silence(scope, plan, applied, message)?;
+                    let blamed = behind_url(scope, plan, &self.changed);
+                    applied.verdicts.extend(blamed.into_iter().map(|key| (key, verdict.clone())));
+                    break;
+                }
+                OwnUrl::Silent(_) => self.restart_stale(scope, plan, applied),
+            }
+        }
+        self.changed.clear();
+        Ok(())
+    }
+
+    /// The silence speaks against the change, unless somebody has stopped a container since.
+    fn judge_silence(
+        &self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &Applied,
+        message: String,
+    ) -> Result<Verdict, Problem> {
+        let clients = scope.cx.clients;
+        for key in &self.changed {
+            if let Some(container) = plan.observation.containers_of(key).next()
+                && let Some(seen) = clients.engine()?.inspect(&container.id)?
+                && let Some(name) =
+                    Neighbours::of(clients, &seen, &applied.outset.setting(key, self.patience))?
+                        .stopped()
+            {
+                return Ok(Verdict::Undecided(format!("{name} was stopped on purpose")));
+            }
+        }
+        Ok(Verdict::Bad(Problem::engine(
+            Cause::LocalUrl,
+            message,
+            "look at the logs of the service",
+        )))
+    }
+
+    fn restart_stale(&mut self, scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
+        let launcher = Launcher {
+            clients: scope.cx.clients,
+            service: scope.service,
+            stacks: &plan.target.stacks,
+            observation: &plan.observation,
+            state: &scope.cx.state,
+        };
+        for (container, replaced) in std::mem::take(&mut self.stale).into_values() {
+            let (key, name) = (container.key(), &container.compose_service);
+            let is_allowed = plan.target.desired.service(&key).map(|it| &it.policy.changes);
+            let Some((stack, _)) = declared(&plan.target.stacks.list, &key) else { continue };
+            if is_allowed == Some(&Changes::Observed) {
+                continue;
+            }
+            let grace = stack.model().longest_stop(&[name]);
+            match restart::dependent(&launcher, &container, replaced, grace) {
+                Ok(true) => {
+                    log::info!(target: STEP_LOG, "{}: restart {name} (local_url is silent)", scope.name());
+                    applied.restarted.insert(key);
+                }
+                Ok(false) => {}
+                Err(problem) => log::warn!("{}: cannot restart {name}: {problem}", scope.name()),
+            }
+        }
+        self.since = scope.cx.clients.clock.monotonic();
+    }
+}
+
+/// Selects the `changed` compose services that publish the port of the URL, or that its publisher
+/// needs. Selects all if none is known to.
+fn behind_url(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    changed: &BTreeSet<ServiceKey>,
+) -> BTreeSet<ServiceKey> {
+    let url = scope.service.health.local_url.as_ref();
+    let port = url.and_then(|url| HealthUrl::new(url.as_str()).port());
+    let containers = &plan.observation.containers;
+    let mut open: Vec<ServiceKey> = containers
+        .iter()
+        .filter(|container| container.ports.iter().any(|own| Some(own.number) == port))
+        .map(Container::key)
+        .collect();
+    let mut behind = BTreeSet::new();
+    while let Some(key) = open.pop() {
+        if behind.insert(key.clone())
+            && let Some((_, definition)) = declared(&plan.target.stacks.list, &key)
+        {
+            open.extend(plan.target.dependencies_of(&key));
+            open.extend(containers.iter().filter(|it| calls(definition, it)).map(Container::key));
+        }
+    }
+    if behind.is_disjoint(changed) { changed.clone() } else { &behind & changed }
+}
+
+/// Names the dependents under which a replaced container got another address.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<String>, Problem> {
+    let mut notes = Vec::new();
+    let mut replaced: Vec<&ServiceKey> = applied.addresses.keys().collect();
+    replaced.retain(|key| {
+        running_dependents(plan, applied, key, &plan.observation.containers).count() > 0
+    });
+    if replaced.is_empty() {
+        return Ok(notes);
+    }
+    // A rollback may have replaced them once more.
+    let containers = scope.cx.clients.engine()?.all_compose_containers()?;
+    for key in replaced {
+        let has_moved = has_moved(applied, key, &containers) == Some(true);
+        let dependents = running_dependents(plan, applied, key, &containers).map(Container::key);
+        for dependent in dependents.collect::<BTreeSet<_>>() {
+            let (name, other) = (&key.service, &dependent.service);
+            let starts_first =
+                scope.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
+            let what = match applied.restarted.contains(&dependent) {
+                true => "was restarted, because local_url was silent",
+                false if starts_first && plan.gate(scope).answered().is_some() => continue,
+                false if has_moved => "runs on and may keep the old one",
+                false => continue,
+            };
+            let advice = match starts_first {
+                true => "It has to look the name up again; health.local_url shows that it does"
+                    .to_owned(),
+                false => format!(
+                    "With `depends_on: {{{name}: {{condition: service_started, restart: true}}}}` \
+                     it follows {name} at once"
+                ),
+            };
+            notes.push(format!("{name} got another address; {other} {what}. {advice}"));
+        }
+    }
+    Ok(notes)
+}
+
+/// Returns true if an address of a compose service is gone; `None` if the old ones are unknown.
+fn has_moved(applied: &Applied, key: &ServiceKey, containers: &[Container]) -> Option<bool> {
+    let own = containers.iter().filter(|container| container.belongs_to(key));
+    let now = own.flat_map(Container::addresses).collect();
+    applied.addresses.get(key).map(|before| !before.is_subset(&now))
+}
+
+/// The containers that depend on a replaced compose service or name it, and have run since before.
+fn running_dependents<'c>(
+    plan: &'c Plan,
+    applied: &'c Applied,
+    key: &'c ServiceKey,
+    containers: &'c [Container],
+) -> impl Iterator<Item = &'c Container> {
+    let replaced = containers.iter().find(|container| container.belongs_to(key));
+    let is_new = applied.action(key).is_none_or(Action::makes);
+    containers.iter().filter(move |other| {
+        let Some(replaced) = replaced.filter(|_| is_new && !other.belongs_to(key)) else {
+            return false;
+        };
+        let definition = declared(&plan.target.stacks.list, &other.key());
+        other.state == State::Running
+            && applied.ran_before.contains(&other.id)
+            && other.created <= replaced.created
+            && definition.is_some_and(|(_, definition)| {
+                other.project == key.project && definition["depends_on"].get(&key.service).is_some()
+                    || calls(definition, replaced)
+            })
+    })
+}

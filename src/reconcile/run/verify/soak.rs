@@ -1,0 +1,179 @@
+//! The soak of a change: good containers must stay good for a while.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
+
+use crate::decide::plan::{Action, Lifetime, ServiceKey};
+use crate::docker::engine::Container;
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::apply::restart::watching;
+use crate::reconcile::observe::crash_loop::looping;
+use crate::reconcile::observe::engine_outage::is_unreachable;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::comparison::Comparison;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::verify::subject::{Subject, Watched};
+use crate::reconcile::verify::{Verdict, Verdicts, Watch, restarting};
+use crate::reconcile::wait::{Halt, Resumable};
+use crate::state::Record;
+
+/// The watch of a change whose containers have been verified.
+pub struct Soak {
+    /// A second look at the containers that crashed in their wave: a later one may have brought
+    /// what they need.
+    second_look: Watch,
+    /// The watch of the good containers, once it has begun.
+    watch: Option<Watch>,
+    /// True if the run only heals, so that no rollback and no lease slot depend on the watch.
+    yields_to_fault: bool,
+}
+
+impl Soak {
+    /// Prepares to watch the containers that were created or started.
+    pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Soak {
+        let mut crashed = Vec::new();
+        for (key, problem) in applied.failed() {
+            let first = plan.observation.containers_of(&key).filter_map(|c| c.created).min();
+            let has_later = plan.observation.containers.iter().any(|other| {
+                other.created > first && !other.belongs_to(&key) && applied.is_good(&other.key())
+            });
+            let is_whole = plan.observation.unproven.contains(&key);
+            if problem.cause == Cause::Restarting && has_later && is_whole {
+                let subject = subject(scope, plan, applied, &key);
+                let must_end = subject.lifetime == Lifetime::OneShot;
+                crashed.extend(
+                    (!must_end).then_some(Subject { origin: Watched::EarlierRun, ..subject }),
+                );
+            }
+        }
+        let yields_to_fault = !scope.is_rollback()
+            && scope.service.lease.is_none()
+            && started(plan, applied).iter().all(|key| record.service(key).is_some())
+            && Comparison::new(plan, record).changed(applied).is_empty();
+        Soak { second_look: Watch::new(scope.cx.clients, crashed), watch: None, yields_to_fault }
+    }
+
+    /// Watches until a whole `verify.soak` has passed without a restart.
+    ///
+    /// # Errors
+    /// Fails if renew is asked to stop, or the engine does not answer.
+    pub fn advance(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &mut Applied,
+    ) -> Resumable<()> {
+        let (clients, time) = (scope.cx.clients, scope.service.verify.soak);
+        if self.watch.is_none() {
+            watching(clients, &mut self.second_look, |watch| watch.verify(clients))?;
+            applied.verdicts.extend(self.second_look.verdicts());
+            let good = applied.verdicts.keys().filter(|key| applied.is_good(key));
+            applied.verified = good.cloned().collect();
+        }
+        let watch = self.watch.get_or_insert_with(|| {
+            let watched = started(plan, applied).into_iter().filter(|_| !time.is_zero());
+            Watch::new(clients, watched.map(|key| subject(scope, plan, applied, &key)).collect())
+        });
+        match watching(clients, watch, |watch| watch.soak(clients, time)) {
+            // Another container waits for the next run.
+            Err(Halt::Wait(_)) if self.yields_to_fault && clients.fault.load(Ordering::SeqCst) => {}
+            result => result?,
+        }
+        applied.verdicts.extend(watch.verdicts());
+        Ok(())
+    }
+}
+
+/// The good compose services whose containers were created or started, and still run.
+fn started(plan: &Plan, applied: &Applied) -> BTreeSet<ServiceKey> {
+    // A container that had ended may end again.
+    let started =
+        applied.tried.iter().filter(|it| it.makes() || it.starts_again() && !it.restarts());
+    let all = started.map(Action::key).chain(plan.observation.unproven.iter().cloned());
+    all.filter(|key| applied.is_good(key) && !plan.observation.is_completed(key)).collect()
+}
+
+/// Passes the `result` of applying and watching on, unless the engine went away meanwhile. A
+/// failure during an outage is no evidence: the attempts are excused, and the next run verifies
+/// them.
+///
+/// # Errors
+/// Fails with the error of `result`, or else with the outage.
+pub fn rule_out_outage(
+    scope: RunScope<'_>,
+    record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
+    result: Result<(), Problem>,
+) -> Result<(), Problem> {
+    let Some(outage_watch) = applied.outage_watch.take() else { return result };
+    let outage = match &result {
+        Ok(()) if applied.failed().is_empty() => None,
+        Err(problem) if problem.trouble == Trouble::Interrupted => None,
+        // Asking a silent engine once more would only take longer.
+        Err(problem) if is_unreachable(problem) => Some(problem.clone()),
+        Ok(()) | Err(_) => outage_watch.outage(scope.cx.clients),
+    };
+    let Some(outage) = outage else { return result };
+    for attempt in record.attempts.values_mut().flat_map(BTreeMap::values_mut) {
+        attempt.excused |= !attempt.ended;
+    }
+    if let Err(problem) = record.store() {
+        log::warn!("{}: {problem}", scope.name());
+    }
+    result.and(Err(outage))
+}
+
+/// Adds verdicts for containers in a crash loop that this run did not touch. A compose service
+/// without a record gets none, so that it is recorded as it runs; the first such problem is
+/// returned.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn find_crash_loops(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    verdicts: &mut Verdicts,
+) -> Result<Option<Problem>, Problem> {
+    let Plan { target, observation, .. } = plan;
+    let mut unrecorded = None;
+    for container in looping(scope.cx.clients, &observation.containers)? {
+        let key = container.key();
+        if verdicts.contains_key(&key) || target.effective().service(&key).is_none() {
+            continue;
+        }
+        // The exit code is only known between two starts. It is left out to keep the message
+        // stable.
+        let problem = restarting(&key.service, &container.name, 0);
+        let has_just_started =
+            |other: &ServiceKey| observation.containers_of(other).any(Container::is_young);
+        if record.service(&key).is_none() {
+            unrecorded.get_or_insert(problem);
+        } else if target.dependencies_of(&key).iter().any(has_just_started) {
+            verdicts.insert(key, Verdict::Starting);
+        } else {
+            verdicts.insert(key, Verdict::Bad(problem));
+        }
+    }
+    Ok(unrecorded)
+}
+
+fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey) -> Subject {
+    let declared = plan.target.effective().service(key);
+    let timeout = scope.service.verify.timeout;
+    Subject {
+        setting: applied.outset.setting(key, timeout),
+        origin: if applied.action(key).is_some() { Watched::ThisRun } else { Watched::EarlierRun },
+        timeout,
+        lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
+        is_none: declared.is_some_and(|declared| declared.replicas == 0),
+        must_end: false,
+        containers: plan
+            .observation
+            .containers_of(key)
+            .map(|container| container.id.clone())
+            .collect(),
+        ran_before: applied.ran_before.clone(),
+    }
+}
