@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
 use super::requests::Message;
-use super::snapshot::SharedStatus;
 use super::supervisor::Supervisor;
+use super::view::SharedStatus;
 use crate::config::Config;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;

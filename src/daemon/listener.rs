@@ -159,13 +159,13 @@ impl WebListener {
         service: Option<&str>,
         id: DeliveryId,
     ) -> Result<ServerResponse, Rejection> {
-        let snapshot = self.queries.shared.read();
-        let services: Vec<String> = match service.map(|name| snapshot.config.service_here(name)) {
+        let view = self.queries.shared.read();
+        let services: Vec<String> = match service.map(|name| view.config.service_here(name)) {
             Some(Ok(service)) => vec![service.name.to_string()],
             Some(Err(problem)) => return Err(Rejection(HookResult::NotFound, 404, problem)),
-            None => snapshot.config.here().map(|service| service.name.to_string()).collect(),
+            None => view.config.here().map(|service| service.name.to_string()).collect(),
         };
-        if snapshot.live.stopping {
+        if view.live.stopping {
             return Err(unavailable(Cause::Stopping, "renew is stopping"));
         }
         let response = ServerResponse::json(202, &json!({ "services": services }));

@@ -18,10 +18,10 @@ mod reload;
 mod requests;
 mod run_ids;
 mod shutdown;
-mod snapshot;
 mod supervisor;
 mod systemd;
 mod updates;
+mod view;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -55,10 +55,10 @@ use queries::Queries;
 use reload::Reloader;
 use run_ids::RunTracker;
 use shutdown::Shutdown;
-use snapshot::{ActiveRun, SharedStatus, Snapshot};
 use supervisor::Supervisor;
 use systemd::{Systemd, count_services};
 use updates::Updates;
+use view::{ActiveRun, SharedStatus, View};
 
 pub use healing::ListenToEngine;
 pub use log_lines::log_events;
@@ -114,7 +114,7 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
     let Setup { clock, inbox: (sender, inbox), .. } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
-    let first = Snapshot::initial(&config, setup.path, since);
+    let first = View::initial(&config, setup.path, since);
     let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
     let queries = Queries::new(&shared, &clock);
     let listener = WebListener::new(&queries, &sender);
@@ -336,7 +336,7 @@ impl Daemon<'_> {
         log::debug!("{service}: run {id} begins ({})", trigger.name());
         let stop = Stop::default();
         let settings = discovery::settings_of(&self.config, &service);
-        let silence_max = settings.map(snapshot::silence_max).unwrap_or_default();
+        let silence_max = settings.map(view::silence_max).unwrap_or_default();
         let active =
             ActiveRun { service: service.clone(), trigger, stop: stop.clone(), silence_max };
         self.jobs.insert(service.clone(), active);
@@ -469,7 +469,7 @@ impl Daemon<'_> {
             ..Live::of_this_process(self.since)
         };
         let jobs = self.jobs.values().cloned().collect();
-        self.shared.publish(Snapshot { config: Arc::clone(&self.config), live, jobs });
+        self.shared.publish(View { config: Arc::clone(&self.config), live, jobs });
         let failing: Vec<&str> = self.runs.failing().collect();
         self.systemd.set_status(&self.config, &failing, self.reloader.rejected_since.is_some());
         // One stuck worker delays only its service. If all are stuck, systemd should restart renew.

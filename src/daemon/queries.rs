@@ -1,11 +1,11 @@
-//! Answers questions about the daemon on the caller's thread, from the snapshot and stored state.
+//! Answers questions about the daemon on the caller's thread, from the view and stored state.
 //! It waits neither for the main thread nor for a run.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use chrono::{DateTime, Utc};
 
-use super::snapshot::SharedStatus;
+use super::view::SharedStatus;
 use crate::config::Config;
 use crate::state::history::ProblemSince;
 use crate::state::{StateDir, skipped};
@@ -16,7 +16,7 @@ use crate::sys::mutex::locked;
 
 /// The reading side of the daemon, shared by its listeners.
 pub struct Queries {
-    /// The latest snapshot.
+    /// The latest view.
     pub shared: Arc<SharedStatus>,
     /// The source of time.
     pub clock: Arc<dyn Clock>,
@@ -78,7 +78,7 @@ impl Queries {
     }
 }
 
-/// The problem of the service that has been overdue the longest. It is not part of the snapshot,
+/// The problem of the service that has been overdue the longest. It is not part of the view,
 /// which steers the watchdog: a restart would not end the process that holds the lock.
 fn longest_overdue(config: &Config, now: DateTime<Utc>) -> Option<ProblemSince> {
     let state = StateDir::at(&config.state_dir);

@@ -1,5 +1,5 @@
 //! The messages to the main thread, and the handler of the control socket. The handler answers
-//! queries from the latest snapshot and forwards all other commands as messages.
+//! queries from the latest view and forwards all other commands as messages.
 
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -81,14 +81,12 @@ pub fn handler(queries: Arc<Queries>, inbox: SyncSender<Message>) -> Arc<Control
         }
         ControlCommand::Reload => forward(&inbox, command, caller),
         ControlCommand::Service(name, wanted) => {
-            let (snapshot, clock) = (queries.shared.read(), queries.clock.as_ref());
+            let (view, clock) = (queries.shared.read(), queries.clock.as_ref());
             let stored = match wanted {
                 // The main thread refuses the command, so it must have no effect.
-                _ if snapshot.live.stopping => Ok(()),
-                ServiceCommand::Pause(terms) => {
-                    set_pause(&snapshot.config, name, Some(terms), clock)
-                }
-                ServiceCommand::Resume => set_pause(&snapshot.config, name, None, clock),
+                _ if view.live.stopping => Ok(()),
+                ServiceCommand::Pause(terms) => set_pause(&view.config, name, Some(terms), clock),
+                ServiceCommand::Resume => set_pause(&view.config, name, None, clock),
                 ServiceCommand::Sync | ServiceCommand::Order(_) => Ok(()),
             };
             stored.err().unwrap_or_else(|| forward(&inbox, command, caller))
@@ -123,8 +121,8 @@ mod tests {
     use crate::config;
     use crate::control::{Caller, ControlCommand, Reply};
     use crate::daemon::heartbeat;
-    use crate::daemon::snapshot::{SharedStatus, Snapshot};
     use crate::daemon::supervisor::Supervisor;
+    use crate::daemon::view::{SharedStatus, View};
     use crate::decide::supervisor::Pauses;
     use crate::state::{StateDir, skipped};
     use crate::sys::clock::{Clock, SystemClock};
@@ -141,7 +139,7 @@ mod tests {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let (start, long_ago) = (clock.now(), DateTime::UNIX_EPOCH);
         let supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
-        let first = Snapshot::initial(&config, &path, start);
+        let first = View::initial(&config, &path, start);
         let shared =
             Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
         let queries = super::Queries::new(&shared, &clock);

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::requests::Message;
 use super::shutdown::Succession;
-use super::snapshot::SharedStatus;
 use super::supervisor::Supervisor;
+use super::view::SharedStatus;
 use crate::config::Config;
 use crate::control;
 use crate::problem::{Cause, Problem};

@@ -1,7 +1,7 @@
 //! Checks that a target is a fast-forward. Moves nothing.
 
 use super::handle::Git;
-use super::outgoing::SNAPSHOT_TRAILER;
+use super::outgoing::WORKING_TREE_TRAILER;
 use crate::problem::{Cause, Problem};
 
 /// Refuses a target that does not descend from the last accepted commit: a replayed old commit, or
@@ -43,7 +43,7 @@ pub fn check_push(git: &Git<'_>, target: &str, last: &str) -> Result<(), Problem
         let done = git.run(&["show", "-s", "--no-show-signature", format, id, "--"])?;
         Ok::<String, Problem>(done.text().trim().to_owned())
     };
-    if show("--format=%b", last)? != SNAPSHOT_TRAILER {
+    if show("--format=%b", last)? != WORKING_TREE_TRAILER {
         return Err(problem);
     }
     let parent = show("--format=%P", last)?;

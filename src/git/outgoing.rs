@@ -13,10 +13,10 @@ use crate::sys::exec::{Done, Exec, Exit, Job, Redirect};
 use crate::sys::{env, spool};
 
 /// The trailer that marks a commit as a snapshot of a working tree.
-pub(super) const SNAPSHOT_TRAILER: &str = "Renew-Snapshot: true";
+pub(super) const WORKING_TREE_TRAILER: &str = "Renew-Snapshot: true";
 
 /// The author of a snapshot. It names no person, so that everybody makes the same commit of a tree.
-pub(crate) const SNAPSHOT_AUTHOR: &str = "renew";
+pub(crate) const WORKING_TREE_AUTHOR: &str = "renew";
 
 /// Time for one git command. Packing a whole history takes longest.
 const DEADLINE: Duration = Duration::from_secs(600);
@@ -92,7 +92,7 @@ impl<'a> LocalRepository<'a> {
         {
             return Ok(OutgoingCommit { id, committed });
         }
-        let message = format!("A pushed working tree\n\n{SNAPSHOT_TRAILER}");
+        let message = format!("A pushed working tree\n\n{WORKING_TREE_TRAILER}");
         let mut job =
             self.job(&["-c", "i18n.commitEncoding=UTF-8", "commit-tree", "-m", &message, &tree]);
         job = job.args(committed.iter().flat_map(|parent| ["-p", parent]));
@@ -117,7 +117,7 @@ impl<'a> LocalRepository<'a> {
         };
         for role in roles {
             job = job
-                .env(format!("GIT_{role}_NAME"), SNAPSHOT_AUTHOR)
+                .env(format!("GIT_{role}_NAME"), WORKING_TREE_AUTHOR)
                 .env(format!("GIT_{role}_EMAIL"), "");
             job = job.env(format!("GIT_{role}_DATE"), format!("@{date} +0000"));
         }
@@ -128,9 +128,9 @@ impl<'a> LocalRepository<'a> {
     pub(crate) fn are_twins(&self, one: &str, other: &str) -> Result<bool, Problem> {
         let essence = |id: &str| {
             let text = self.text(&self.job(&["cat-file", "commit", id]))?;
-            let is_signed_snapshot = text.contains("\ngpgsig") && text.ends_with(SNAPSHOT_TRAILER);
+            let is_signed_tree = text.contains("\ngpgsig") && text.ends_with(WORKING_TREE_TRAILER);
             Ok::<_, Problem>(
-                text.split("\ncommitter ").next().filter(|_| is_signed_snapshot).map(str::to_owned),
+                text.split("\ncommitter ").next().filter(|_| is_signed_tree).map(str::to_owned),
             )
         };
         let first = essence(one)?;

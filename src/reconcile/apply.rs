@@ -8,12 +8,12 @@ mod from_worktree;
 pub mod launch;
 mod leftovers;
 pub mod networks;
-pub mod order;
+pub mod outgoing;
 mod overlap;
 mod remove;
 mod replicas;
 pub mod restart;
-pub mod set_aside;
+pub mod sequence;
 mod signal;
 mod stack_waves;
 mod start;
@@ -25,8 +25,8 @@ use std::collections::BTreeMap;
 
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step, Ties, needs, stack_order, ties};
 use crate::docker::compose::Scope;
-use crate::reconcile::preflight::handover_order::in_turn;
 use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::preflight::turns::in_turn;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::reconcile::wait::{Halt, Resumable};
 use stack_waves::StackWaves;
@@ -129,7 +129,7 @@ impl Apply<'_> {
                 acting.insert(action.compose_service.as_str(), action);
             }
         }
-        let depends_on = order::dependencies(stack.model(), services, &acting);
+        let depends_on = sequence::dependencies(stack.model(), services, &acting);
         let in_turn = in_turn(&depends_on, self.turns, stack.project());
         let scope = Scope::default();
         Some(StackWork {

@@ -1,6 +1,6 @@
 //! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
-pub mod engine_snapshot;
+pub mod engine_look;
 mod fallback;
 pub mod freshness;
 mod lookup_failure;
@@ -194,30 +194,30 @@ impl<'a> Clients<'a> {
     /// Fails if the engine cannot be reached. The first result is kept for the whole pass.
     pub fn engine(&self) -> Result<&Engine, Problem> {
         let engine = self.engine.get_or_init(|| match self.round.engine_look() {
-            Some(snapshot) => snapshot.engine(|| self.connect_engine()),
+            Some(look) => look.engine(|| self.connect_engine()),
             None => self.connect_engine(),
         });
         engine.as_ref().map_err(Problem::clone)
     }
 
-    /// The containers of a project, outgoing ones too, from the round's snapshot while the run uses that.
+    /// The containers of a project, outgoing ones too, from the round's look while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_containers(&self, project: &str) -> Result<Vec<Container>, Problem> {
         match self.round.engine_look() {
-            Some(snapshot) => snapshot.containers(self.engine()?, project),
+            Some(look) => look.containers(self.engine()?, project),
             None => Ok(self.engine()?.containers_with_outgoing(project)?),
         }
     }
 
-    /// The local image of a reference, from the round's snapshot while the run uses that.
+    /// The local image of a reference, from the round's look while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_image(&self, reference: &Reference) -> Result<Option<Image>, Problem> {
         match self.round.engine_look() {
-            Some(snapshot) => snapshot.image(self.engine()?, reference),
+            Some(look) => look.image(self.engine()?, reference),
             None => Ok(self.engine()?.image(reference)?),
         }
     }
@@ -242,7 +242,7 @@ impl<'a> Clients<'a> {
     pub fn info(&self) -> Option<&Info> {
         let ask = || self.engine().ok()?.info().ok();
         let info = self.info.get_or_init(|| match self.round.engine_look() {
-            Some(snapshot) => snapshot.info.get_or_init(ask).clone(),
+            Some(look) => look.info.get_or_init(ask).clone(),
             None => ask(),
         });
         info.as_ref()

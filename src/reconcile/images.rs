@@ -3,9 +3,9 @@
 pub mod build;
 mod build_model;
 pub mod disk_space;
-pub mod order;
 pub mod prune;
 pub mod pull;
+pub mod pull_job;
 mod pull_permits;
 pub mod retain;
 pub mod second_tags;

@@ -134,7 +134,7 @@ pub(crate) fn forget_all_but_copies(state: &StateDir, lock: &ServiceLock) -> Res
     state.store(lock, &rest)
 }
 
-/// Sets the history of a service aside, so that it outlasts [`forget`].
+/// Moves the history of a service away, so that it outlasts [`forget`].
 ///
 /// # Errors
 /// Fails if the file cannot be renamed.

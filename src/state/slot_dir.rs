@@ -59,9 +59,9 @@ impl SlotDir {
         Ok(serde_json::from_slice(&text).unwrap_or_default())
     }
 
-    /// Describes a damaged `slots.json`, also after it was set aside.
+    /// Describes a damaged `slots.json`, also after it was renamed.
     pub fn damage(&self) -> Option<Problem> {
-        let path = if self.is_damaged() { self.file() } else { self.set_aside() };
+        let path = if self.is_damaged() { self.file() } else { self.damaged_file() };
         let message = format!("{} is damaged, so renew went back to its package", path.display());
         let resolution = "check the disk, then remove the file; bad versions may be tried again";
         path.exists().then(|| Problem::setup(Cause::StateUnreadable, message, resolution))
@@ -78,7 +78,7 @@ impl SlotDir {
         let result = change(&mut slots);
         if slots != before {
             if self.is_damaged() {
-                file::rename(&self.file(), &self.set_aside())?;
+                file::rename(&self.file(), &self.damaged_file())?;
             }
             file::write(&self.file(), &checksum::seal(file::render(&slots)))?;
         }
@@ -188,7 +188,7 @@ impl SlotDir {
         self.path.join("slots.json")
     }
 
-    fn set_aside(&self) -> PathBuf {
+    fn damaged_file(&self) -> PathBuf {
         self.path.join("slots.json.corrupt")
     }
 }

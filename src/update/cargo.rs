@@ -14,7 +14,7 @@ use crate::sys::fs::{read_bounded, text_or_empty};
 use crate::sys::{env, trust};
 use crate::text::sanitize::one_line;
 
-/// The space that is set aside for sources and build products.
+/// The space that is reserved for sources and build products.
 pub(super) const BUILD_BYTES: u64 = 1536 << 20;
 const BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
 const VERSION_TIMEOUT: Duration = Duration::from_secs(60);

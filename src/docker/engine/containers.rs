@@ -19,7 +19,7 @@ const ONE_OFF: &str = "com.docker.compose.oneoff";
 
 impl Engine {
     /// All containers of a compose project, running or not, without those of `compose run` and of
-    /// lifecycle hooks, and without those that renew has set aside for their successors.
+    /// lifecycle hooks, and without those that renew has renamed for their successors.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -29,7 +29,7 @@ impl Engine {
         Ok(containers)
     }
 
-    /// Like [`Engine::containers`], with those that were set aside.
+    /// Like [`Engine::containers`], with those that were renamed.
     pub(crate) fn containers_with_outgoing(
         &self,
         project: &str,
@@ -43,7 +43,7 @@ impl Engine {
     }
 
     /// The containers of all compose projects of the host in one request, sorted by project. Includes
-    /// those that were set aside.
+    /// those that were renamed.
     ///
     /// # Errors
     /// See [`EngineError`].

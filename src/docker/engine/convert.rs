@@ -240,9 +240,9 @@ impl From<Network> for types::NetworkInspected {
     fn from(raw: Network) -> types::NetworkInspected {
         let containers = raw.containers.into_iter();
         let pool = |pool: &wire::Pool| {
-            let set_aside = pool.auxiliary_addresses.values().map(String::as_str);
+            let auxiliary = pool.auxiliary_addresses.values().map(String::as_str);
             let declared = (&*pool.subnet, &*pool.ip_range, &*pool.gateway);
-            types::AddressPool::declared(declared, set_aside, raw.driver == "bridge")
+            types::AddressPool::declared(declared, auxiliary, raw.driver == "bridge")
         };
         types::NetworkInspected {
             id: raw.id,

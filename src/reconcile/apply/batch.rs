@@ -13,7 +13,7 @@ use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::foreign::hints::{VANISHED, diagnose};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::handover_order::rounds;
+use crate::reconcile::preflight::turns::rounds;
 use crate::reconcile::verify::Verdict;
 
 /// Compose services that must be created by the same `up`.
@@ -127,7 +127,7 @@ fn blame(names: &[&str], result: Result<String, Problem>) -> Result<Complaints, 
 }
 
 /// Selects the containers of a compose service, without unfinished replacements and those that
-/// were set aside.
+/// were renamed.
 pub(super) fn containers_of<'c>(containers: &'c [Container], name: &str) -> Vec<&'c Container> {
     let own = containers.iter().filter(|container| container.compose_service == name);
     own.filter(|c| !is_temporary(&c.name) && Outgoing::of(c).is_none()).collect()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::launch::open_view;
 use super::work::StackWork;
-use super::{from_worktree, leftovers, networks, set_aside};
+use super::{from_worktree, leftovers, networks, outgoing};
 use crate::decide::plan::{Action, Parent, Reason, Shared, Step};
 use crate::docker::compose::{Existing, Scope, Up};
 use crate::docker::engine::{Container, State, ViewRules};
@@ -14,7 +14,7 @@ use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::engine::taken_name;
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::handover_order::Turn;
+use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::preflight::{Claim, claimed};
 use crate::secrets;
 use crate::sys::exec::Exit;
@@ -132,7 +132,7 @@ pub(super) fn up(
 /// When the engine does not answer.
 pub(super) fn hidden(work: &StackWork<'_>) -> Result<ViewRules, Problem> {
     let networks = networks::renamed(work.apply, work.stack)?.into_iter().map(|it| it.id).collect();
-    Ok(ViewRules { containers: set_aside::hidden(work)?, networks, hook: None })
+    Ok(ViewRules { containers: outgoing::hidden(work)?, networks, hook: None })
 }
 
 /// Stops the containers that share the process namespace of a container that compose will stop.

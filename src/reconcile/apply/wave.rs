@@ -7,7 +7,7 @@ use super::launch::Launched;
 use super::overlap::Overlap;
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
-use super::{compose_up, networks, restart, set_aside, signal, start};
+use super::{compose_up, networks, outgoing, restart, signal, start};
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Action, Reason, Sequence, Step};
 use crate::decide::waves::Condition;
@@ -135,10 +135,10 @@ impl StartedWave {
                     return Ok(None);
                 }
             },
-            _ if set_aside::can_put_back(work, &action.key()) => {
-                set_aside::put_back(work.apply, action).map(|()| None)
+            _ if outgoing::can_put_back(work, &action.key()) => {
+                outgoing::put_back(work.apply, action).map(|()| None)
             }
-            _ => set_aside::make_way(work.apply, action)
+            _ => outgoing::make_way(work.apply, action)
                 .map(|()| Some(compose_up::existing(work, action))),
         };
         match begun {

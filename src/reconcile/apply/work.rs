@@ -13,9 +13,9 @@ use crate::git::Git;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::{STOP_GRACE, hooks, stop_grace};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::handover_order::Turn;
-use crate::reconcile::preflight::overlap::Orders;
+use crate::reconcile::preflight::overlap::Overlaps;
 use crate::reconcile::preflight::quorum_gate::QuorumGate;
+use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::subject::{Outset, Subject, Watched};
 use crate::reconcile::verify::{Verdict, Verdicts};
@@ -48,7 +48,7 @@ pub struct Apply<'a> {
     /// The handovers within the plan.
     pub turns: &'a [Turn],
     /// The orders of the changes that are meant to start first.
-    pub orders: &'a Orders,
+    pub orders: &'a Overlaps,
     /// Asks `health.local_url`.
     pub gate: QuorumGate<'a>,
 }

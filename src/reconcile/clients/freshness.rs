@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::engine_snapshot::{EngineSnapshot, LatestEngineSnapshot};
+use super::engine_look::{EngineLook, LatestEngineLook};
 use crate::decide::scheduler::Request;
 use crate::sys::clock::Clock;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 
-/// The longest time for which the services of one `renew sync` share a snapshot of the engine.
+/// The longest time for which the services of one `renew sync` share a look at the engine.
 const IN_PASS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The age beyond which a requested run takes no fact from another, however long it was queued.
@@ -39,7 +39,7 @@ pub enum Freshness {
 pub struct Sharing {
     /// The origin of its facts about the repository.
     pub freshness: Cell<Freshness>,
-    /// The age up to which it uses the snapshots of others.
+    /// The age up to which it uses the looks of others.
     pub age_max: Cell<Duration>,
     /// Stands in for git and compose in a [`Freshness::Shared`] pass.
     pub no_programs: NoPrograms,
@@ -50,8 +50,8 @@ pub struct Sharing {
     /// For a requested pass, the monotonic time since which the facts of others are as good as its own.
     requested_at: Option<Duration>,
     needed: Cell<Option<Freshness>>,
-    latest: RefCell<Option<Arc<LatestEngineSnapshot>>>,
-    current: RefCell<Option<Arc<EngineSnapshot>>>,
+    latest: RefCell<Option<Arc<LatestEngineLook>>>,
+    current: RefCell<Option<Arc<EngineLook>>>,
     is_in_pass: Cell<bool>,
 }
 
@@ -67,36 +67,35 @@ impl Sharing {
         self.requested_at
     }
 
-    /// The monotonic time of the oldest snapshot that the pass uses `now`.
+    /// The monotonic time of the oldest look that the pass uses `now`.
     pub(crate) fn oldest(&self, now: Duration) -> Duration {
         self.requested_at.unwrap_or(now.saturating_sub(self.age_max.get()))
     }
 
-    /// Shares snapshots of the engine with the other passes of a daemon.
-    pub fn join(&self, latest: &Arc<LatestEngineSnapshot>, age_max: Duration) {
+    /// Shares looks at the engine with the other passes of a daemon.
+    pub fn join(&self, latest: &Arc<LatestEngineLook>, age_max: Duration) {
         self.latest.replace(Some(Arc::clone(latest)));
         self.age_max.set(age_max);
     }
 
-    /// Shares snapshots of the engine among the services of this pass.
+    /// Shares looks at the engine among the services of this pass.
     pub fn within_pass(&self) {
         self.join(&Arc::default(), IN_PASS_AGE_MAX);
         self.is_in_pass.set(true);
     }
 
-    /// Chooses the snapshot of the engine for a run whose state was last `written` at this time. A
-    /// snapshot that is older would take back what a later run has found.
+    /// Chooses the look at the engine for a run whose state was last `written` at this time. A
+    /// look that is older would take back what a later run has found.
     pub fn begin_run(&self, written: Option<DateTime<Utc>>, clock: &dyn Clock) {
         let latest = self.latest.borrow();
         let oldest = self.oldest(clock.monotonic());
-        let mut snapshot = latest.as_ref().map(|latest| latest.since(oldest, clock));
-        snapshot
-            .take_if(|snapshot| written.is_none_or(|at| at >= snapshot.began_at - FILE_TIME_LAG));
-        self.current.replace(snapshot);
+        let mut look = latest.as_ref().map(|latest| latest.since(oldest, clock));
+        look.take_if(|look| written.is_none_or(|at| at >= look.began_at - FILE_TIME_LAG));
+        self.current.replace(look);
     }
 
-    /// The shared snapshot of the engine, while the present run uses one.
-    pub fn engine_look(&self) -> Option<Arc<EngineSnapshot>> {
+    /// The shared look at the engine, while the present run uses one.
+    pub fn engine_look(&self) -> Option<Arc<EngineLook>> {
         self.current.borrow().clone()
     }
 
@@ -105,7 +104,7 @@ impl Sharing {
         self.current.take();
     }
 
-    /// Keeps the later runs of this pass from using a snapshot that was taken before now.
+    /// Keeps the later runs of this pass from using a look that was taken before now.
     pub fn expect_change(&self) {
         self.latest.replace(self.is_in_pass.get().then(Arc::default));
     }

@@ -60,9 +60,7 @@ impl Clients<'_> {
                 resolution: "wait",
                 kind: LookupFailureKind::Unanswered,
             }),
-            (None, Some(snapshot)) => {
-                snapshot.digest(image, here, || self.ask_for_digest(image, here))
-            }
+            (None, Some(look)) => look.digest(image, here, || self.ask_for_digest(image, here)),
             (None, None) => self.ask_for_digest(image, here),
         };
         if let Err(unknown) = &answer {

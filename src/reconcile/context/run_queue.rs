@@ -8,11 +8,11 @@ use crate::config::Service;
 
 /// The progress of a pass through its services.
 #[derive(Debug, Default)]
-pub struct RunQueue(RefCell<Order>);
+pub struct RunQueue(RefCell<Lineup>);
 
 /// The state of the queue, by service name.
 #[derive(Debug, Default)]
-struct Order {
+struct Lineup {
     /// Services whose run has yet to begin.
     queued: VecDeque<String>,
     /// Services of this pass whose run has not finished.
@@ -62,7 +62,7 @@ impl RunQueue {
 
     fn fill(&self, queued: VecDeque<String>) {
         let pending = queued.iter().cloned().collect();
-        self.0.replace(Order { queued, pending, ..Order::default() });
+        self.0.replace(Lineup { queued, pending, ..Lineup::default() });
     }
 
     /// Takes the first service whose run may begin now.
@@ -139,7 +139,7 @@ impl RunQueue {
     /// Lines a service up behind the older and the parked runs whose footprints overlap with its
     /// own. Returns true if there are any; the caller then postpones its run.
     pub fn defer_if_related(&self, name: &str) -> bool {
-        let Order { footprints, parked, after, .. } = &mut *self.0.borrow_mut();
+        let Lineup { footprints, parked, after, .. } = &mut *self.0.borrow_mut();
         let Some(at) = footprints.iter().position(|(owner, _)| owner == name) else { return false };
         let own = &footprints[at].1;
         for (index, (other, theirs)) in footprints.iter().enumerate() {
@@ -200,7 +200,7 @@ impl RunQueue {
     }
 }
 
-impl Order {
+impl Lineup {
     /// Puts the partners of a run that have not begun at the front of the queue, and returns them.
     fn queue_partners(&mut self, name: &str) -> Vec<String> {
         let mut partners = self.next.get(name).cloned().unwrap_or_default();

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::UnavailableImages;
-use super::order::{PullOrder, PullOrders};
+use super::pull_job::{PullJob, PullJobs};
 use super::sizes::Sizes;
 use crate::docker::engine::Info;
 use crate::problem::{Cause, Problem};
@@ -35,8 +35,8 @@ pub(super) enum Expected {
 
 impl Expected {
     /// Asks the registry.
-    pub fn ask(cx: &Context<'_>, order: &PullOrder) -> Expected {
-        Sizes::of(cx, order).and_then(|it| it.whole()).map_or(Expected::Unknown, Expected::Listed)
+    pub fn ask(cx: &Context<'_>, job: &PullJob) -> Expected {
+        Sizes::of(cx, job).and_then(|it| it.whole()).map_or(Expected::Unknown, Expected::Listed)
     }
 
     pub fn bytes(self) -> Option<u64> {
@@ -48,9 +48,9 @@ impl Expected {
 }
 
 /// Finds the size of a pull, no more exactly than the free space calls for.
-pub(super) fn expect(cx: &Context<'_>, order: &PullOrder) -> Expected {
+pub(super) fn expect(cx: &Context<'_>, job: &PullJob) -> Expected {
     let spare = spare_bytes(cx);
-    let sizes = (1..PULL_BYTES_MAX).contains(&spare).then(|| Sizes::of(cx, order)).flatten();
+    let sizes = (1..PULL_BYTES_MAX).contains(&spare).then(|| Sizes::of(cx, job)).flatten();
     let Some(sizes) = sizes else { return Expected::Unknown };
     let guess = || sizes.of_predecessor().filter(|size| *size <= spare / PREDECESSOR_FITS);
     let known = sizes.known().map(Expected::Listed).or_else(|| guess().map(Expected::Guess));
@@ -61,19 +61,15 @@ pub(super) fn expect(cx: &Context<'_>, order: &PullOrder) -> Expected {
 ///
 /// # Errors
 /// `disk_low`, when less than `disk_floor` would be left.
-pub(super) fn check_room(
-    cx: &Context<'_>,
-    order: &PullOrder,
-    size: Expected,
-) -> Result<(), Problem> {
-    let image = &order.reference;
+pub(super) fn check_room(cx: &Context<'_>, job: &PullJob, size: Expected) -> Result<(), Problem> {
+    let image = &job.reference;
     let (clients, floor) = (cx.clients, cx.config.disk_floor_bytes);
     if floor == 0 {
         return Ok(());
     }
     let Some(root) = clients.info().map(Info::image_folder) else { return Ok(()) };
     let Ok(free) = crate::sys::fs::free_bytes(&root) else { return Ok(()) };
-    let refused = refused_size(free, floor, || size.bytes(), || Sizes::of(cx, order)?.missing());
+    let refused = refused_size(free, floor, || size.bytes(), || Sizes::of(cx, job)?.missing());
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
     Err(Problem::engine(Cause::DiskLow, refusal_message(image, &root, pull, floor), FREE_SPACE))
@@ -122,13 +118,13 @@ fn refusal_message(image: &str, root: &Path, pull: u64, floor_bytes: u64) -> Str
 
 /// Adds the folder of the images and the image's size to a "disk full" problem; returns any other
 /// problem unchanged. It omits the free space, so that a repeated failure has the same message.
-pub fn add_disk_details(cx: &Context<'_>, order: &PullOrder, problem: Problem) -> Problem {
+pub fn add_disk_details(cx: &Context<'_>, job: &PullJob, problem: Problem) -> Problem {
     if problem.cause != Cause::DiskFull {
         return problem;
     }
     let Some(root) = cx.clients.info().map(Info::image_folder) else { return problem };
     let root = root.display();
-    let brings = Sizes::of(cx, order).and_then(|sizes| sizes.missing()).map(|size| {
+    let brings = Sizes::of(cx, job).and_then(|sizes| sizes.missing()).map(|size| {
         format!("; its layers bring {} to {root}, and more once they are unpacked", bytes(size))
     });
     let message = format!("{}{}", problem.message, brings.unwrap_or_default());
@@ -140,20 +136,16 @@ pub fn add_disk_details(cx: &Context<'_>, order: &PullOrder, problem: Problem) -
 
 /// The planned pulls that would fail for lack of space or because the registry refuses them.
 /// A plan for a person also checks the platform, since it fetches the manifests for sizes anyway.
-pub fn failing_pulls(
-    cx: &Context<'_>,
-    orders: &PullOrders,
-    for_a_person: bool,
-) -> UnavailableImages {
+pub fn failing_pulls(cx: &Context<'_>, jobs: &PullJobs, for_a_person: bool) -> UnavailableImages {
     let mut unavailable = UnavailableImages::new();
-    for order in orders {
-        let image = &order.reference;
-        let size = if for_a_person { Expected::ask(cx, order) } else { expect(cx, order) };
-        let mut problem = check_room(cx, order, size).err().or_else(|| cx.clients.refusal(image));
+    for job in jobs {
+        let image = &job.reference;
+        let size = if for_a_person { Expected::ask(cx, job) } else { expect(cx, job) };
+        let mut problem = check_room(cx, job, size).err().or_else(|| cx.clients.refusal(image));
         if problem.is_none() && for_a_person {
             problem = cx.clients.other_platform(image);
         }
-        unavailable.extend(problem.map(|problem| (image.clone(), order.explain(problem))));
+        unavailable.extend(problem.map(|problem| (image.clone(), job.explain(problem))));
     }
     unavailable
 }

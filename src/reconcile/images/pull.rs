@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::UnavailableImages;
 use super::disk_space::{Expected, add_disk_details, check_room, expect, spare_bytes};
-use super::order::{PullOrder, PullOrders};
+use super::pull_job::{PullJob, PullJobs};
 use super::pull_permits::{PullPermit, count_download};
 use super::tags::tag;
 use crate::docker::engine::{ImageId, ImagePull, PullProgress};
@@ -21,7 +21,7 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 /// The pulls of one run.
 pub struct Pulls {
     /// The pulls that remain, beginning with the present one.
-    wanted: VecDeque<PullOrder>,
+    wanted: VecDeque<PullJob>,
     present: PullState,
     failed: UnavailableImages,
 }
@@ -50,19 +50,19 @@ struct Running {
 }
 
 impl Pulls {
-    /// Lists the `orders`, except those whose image has `failed` already.
-    pub fn new(orders: PullOrders, failed: UnavailableImages) -> Pulls {
-        let wanted = orders.into_iter().filter(|it| !failed.contains_key(&it.reference)).collect();
+    /// Lists the `jobs`, except those whose image has `failed` already.
+    pub fn new(jobs: PullJobs, failed: UnavailableImages) -> Pulls {
+        let wanted = jobs.into_iter().filter(|it| !failed.contains_key(&it.reference)).collect();
         Pulls { wanted, present: PullState::NotBegun, failed }
     }
 
     /// Continues the pulls, and returns the images that are not available at the end. A pull is
     /// given up after `stall` without progress.
     pub fn advance(&mut self, cx: &Context<'_>, stall: Duration) -> Resumable<UnavailableImages> {
-        while let Some(order) = self.wanted.front() {
-            match self.present.advance(cx, order, stall) {
+        while let Some(job) = self.wanted.front() {
+            match self.present.advance(cx, job, stall) {
                 Err(Halt::Failed(problem)) => {
-                    self.failed.insert(order.reference.clone(), order.explain(problem));
+                    self.failed.insert(job.reference.clone(), job.explain(problem));
                 }
                 waiting_or_done => waiting_or_done?,
             }
@@ -74,13 +74,13 @@ impl Pulls {
 }
 
 impl PullState {
-    fn advance(&mut self, cx: &Context<'_>, order: &PullOrder, stall: Duration) -> Resumable<()> {
-        let (clients, reference) = (cx.clients, order.reference.as_str());
+    fn advance(&mut self, cx: &Context<'_>, job: &PullJob, stall: Duration) -> Resumable<()> {
+        let (clients, reference) = (cx.clients, job.reference.as_str());
         let (began, size) = match self {
-            PullState::Running(running) => return running.poll(cx, order, stall),
+            PullState::Running(running) => return running.poll(cx, job, stall),
             _ if clients.cancel.is_set() => return Err(Problem::interrupted().into()),
             PullState::Queued { began, size, .. } => (*began, *size),
-            PullState::NotBegun => (clients.clock.monotonic(), expect(cx, order)),
+            PullState::NotBegun => (clients.clock.monotonic(), expect(cx, job)),
         };
         let spare = spare_bytes(cx);
         let Some(permit) = PullPermit::take(reference, size.bytes().unwrap_or(0), spare) else {
@@ -91,28 +91,24 @@ impl PullState {
         };
         // Another run may have pulled the same image meanwhile.
         if let PullState::Queued { local, .. } = self
-            && order.platform.is_none()
+            && job.platform.is_none()
             && local_id(clients, reference)?.is_some_and(|id| Some(id) != *local)
         {
             clients.note_pull(reference);
             return Ok(());
         }
-        check_room(cx, order, size)?;
-        let mut running = Running::start(clients, order, permit)?;
+        check_room(cx, job, size)?;
+        let mut running = Running::start(clients, job, permit)?;
         running.spare_for_guess = matches!(size, Expected::Guess(_)).then_some(spare);
         *self = PullState::Running(Box::new(running));
-        self.advance(cx, order, stall)
+        self.advance(cx, job, stall)
     }
 }
 
 impl Running {
-    fn start(
-        clients: &Clients<'_>,
-        order: &PullOrder,
-        permit: PullPermit,
-    ) -> Result<Running, Problem> {
-        let (image, platform) = (order.name()?, order.platform.as_deref());
-        log::info!("pulling {}", order.reference);
+    fn start(clients: &Clients<'_>, job: &PullJob, permit: PullPermit) -> Result<Running, Problem> {
+        let (image, platform) = (job.name()?, job.platform.as_deref());
+        log::info!("pulling {}", job.reference);
         let auth = clients.pull_auth(&image)?;
         let began = clients.clock.monotonic();
         Ok(Running {
@@ -125,15 +121,15 @@ impl Running {
         })
     }
 
-    fn poll(&mut self, cx: &Context<'_>, order: &PullOrder, stall: Duration) -> Resumable<()> {
-        let (clients, reference) = (cx.clients, order.reference.as_str());
+    fn poll(&mut self, cx: &Context<'_>, job: &PullJob, stall: Duration) -> Resumable<()> {
+        let (clients, reference) = (cx.clients, job.reference.as_str());
         let (now, before) = (clients.clock.monotonic(), self.pull.progress());
         if count_download(0) != self.downloads {
             self.pull.note_other_progress(now);
         }
         let polled = self.pull.poll(now, stall, &clients.cancel);
-        if polled.map_err(|error| add_disk_details(cx, order, error.into()))? {
-            if let Some(aged) = &order.aged {
+        if polled.map_err(|error| add_disk_details(cx, job, error.into()))? {
+            if let Some(aged) = &job.aged {
                 tag(clients, aged, reference)?;
             }
             clients.note_pull(reference);
@@ -142,7 +138,7 @@ impl Running {
         }
         let progress = self.pull.progress();
         if self.spare_for_guess.take_if(|spare| progress.bytes_total > *spare).is_some() {
-            check_room(cx, order, Expected::ask(cx, order))?;
+            check_room(cx, job, Expected::ask(cx, job))?;
         }
         self.downloads = count_download(progress.bytes.saturating_sub(before.bytes));
         if progress != before && now - self.logged_at >= LOG_EVERY {

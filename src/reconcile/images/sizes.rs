@@ -1,7 +1,7 @@
 //! The download size of a pull. Docker Hub counts each download of a manifest as a pull, so every
 //! manifest is downloaded once.
 
-use super::order::PullOrder;
+use super::pull_job::PullJob;
 use crate::docker::engine::Platform;
 use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{ImageManifest, RegistryError};
@@ -19,16 +19,16 @@ pub(super) struct Sizes<'a> {
 }
 
 impl<'a> Sizes<'a> {
-    /// Finds the digest of an order, which is free of charge. `None` if the registry does not tell.
-    pub fn of(cx: &'a Context<'a>, order: &'a PullOrder) -> Option<Sizes<'a>> {
-        let name = order.name().ok()?;
+    /// Finds the digest of a job, which is free of charge. `None` if the registry does not tell.
+    pub fn of(cx: &'a Context<'a>, job: &'a PullJob) -> Option<Sizes<'a>> {
+        let name = job.name().ok()?;
         let image = match name.digest() {
             Some(_) => name,
             None => name.at(&cx.clients.registry().digest(&name).ok()?),
         };
-        let platform = order.platform.as_deref().and_then(Platform::parse);
+        let platform = job.platform.as_deref().and_then(Platform::parse);
         let platform = platform.or_else(|| Some(cx.clients.info()?.platform.clone()))?;
-        Some(Sizes { cx, reference: &order.reference, image, platform })
+        Some(Sizes { cx, reference: &job.reference, image, platform })
     }
 
     /// The size of the whole image, if that takes no download.

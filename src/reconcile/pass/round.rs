@@ -1,6 +1,6 @@
-//! The snapshots that the passes of a daemon share. The first pass of a round reads the repository;
+//! The looks that the passes of a daemon share. The first pass of a round reads the repository;
 //! the others reuse what it saw, at a cost that does not depend on the number of services. A pass
-//! that reuses a snapshot starts neither git nor compose.
+//! that reuses a look starts neither git nor compose.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -15,7 +15,7 @@ use crate::docker::compose::Compose;
 use crate::git::{FetchOutcome, Git};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::engine_snapshot::LatestEngineSnapshot;
+use crate::reconcile::clients::engine_look::LatestEngineLook;
 use crate::reconcile::clients::freshness::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
@@ -28,11 +28,11 @@ use crate::reconcile::source::worktree::Worktree;
 use crate::state::{StateDir, commits};
 use crate::sys::mutex::{Turnstile, locked};
 
-/// A service uses a snapshot up to this fraction of its period.
+/// A service uses a look up to this fraction of its period.
 const PERIOD_PARTS: u32 = 5;
-/// No service uses an older snapshot.
+/// No service uses an older look.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// The longest wait for the snapshot of another pass. After it a pass waits for the repository
+/// The longest wait for the look of another pass. After it a pass waits for the repository
 /// lock, which has its own timeout and can be cancelled.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
@@ -55,7 +55,7 @@ impl CurrentRound {
         CurrentRound { on_touched: Some(on_touched), ..CurrentRound::default() }
     }
 
-    /// Returns the round of a configuration; `None` if it has only one service. Snapshots do not
+    /// Returns the round of a configuration; `None` if it has only one service. Looks do not
     /// outlast a reload, which may name another repository or engine, or other rules.
     pub fn of(&self, config: &Arc<Config>) -> Option<Arc<Round>> {
         let mut current = locked(&self.current);
@@ -67,35 +67,35 @@ impl CurrentRound {
     }
 }
 
-/// The latest snapshots of the passes with one configuration.
+/// The latest looks of the passes with one configuration.
 #[derive(Default)]
 pub struct Round {
     repository: Mutex<Latest>,
     published: Condvar,
-    engine: Arc<LatestEngineSnapshot>,
+    engine: Arc<LatestEngineLook>,
     /// That of requested runs. They also ask the registries that ticks leave alone after a timeout.
-    requested_engine: Arc<LatestEngineSnapshot>,
+    requested_engine: Arc<LatestEngineLook>,
     on_touched: Option<OnTouched>,
-    /// Runs on shared snapshots only compute. Side by side they would contend for the allocator's
+    /// Runs on shared looks only compute. Side by side they would contend for the allocator's
     /// one lock, which costs a quarter more processor time.
     turnstile: Turnstile,
 }
 
 #[derive(Default)]
 struct Latest {
-    snapshot: Option<Arc<RepositorySnapshot>>,
-    /// The monotonic time until which passes wait for a snapshot that is being taken.
+    look: Option<Arc<RepositoryLook>>,
+    /// The monotonic time until which passes wait for a look that is being taken.
     expected_until: Duration,
 }
 
 /// The repository as a pass left it before its runs.
-struct RepositorySnapshot {
+struct RepositoryLook {
     /// The monotonic time at which the remote answered, or failed to.
     answered: Duration,
     /// The monotonic time before which nothing in it was read.
     began: Duration,
     fetch_error: Option<Problem>,
-    /// The stored target. A push or a `renew sync` that chooses another one outdates this snapshot.
+    /// The stored target. A push or a `renew sync` that chooses another one outdates this look.
     stored_head: Option<(String, String)>,
     git: Git<'static>,
     compose: Compose<'static>,
@@ -106,7 +106,7 @@ struct RepositorySnapshot {
     unchanged: Arc<BTreeSet<String>>,
 }
 
-impl RepositorySnapshot {
+impl RepositoryLook {
     /// Returns true if a file of the service differs from the target.
     fn touches(&self, service: &str) -> bool {
         let mut changes = self.choice.differences.iter().flat_map(|all| all.iter());
@@ -115,7 +115,7 @@ impl RepositorySnapshot {
 }
 
 impl Round {
-    /// Runs a service with the snapshots of the round. Returns `None` if the pass has to read the
+    /// Runs a service with the looks of the round. Returns `None` if the pass has to read the
     /// repository itself; `clients` then know how closely.
     pub(super) fn try_run(
         &self,
@@ -138,10 +138,9 @@ impl Round {
             None => return None,
         }
         sharing.freshness.set(Freshness::Local);
-        let snapshot = self
-            .recent_snapshot(clients)
-            .filter(|snapshot| snapshot.stored_head == commits::head(&state))?;
-        if sharing.requested_at().is_some() && snapshot.touches(name) {
+        let look =
+            self.recent_look(clients).filter(|look| look.stored_head == commits::head(&state))?;
+        if sharing.requested_at().is_some() && look.touches(name) {
             // It most likely has work, and need not wait for a list of all containers to find that.
             sharing.is_touched.set(true);
             sharing.expect_change();
@@ -150,43 +149,42 @@ impl Round {
         sharing.freshness.set(Freshness::Shared);
 
         let _turn = self.turnstile.enter(TURN_MAX);
-        let git = snapshot.git.with_exec(&sharing.no_programs);
-        let compose = snapshot.compose.with_exec(&sharing.no_programs);
-        let ownership = snapshot.ownership.narrowed_to(name);
-        let worktree =
-            Worktree::read_only(clients, config, &state, &git, &snapshot.choice, ownership);
+        let git = look.git.with_exec(&sharing.no_programs);
+        let compose = look.compose.with_exec(&sharing.no_programs);
+        let ownership = look.ownership.narrowed_to(name);
+        let worktree = Worktree::read_only(clients, config, &state, &git, &look.choice, ownership);
         let cx = Context::new(worktree, &compose);
-        cx.directories.get_or_init(|| Arc::clone(&snapshot.directories));
-        cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&snapshot.unchanged));
-        let mut report = cx.report(snapshot.fetch_error.clone());
+        cx.directories.get_or_init(|| Arc::clone(&look.directories));
+        cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&look.unchanged));
+        let mut report = cx.report(look.fetch_error.clone());
         // A run that has no work does not wait.
         report.services.extend(Run::default().take_turn(&cx, service).ok().flatten());
         (!sharing.begin_repeat()).then_some(report)
     }
 
-    /// Returns a snapshot that is recent enough, and waits for one that is being taken. After
-    /// `None`, other passes wait for the snapshot of the caller.
-    fn recent_snapshot(&self, clients: &Clients<'_>) -> Option<Arc<RepositorySnapshot>> {
+    /// Returns a look that is recent enough, and waits for one that is being taken. After
+    /// `None`, other passes wait for the look of the caller.
+    fn recent_look(&self, clients: &Clients<'_>) -> Option<Arc<RepositoryLook>> {
         let now = clients.clock.monotonic();
-        let is_recent = |snapshot: &Arc<RepositorySnapshot>| match clients.round.requested_at() {
-            Some(requested_at) => snapshot.began >= requested_at,
-            None => snapshot.answered >= clients.round.oldest(now),
+        let is_recent = |look: &Arc<RepositoryLook>| match clients.round.requested_at() {
+            Some(requested_at) => look.began >= requested_at,
+            None => look.answered >= clients.round.oldest(now),
         };
-        let recent = |latest: &Latest| latest.snapshot.clone().filter(is_recent);
+        let recent = |latest: &Latest| latest.look.clone().filter(is_recent);
         let latest = locked(&self.repository);
         let patience = latest.expected_until.saturating_sub(now);
         let waited = self.published.wait_timeout_while(latest, patience, |latest| {
             recent(latest).is_none() && !latest.expected_until.is_zero()
         });
         let (mut latest, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let snapshot = recent(&latest);
-        if snapshot.is_none() && patience.is_zero() {
+        let look = recent(&latest);
+        if look.is_none() && patience.is_zero() {
             latest.expected_until = now + WAIT_MAX;
         }
-        snapshot
+        look
     }
 
-    /// Shares the snapshot of a pass. The caller holds the repository lock, which keeps snapshots
+    /// Shares the look of a pass. The caller holds the repository lock, which keeps looks
     /// in order, since the monotonic time `locked_at`.
     pub(super) fn publish(
         &self,
@@ -196,7 +194,7 @@ impl Round {
         locked_at: Duration,
     ) {
         let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
-        let snapshot = RepositorySnapshot {
+        let look = RepositoryLook {
             answered: fetched.answered,
             began: fetched.asked.min(locked_at),
             fetch_error: fetched.outcome.clone().err(),
@@ -210,13 +208,13 @@ impl Round {
         };
         if let (Some(report), Ok(FetchOutcome::Fetched)) = (&self.on_touched, &fetched.outcome) {
             let names = cx.config.here().map(|service| service.name.to_string());
-            report(names.filter(|name| snapshot.touches(name)).collect());
+            report(names.filter(|name| look.touches(name)).collect());
         }
-        self.replace(Some(snapshot));
+        self.replace(Some(look));
     }
 
-    /// Frees the workers that wait for a snapshot, because the pass that takes it is parked.
-    pub(super) fn expect_no_snapshot(&self) {
+    /// Frees the workers that wait for a look, because the pass that takes it is parked.
+    pub(super) fn expect_no_look(&self) {
         locked(&self.repository).expected_until = Duration::ZERO;
         self.published.notify_all();
     }
@@ -227,14 +225,13 @@ impl Round {
         self.replace(None);
     }
 
-    fn replace(&self, snapshot: Option<RepositorySnapshot>) {
-        *locked(&self.repository) =
-            Latest { snapshot: snapshot.map(Arc::new), ..Latest::default() };
+    fn replace(&self, look: Option<RepositoryLook>) {
+        *locked(&self.repository) = Latest { look: look.map(Arc::new), ..Latest::default() };
         self.published.notify_all();
     }
 }
 
-/// The age up to which a service with this schedule uses the snapshot of another.
+/// The age up to which a service with this schedule uses the look of another.
 fn age_max(schedule: &Schedule, now: DateTime<Utc>) -> Duration {
     // Ticks need not be evenly spaced, so the shortest gap around now counts as the period.
     let mut period = AGE_MAX * PERIOD_PARTS;
@@ -254,7 +251,7 @@ mod tests {
     use super::{Schedule, age_max};
 
     #[test]
-    fn a_snapshot_lasts_a_fifth_of_the_period_and_at_most_30_s() {
+    fn a_look_lasts_a_fifth_of_the_period_and_at_most_30_s() {
         let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000) + TimeDelta::seconds(61);
         for (schedule, expected_ms) in [
             ("@every 1s", 200),

@@ -99,7 +99,7 @@ impl Pass {
                     if let (Some(round), None | Some(Waiting::ForRepository(..))) =
                         (&request.round, &self.waiting)
                     {
-                        round.expect_no_snapshot();
+                        round.expect_no_look();
                     }
                     return Err(wakeup);
                 }
@@ -128,7 +128,7 @@ impl Pass {
         }
     }
 
-    /// Syncs with the snapshots of other runs if that is enough.
+    /// Syncs with the looks of other runs if that is enough.
     fn begin(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         self.await_other_run(clients, request)?;
         if let (Some(round), [service]) = (&request.round, &request.services[..])

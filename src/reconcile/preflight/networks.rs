@@ -192,9 +192,9 @@ pub(super) fn pools(definition: &Value) -> Vec<AddressPool> {
     for block in definition["ipam"]["config"].as_array().into_iter().flatten() {
         let [subnet, range, gateway] = ["subnet", "ip_range", "gateway"]
             .map(|key| block[key].as_str().map(plain).unwrap_or_default());
-        let set_aside = block["aux_addresses"].as_object().into_iter().flatten();
-        let set_aside = set_aside.filter_map(|(_, address)| address.as_str());
-        pools.push(AddressPool::declared((&subnet, &range, &gateway), set_aside, is_bridge));
+        let auxiliary = block["aux_addresses"].as_object().into_iter().flatten();
+        let auxiliary = auxiliary.filter_map(|(_, address)| address.as_str());
+        pools.push(AddressPool::declared((&subnet, &range, &gateway), auxiliary, is_bridge));
     }
     pools
 }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::handover_order::Turn;
+use super::turns::Turn;
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{
@@ -19,7 +19,7 @@ use crate::reconcile::report::Order;
 use crate::reconcile::stack::{Stack, Stacks, declared};
 
 /// The order of each change that is meant to start first, and has a running container to replace.
-pub type Orders = BTreeMap<ServiceKey, Order>;
+pub type Overlaps = BTreeMap<ServiceKey, Order>;
 
 /// The facts that decide the orders. The fields are those of an apply.
 pub struct OverlapCheck<'a> {
@@ -38,8 +38,8 @@ impl OverlapCheck<'_> {
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn orders(&self, actions: &[Action]) -> Result<Orders, Problem> {
-        let mut orders = Orders::new();
+    pub fn orders(&self, actions: &[Action]) -> Result<Overlaps, Problem> {
+        let mut orders = Overlaps::new();
         for action in actions.iter().filter(|action| action.makes()) {
             let key = action.key();
             if self.service.for_compose_service(&key.service).update_order

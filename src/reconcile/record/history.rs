@@ -10,7 +10,7 @@ use crate::decide::plan::{Action, Reason, ServiceKey, Step, awaits_start};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
-use crate::git::outgoing::SNAPSHOT_AUTHOR;
+use crate::git::outgoing::WORKING_TREE_AUTHOR;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -160,7 +160,7 @@ fn quarantined_since(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantin
 
 /// The operator who pushed `commit`, if that is a working tree, which names nobody as its `author`.
 fn sender_of(cx: &Context<'_>, commit: &str, author: &str) -> Option<String> {
-    let push = (author == SNAPSHOT_AUTHOR).then(|| pushed::load(&cx.state).ok()?)??;
+    let push = (author == WORKING_TREE_AUTHOR).then(|| pushed::load(&cx.state).ok()?)??;
     (push.commit == commit).then_some(push.operator)
 }
 

@@ -222,17 +222,17 @@ type Writer<'w> = dyn Fn(&Path) -> io::Result<()> + 'w;
 struct Swap {
     place: PathBuf,
     original: PathBuf,
-    _aside: TempDir,
+    _shelf: TempDir,
 }
 
 impl Swap {
     fn make(export: &Export, path: &Path, write: &Writer<'_>) -> io::Result<Swap> {
-        let aside = TempDir::create_in(&export.surroundings().place(Path::new("/")))?;
-        let (place, original) = (export.root().join(path), aside.path().join("original"));
+        let shelf = TempDir::create_in(&export.surroundings().place(Path::new("/")))?;
+        let (place, original) = (export.root().join(path), shelf.path().join("original"));
         if place.symlink_metadata().is_ok() {
             Files::OWN.rename(&place, &original)?;
         }
-        let swap = Swap { place, original, _aside: aside };
+        let swap = Swap { place, original, _shelf: shelf };
         write(&swap.place)?;
         Ok(swap)
     }

@@ -23,7 +23,7 @@ use super::scope::{LockedRecord, RunScope};
 use super::ties;
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
-use crate::reconcile::apply::set_aside::restore_names;
+use crate::reconcile::apply::outgoing::restore_names;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::data::moves;
 use crate::reconcile::images::retain::{self, Retainers};

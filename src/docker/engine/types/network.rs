@@ -61,7 +61,7 @@ impl AddressPool {
     /// assignable address without reporting that (libnetwork `ipam`).
     pub fn declared<'t>(
         (subnet, range, gateway): (&str, &str, &'t str),
-        set_aside: impl Iterator<Item = &'t str>,
+        auxiliary: impl Iterator<Item = &'t str>,
         is_bridge: bool,
     ) -> AddressPool {
         let subnet: Option<Cidr> = subnet.parse().ok();
@@ -71,7 +71,7 @@ impl AddressPool {
             let start = range.parse().unwrap_or(subnet).start();
             if start == subnet.start() { subnet.first() } else { start }
         });
-        let named = set_aside.chain([gateway]).filter_map(address);
+        let named = auxiliary.chain([gateway]).filter_map(address);
         AddressPool { subnet, reserved: named.chain(first).collect() }
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::decide::plan::Action;
 use crate::problem::Problem;
-use crate::reconcile::preflight::handover_order::Turn;
-use crate::reconcile::preflight::overlap::{Orders, OverlapCheck};
+use crate::reconcile::preflight::overlap::{OverlapCheck, Overlaps};
+use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::report::{Order, ServiceReport};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -17,7 +17,7 @@ pub fn choose(
     plan: &Plan,
     (actions, turns): (&[Action], &[Turn]),
     report: &mut ServiceReport,
-) -> Result<Orders, Problem> {
+) -> Result<Overlaps, Problem> {
     let check = OverlapCheck {
         clients: scope.cx.clients,
         service: scope.service,

@@ -2,10 +2,10 @@
 //! container.
 
 use crate::decide::plan::{Action, Step};
-use crate::reconcile::preflight::handover_order::Turn;
 use crate::reconcile::preflight::obstacles::possible;
-use crate::reconcile::preflight::overlap::Orders;
+use crate::reconcile::preflight::overlap::Overlaps;
 use crate::reconcile::preflight::quorum_gate::stops;
+use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::preflight::vetoes::Extent;
 use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::Applied;
@@ -23,7 +23,7 @@ pub struct Todo {
     /// The handovers between the actions.
     pub turns: Vec<Turn>,
     /// The orders of the actions; none until the apply begins.
-    pub orders: Orders,
+    pub orders: Overlaps,
 }
 
 impl Todo {

@@ -18,7 +18,7 @@ use crate::reconcile::run::{backoff, pause};
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::Record;
-use one_image::{Order, Phase};
+use one_image::{BuildJob, Phase};
 
 /// The state of the build step.
 pub struct Building {
@@ -79,8 +79,9 @@ impl Building {
         }
         let sources = Sources::of(&plan.target.stacks, scope.service);
         while let Some(reference) = self.queue.front() {
-            let order = Order { scope, plan, sources: &sources, reference, earlier: &self.results };
-            let result = match self.present.advance(&order, record) {
+            let job =
+                BuildJob { scope, plan, sources: &sources, reference, earlier: &self.results };
+            let result = match self.present.advance(&job, record) {
                 Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
                     Err(problem)
                 }

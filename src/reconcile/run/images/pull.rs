@@ -7,9 +7,9 @@ use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::disk_space::failing_pulls;
-use crate::reconcile::images::order::PullOrders;
 use crate::reconcile::images::prune::{ImagesBeforePull, prune};
 use crate::reconcile::images::pull::Pulls;
+use crate::reconcile::images::pull_job::PullJobs;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::backoff;
 use crate::reconcile::run::plan::Plan;
@@ -21,7 +21,7 @@ use crate::state::Record;
 pub struct Pulling {
     /// The actions that need their own image pulled.
     wanted: Vec<Action>,
-    orders: PullOrders,
+    jobs: PullJobs,
     pulls: Option<(Pulls, ImagesBeforePull)>,
 }
 
@@ -32,9 +32,9 @@ impl Pulling {
         wanted.retain(|it| !pull_jobs::of(scope, plan, std::slice::from_ref(it)).is_empty());
         let blocked = plan.bad_values(scope, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
-        let orders = pull_jobs::of(scope, plan, &wanted);
+        let jobs = pull_jobs::of(scope, plan, &wanted);
         wanted.retain(Action::pulls);
-        Ok((!orders.is_empty()).then(|| Box::new(Pulling { wanted, orders, pulls: None })))
+        Ok((!jobs.is_empty()).then(|| Box::new(Pulling { wanted, jobs, pulls: None })))
     }
 
     /// Pulls the images, then observes and plans again: a pull that changes nothing is no drift.
@@ -45,10 +45,10 @@ impl Pulling {
         record: &mut LockedRecord<'_>,
         tried: &[Action],
     ) -> Resumable<()> {
-        let (RunScope { cx, service, .. }, Pulling { wanted, orders, pulls }) = (scope, self);
+        let (RunScope { cx, service, .. }, Pulling { wanted, jobs, pulls }) = (scope, self);
         let (pulls, before) = pulls.get_or_insert_with(|| {
             let before = ImagesBeforePull::list(cx.clients, service);
-            (Pulls::new(orders.clone(), hopeless(scope, plan, record, (orders, &[]))), before)
+            (Pulls::new(jobs.clone(), hopeless(scope, plan, record, (jobs, &[]))), before)
         });
         plan.vetoes.add_images(Source::Image, pulls.advance(cx, service.timeouts.pull)?);
         record_pull_times(scope, plan, record, wanted)?;
@@ -69,11 +69,11 @@ impl Pulling {
 
 /// Vetoes the builds and pulls of a preview that are known to fail, and plans as if the others were done.
 pub fn foresee(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<(), Problem> {
-    let orders = pull_jobs::of(scope, plan, &plan.actions);
+    let jobs = pull_jobs::of(scope, plan, &plan.actions);
     let builds =
         Vec::from_iter(plan.actions.iter().flat_map(|it| plan.builds_for(scope, it)).cloned());
-    let mut failing = failing_pulls(scope.cx, &orders, !scope.cx.previews_partner.get());
-    failing.extend(hopeless(scope, plan, record, (&orders, &builds)));
+    let mut failing = failing_pulls(scope.cx, &jobs, !scope.cx.previews_partner.get());
+    failing.extend(hopeless(scope, plan, record, (&jobs, &builds)));
     plan.vetoes.add_images(Source::Image, failing);
     let pulled = plan.actions.iter().filter(|it| it.pull && plan.image_problem(it).is_none());
     let pulled = pulled.flat_map(|action| &action.image.declared).collect();
@@ -89,23 +89,23 @@ fn hopeless(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
-    (orders, builds): (&PullOrders, &[String]),
+    (jobs, builds): (&PullJobs, &[String]),
 ) -> UnavailableImages {
-    let images = orders.iter().map(|order| &order.reference).chain(builds);
+    let images = jobs.iter().map(|job| &job.reference).chain(builds);
     let mut skipped = backoff::skipped_images(scope, record, images, plan);
-    skipped.all.extend(pull_jobs::clashing(scope, plan, orders));
+    skipped.all.extend(pull_jobs::clashing(scope, plan, jobs));
     plan.vetoes.add_images(Source::NotRequested, skipped.in_backoff);
     skipped.all
 }
 
 /// Counts a pull as failed if it has left the tag with an image for another platform.
 fn refuse_other_platforms(plan: &mut Plan, wanted: &[Action]) {
-    let orders: Vec<_> = wanted.iter().filter_map(|action| pull_jobs::own(plan, action)).collect();
-    for order in orders {
-        let fact = plan.observation.observed.images.get(&order.reference);
-        if fact.is_some_and(|fact| fact.lacks.contains(&order.platform)) {
-            let problem = order.other_platform("the image is made for another one");
-            plan.vetoes.add(Source::Image, Extent::Image(order.reference), problem);
+    let jobs: Vec<_> = wanted.iter().filter_map(|action| pull_jobs::own(plan, action)).collect();
+    for job in jobs {
+        let fact = plan.observation.observed.images.get(&job.reference);
+        if fact.is_some_and(|fact| fact.lacks.contains(&job.platform)) {
+            let problem = job.other_platform("the image is made for another one");
+            plan.vetoes.add(Source::Image, Extent::Image(job.reference), problem);
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::decide::plan::{Action, Fetch};
 use crate::docker::engine::Platform;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::order::{PullOrder, PullOrders};
+use crate::reconcile::images::pull_job::{PullJob, PullJobs};
 use crate::reconcile::observe::local_image::local_id;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::plan::Plan;
@@ -13,43 +13,41 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::declared;
 
 /// Lists the pulls for some `actions` of a plan.
-pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullOrders {
-    let mut orders = PullOrders::new();
+pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullJobs {
+    let mut jobs = PullJobs::new();
     for action in actions {
-        orders.extend(own(plan, action));
+        jobs.extend(own(plan, action));
         if let Some(service) = plan.target.effective().service(&action.key())
             && service.policy.fetch != Fetch::Never
         {
             let helpers = missing_helpers(scope, plan, action).into_iter();
-            orders.extend(helpers.map(|image| PullOrder::new(&image, &service.policy, None)));
+            jobs.extend(helpers.map(|image| PullJob::new(&image, &service.policy, None)));
         }
     }
     // One pull serves all compose services of a tag, and that of the aged digest suits them all.
-    for aged in orders.clone().into_iter().filter(|order| order.aged.is_some()) {
-        orders.remove(&PullOrder { aged: None, ..aged });
+    for aged in jobs.clone().into_iter().filter(|job| job.aged.is_some()) {
+        jobs.remove(&PullJob { aged: None, ..aged });
     }
-    orders
+    jobs
 }
 
-/// Finds the `orders` that would take a tag away from a compose service of another platform. Only
+/// Finds the `jobs` that would take a tag away from a compose service of another platform. Only
 /// the containerd store has room for both.
-pub fn clashing(scope: RunScope<'_>, plan: &Plan, orders: &PullOrders) -> UnavailableImages {
+pub fn clashing(scope: RunScope<'_>, plan: &Plan, jobs: &PullJobs) -> UnavailableImages {
     let mut clashing = UnavailableImages::new();
     let services = plan.target.effective().stacks.iter().flat_map(|stack| &stack.services);
     for (name, other) in services.filter(|(_, it)| it.replicas > 0) {
         let theirs = &other.policy.platform;
-        for order in
-            orders.iter().filter(|it| it.reference == other.image && it.platform != *theirs)
-        {
+        for job in jobs.iter().filter(|it| it.reference == other.image && it.platform != *theirs) {
             let Some(info) = scope.cx.clients.info().filter(|it| !it.containerd_store()) else {
                 continue;
             };
-            let [one, other] = [&order.platform, theirs].map(|text| {
+            let [one, other] = [&job.platform, theirs].map(|text| {
                 text.as_deref().and_then(Platform::parse).unwrap_or_else(|| info.platform.clone())
             });
             if one.architecture != other.architecture {
                 let why = format!("{name} has the same tag for another platform");
-                clashing.insert(order.reference.clone(), order.other_platform(&why));
+                clashing.insert(job.reference.clone(), job.other_platform(&why));
             }
         }
     }
@@ -57,12 +55,12 @@ pub fn clashing(scope: RunScope<'_>, plan: &Plan, orders: &PullOrders) -> Unavai
 }
 
 /// The pull of an action's own image, if it needs one.
-pub fn own(plan: &Plan, action: &Action) -> Option<PullOrder> {
+pub fn own(plan: &Plan, action: &Action) -> Option<PullJob> {
     let image = action.image.declared.as_ref().filter(|_| action.pulls())?;
     let service = plan.target.effective().service(&action.key());
     let fact = plan.observation.observed.images.get(image);
-    let order = service.map(|service| PullOrder::new(image, &service.policy, fact));
-    Some(order.unwrap_or_else(|| PullOrder::plain(image)))
+    let job = service.map(|service| PullJob::new(image, &service.policy, fact));
+    Some(job.unwrap_or_else(|| PullJob::plain(image)))
 }
 
 /// Finds the `actions` that lack an image beside their own. A preview expects it to be pulled.

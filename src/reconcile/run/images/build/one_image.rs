@@ -9,9 +9,9 @@ use crate::docker::reference::listed;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::build::{Build, OwnBases, take_builder};
-use crate::reconcile::images::order::{PullOrder, PullOrders};
 use crate::reconcile::images::prune::ImagesBeforePull;
 use crate::reconcile::images::pull::Pulls;
+use crate::reconcile::images::pull_job::{PullJob, PullJobs};
 use crate::reconcile::images::tags::{as_tag, name_publicly, private_name, tag};
 use crate::reconcile::observe::builds::names_here;
 use crate::reconcile::observe::local_image::local_id;
@@ -24,7 +24,7 @@ use crate::reconcile::wait::{Halt, Resumable, WaitReason};
 use crate::state::BaseImages;
 
 /// The image to build.
-pub struct Order<'a> {
+pub struct BuildJob<'a> {
     pub scope: RunScope<'a>,
     pub plan: &'a Plan,
     pub sources: &'a Sources<'a>,
@@ -49,11 +49,11 @@ impl Phase {
     /// Fails if the build does, or a base image is not available.
     pub fn advance(
         &mut self,
-        order: &Order<'_>,
+        job: &BuildJob<'_>,
         record: &mut LockedRecord<'_>,
     ) -> Resumable<String> {
-        let RunScope { cx, service, .. } = order.scope;
-        let Some(source) = order.sources.get_own(order.reference) else {
+        let RunScope { cx, service, .. } = job.scope;
+        let Some(source) = job.sources.get_own(job.reference) else {
             return Err(Problem::interrupted().into());
         };
         loop {
@@ -63,18 +63,15 @@ impl Phase {
             *self = match self {
                 Phase::NotBegun => {
                     // Another compose service may want the image that this one must not build.
-                    let desired = &order.plan.target.desired;
+                    let desired = &job.plan.target.desired;
                     not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
-                    order.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
-                    let pulls = Pulls::new(order.base_pulls(), UnavailableImages::new());
+                    job.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
+                    let pulls = Pulls::new(job.base_pulls(), UnavailableImages::new());
                     Phase::Pulling(pulls, ImagesBeforePull::list(cx.clients, service))
                 }
                 Phase::Pulling(pulls, before) => {
                     let failed = pulls.advance(cx, service.timeouts.pull)?;
-                    Phase::Queued(
-                        order.bases(&failed, before, record)?,
-                        cx.clients.clock.monotonic(),
-                    )
+                    Phase::Queued(job.bases(&failed, before, record)?, cx.clients.clock.monotonic())
                 }
                 Phase::Queued(bases, since) => {
                     let Some(builder) = take_builder(cx)? else {
@@ -84,20 +81,20 @@ impl Phase {
                             WaitReason::Build,
                         ));
                     };
-                    let (private, own_bases) = order.name_privately(bases, record)?;
+                    let (private, own_bases) = job.name_privately(bases, record)?;
                     let build = Build::start(cx, service, source, (&private, &own_bases), builder)?;
                     Phase::Running(std::mem::take(bases), Box::new(build))
                 }
                 Phase::Running(bases, build) => {
                     build.poll(cx, service)?;
-                    return Ok(order.record_result(source, std::mem::take(bases), record)?);
+                    return Ok(job.record_result(source, std::mem::take(bases), record)?);
                 }
             };
         }
     }
 }
 
-impl Order<'_> {
+impl BuildJob<'_> {
     fn fact(&self, reference: &str) -> Option<&ImageFact> {
         self.plan.observation.observed.images.get(reference)
     }
@@ -108,10 +105,10 @@ impl Order<'_> {
     }
 
     /// The base images that are missing, or whose tags have moved.
-    fn base_pulls(&self) -> PullOrders {
-        let mut orders = PullOrders::new();
-        let Some(Source { key, .. }) = self.sources.get_own(self.reference) else { return orders };
-        let Some(service) = self.plan.target.desired.service(key) else { return orders };
+    fn base_pulls(&self) -> PullJobs {
+        let mut jobs = PullJobs::new();
+        let Some(Source { key, .. }) = self.sources.get_own(self.reference) else { return jobs };
+        let Some(service) = self.plan.target.desired.service(key) else { return jobs };
         for (name, _) in
             self.sources.bases_of(self.reference).into_iter().filter(|it| it.1.is_none())
         {
@@ -119,11 +116,11 @@ impl Order<'_> {
                 && (base.local_id.is_none() || base.registry == Registry::Newer)
             {
                 // The platform of a base is the Dockerfile's choice.
-                let order = PullOrder::new(name, &service.policy, Some(&base));
-                orders.insert(PullOrder { platform: None, ..order });
+                let job = PullJob::new(name, &service.policy, Some(&base));
+                jobs.insert(PullJob { platform: None, ..job });
             }
         }
-        orders
+        jobs
     }
 
     /// Finds the base images as they are after their pulls and builds, and records the pulls.
@@ -147,7 +144,7 @@ impl Order<'_> {
                         format!("{} needs its base image: {}", self.reference, problem.message);
                     return Err(problem.clone().with_message(message));
                 }
-                (None, None) if pulled.iter().any(|order| order.reference == *name) => {
+                (None, None) if pulled.iter().any(|job| job.reference == *name) => {
                     let image =
                         record_pull_time(self.scope, self.plan, record, name, Fetch::Follow)?;
                     let Some(image) = image else { continue };

@@ -9,7 +9,7 @@ use crate::reconcile::observe::local_image::parse;
 
 /// One pull.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PullOrder {
+pub struct PullJob {
     /// The reference as it is declared.
     pub reference: String,
     /// The platform, unless it is that of the host.
@@ -19,23 +19,23 @@ pub struct PullOrder {
 }
 
 /// The pulls of a run.
-pub type PullOrders = BTreeSet<PullOrder>;
+pub type PullJobs = BTreeSet<PullJob>;
 
-impl PullOrder {
-    /// Orders whatever a reference names, for this host.
-    pub fn plain(reference: &str) -> PullOrder {
-        PullOrder { reference: reference.to_owned(), platform: None, aged: None }
+impl PullJob {
+    /// Asks for whatever a reference names, for this host.
+    pub fn plain(reference: &str) -> PullJob {
+        PullJob { reference: reference.to_owned(), platform: None, aged: None }
     }
 
-    /// Orders an image for a compose service with this `policy`.
-    pub fn new(reference: &str, policy: &Policy, fact: Option<&ImageFact>) -> PullOrder {
+    /// Asks for an image for a compose service with this `policy`.
+    pub fn new(reference: &str, policy: &Policy, fact: Option<&ImageFact>) -> PullJob {
         let has_aged = |fact: &&ImageFact| {
             !policy.image_min_age.is_zero()
                 && fact.registry == Registry::Newer
                 && fact.local_id.is_some()
         };
         let aged = fact.filter(has_aged).and_then(|fact| fact.meant.clone());
-        PullOrder { reference: reference.to_owned(), platform: policy.platform.clone(), aged }
+        PullJob { reference: reference.to_owned(), platform: policy.platform.clone(), aged }
     }
 
     /// The name to ask the registry for.

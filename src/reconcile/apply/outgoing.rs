@@ -1,4 +1,4 @@
-//! Sets old containers aside for `update_order: "start_first"`, and puts them back. Under its other
+//! Renames old containers for `update_order: "start_first"`, and puts them back. Under its other
 //! name such a container keeps running, and compose does not get to see it.
 
 use std::cmp::Reverse;
@@ -13,7 +13,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::{Order, STEP_LOG};
 
-/// Prepares for the new containers of an action: sets the old ones aside, unless others serve
+/// Prepares for the new containers of an action: renames the old ones, unless others serve
 /// already. If the action stops first, removes those of an earlier overlap instead.
 ///
 /// # Errors
@@ -34,7 +34,7 @@ pub(super) fn make_way(apply: &Apply<'_>, action: &Action) -> Result<(), Problem
     Ok(())
 }
 
-/// Returns true if the containers that were set aside are the very ones that a rollback would create.
+/// Returns true if the containers that were renamed are the very ones that a rollback would create.
 pub(super) fn can_put_back(work: &StackWork<'_>, key: &ServiceKey) -> bool {
     let observation = work.apply.observation;
     let Some(past) = observation.record.service(key) else { return false };
@@ -48,7 +48,7 @@ pub(super) fn can_put_back(work: &StackWork<'_>, key: &ServiceKey) -> bool {
         && serving(observation.outgoing_of(key)).into_iter().all(is_recorded)
 }
 
-/// Carries out a rollback with the containers that were set aside. A new one that is healthy may be
+/// Carries out a rollback with the containers that were renamed. A new one that is healthy may be
 /// taking requests, so it is left to be drained.
 ///
 /// # Errors
@@ -72,7 +72,7 @@ pub(super) fn put_back(apply: &Apply<'_>, action: &Action) -> Result<(), Problem
     Ok(())
 }
 
-/// Returns their names to the containers that were set aside for successors which never came. The
+/// Returns their names to the containers that were renamed for successors which never came. The
 /// next run repeats what fails.
 pub fn restore_names(clients: &Clients<'_>, observation: &Observation) {
     for old in serving(observation.containers.iter()) {

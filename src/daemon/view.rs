@@ -1,4 +1,4 @@
-//! The daemon's state as other threads see it. The main thread publishes a snapshot and a heartbeat
+//! The daemon's state as other threads see it. The main thread publishes a view and a heartbeat
 //! after each turn of its loop, so readers never wait for its work.
 
 use std::path::Path;
@@ -27,7 +27,7 @@ const LATE: Duration = Duration::from_secs(60);
 
 /// The daemon as it was after the last turn of the main thread.
 #[derive(Debug, Clone)]
-pub struct Snapshot {
+pub struct View {
     /// The configuration in use.
     pub config: Arc<Config>,
     /// The live status, without the components.
@@ -36,13 +36,13 @@ pub struct Snapshot {
     pub jobs: Vec<ActiveRun>,
 }
 
-impl Snapshot {
-    /// The snapshot before the first turn.
-    pub fn initial(config: &Arc<Config>, path: &Path, since: DateTime<Utc>) -> Snapshot {
+impl View {
+    /// The view before the first turn.
+    pub fn initial(config: &Arc<Config>, path: &Path, since: DateTime<Utc>) -> View {
         let mut live = Live::of_this_process(since);
         live.config.path = path.display().to_string();
         live.workers.size = config.workers;
-        Snapshot { config: Arc::clone(config), live, jobs: Vec::new() }
+        View { config: Arc::clone(config), live, jobs: Vec::new() }
     }
 }
 
@@ -71,21 +71,21 @@ pub fn silence_max(service: &Service) -> Duration {
     service.longest_wait() + LATE
 }
 
-/// The latest snapshot and heartbeat, shared between threads.
+/// The latest view and heartbeat, shared between threads.
 pub struct SharedStatus {
     /// The counters for the metrics.
     pub counters: Mutex<DaemonCounters>,
     clock: Arc<dyn Clock>,
     components: Components,
-    latest: Mutex<Arc<Snapshot>>,
+    latest: Mutex<Arc<View>>,
     /// The time of the last heartbeat, on the monotonic clock.
     beat_at: Mutex<Duration>,
     healthy_since: Mutex<DateTime<Utc>>,
 }
 
 impl SharedStatus {
-    /// Starts with a first snapshot and heartbeat.
-    pub fn new(clock: Arc<dyn Clock>, components: Components, first: Snapshot) -> SharedStatus {
+    /// Starts with a first view and heartbeat.
+    pub fn new(clock: Arc<dyn Clock>, components: Components, first: View) -> SharedStatus {
         let healthy_since = Mutex::new(first.live.since);
         let (latest, beat_at) = (Mutex::new(Arc::new(first)), Mutex::default());
         let counters = Mutex::default();
@@ -102,16 +102,16 @@ impl SharedStatus {
         *locked(&self.beat_at) = self.clock.monotonic();
     }
 
-    /// Replaces the snapshot.
-    pub fn publish(&self, snapshot: Snapshot) {
-        *locked(&self.latest) = Arc::new(snapshot);
+    /// Replaces the view.
+    pub fn publish(&self, view: View) {
+        *locked(&self.latest) = Arc::new(view);
     }
 
-    /// A copy of the latest snapshot.
-    pub fn read(&self) -> Snapshot {
+    /// A copy of the latest view.
+    pub fn read(&self) -> View {
         // The copy is made outside the lock, for which the main thread would wait.
         let latest = Arc::clone(&locked(&self.latest));
-        Snapshot::clone(&latest)
+        View::clone(&latest)
     }
 
     /// The configuration in use.
@@ -196,7 +196,7 @@ mod tests {
 
     use chrono::{DateTime, TimeDelta, Utc};
 
-    use super::{ActiveRun, SharedStatus, Snapshot};
+    use super::{ActiveRun, SharedStatus, View};
     use crate::config;
     use crate::daemon::supervisor::Supervisor;
     use crate::decide::scheduler::Trigger;
@@ -225,7 +225,7 @@ mod tests {
         let path = Path::new("/etc/renew/renew.json");
         let text = br#"{"workers": 2, "services": [{"name": "a", "compose_files": ["a.yaml"]}]}"#;
         let config = Arc::new(config::parse(text, path).unwrap().config);
-        let mut snapshot = Snapshot::initial(&config, path, clock.now());
+        let mut view = View::initial(&config, path, clock.now());
         let active = |(at, silent): (usize, &Duration)| ActiveRun {
             service: format!("s{at}"),
             trigger: Trigger::Schedule,
@@ -233,10 +233,10 @@ mod tests {
             // As if that much more had passed.
             silence_max: Duration::from_secs(960).saturating_sub(*silent),
         };
-        snapshot.jobs = silent_for.iter().enumerate().map(active).collect();
+        view.jobs = silent_for.iter().enumerate().map(active).collect();
         let clock: Arc<dyn Clock> = Arc::clone(clock) as _;
         let supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
-        SharedStatus::new(clock, supervisor.components(), snapshot)
+        SharedStatus::new(clock, supervisor.components(), view)
     }
 
     #[test]

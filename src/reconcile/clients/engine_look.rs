@@ -16,19 +16,18 @@ use crate::problem::Problem;
 use crate::sys::clock::Clock;
 use crate::sys::mutex::locked;
 
-/// The newest snapshot of one engine.
+/// The newest look at one engine.
 #[derive(Default)]
-pub struct LatestEngineSnapshot(Mutex<Option<Arc<EngineSnapshot>>>);
+pub struct LatestEngineLook(Mutex<Option<Arc<EngineLook>>>);
 
-impl LatestEngineSnapshot {
-    /// Returns the snapshot, or begins a new one if it began before the monotonic time `oldest` or a
+impl LatestEngineLook {
+    /// Returns the look, or begins a new one if it began before the monotonic time `oldest` or a
     /// request has failed.
-    pub fn since(&self, oldest: Duration, clock: &dyn Clock) -> Arc<EngineSnapshot> {
+    pub fn since(&self, oldest: Duration, clock: &dyn Clock) -> Arc<EngineLook> {
         let mut latest = locked(&self.0);
         let began = clock.monotonic();
-        latest
-            .take_if(|snapshot| snapshot.began < oldest || snapshot.failed.load(Ordering::SeqCst));
-        let begin = || EngineSnapshot { began, began_at: clock.now(), ..EngineSnapshot::default() };
+        latest.take_if(|look| look.began < oldest || look.failed.load(Ordering::SeqCst));
+        let begin = || EngineLook { began, began_at: clock.now(), ..EngineLook::default() };
         Arc::clone(latest.get_or_insert_with(|| Arc::new(begin())))
     }
 }
@@ -36,9 +35,9 @@ impl LatestEngineSnapshot {
 /// Answers by question. A run that has the same question as another waits for that answer.
 type Answers<Q, A> = Mutex<BTreeMap<Q, Arc<OnceLock<A>>>>;
 
-/// One snapshot of the engine and the registries.
+/// One look at the engine and the registries.
 #[derive(Default)]
-pub struct EngineSnapshot {
+pub struct EngineLook {
     /// The wall time at which it began. No answer is older.
     pub began_at: DateTime<Utc>,
     /// The engine's description of itself.
@@ -51,7 +50,7 @@ pub struct EngineSnapshot {
     digests: Answers<(Named, Option<String>), Result<Digest, LookupFailure>>,
 }
 
-impl EngineSnapshot {
+impl EngineLook {
     /// Returns the connection to the engine.
     ///
     /// # Errors
@@ -98,7 +97,7 @@ impl EngineSnapshot {
         answer.get_or_init(ask).clone()
     }
 
-    /// Ends the snapshot after a failure, so that only the runs which waited for the answer share
+    /// Ends the look after a failure, so that only the runs which waited for the answer share
     /// it.
     fn checked<'a, T>(&self, answer: &'a Result<T, Problem>) -> Result<&'a T, Problem> {
         self.failed.fetch_or(answer.is_err(), Ordering::SeqCst);
