@@ -11,7 +11,6 @@ use super::untrusted_text::one_line;
 use super::{last_output, load, releases};
 use crate::config::value::name::ServiceName;
 use crate::config::{Config, ConfigFile};
-use crate::decide::plan::DetailKind;
 use crate::problem::Problem;
 use crate::reconcile::short;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
@@ -227,7 +226,7 @@ pub fn images(done: &PastAction) -> Option<String> {
     match (&image.before, &image.running, new) {
         (Some(before), _, _) if before != declared => Some(format!("{before} -> {declared}")),
         (_, Some(running), Some(now)) if running != now => {
-            let back = DetailKind::from_text(&done.detail) == DetailKind::WentBack;
+            let back = done.has_gone_back();
             Some(if back { format!("back to {declared}") } else { format!("{declared} moved") })
         }
         _ => None,
@@ -260,6 +259,8 @@ mod tests {
                 image,
                 down_ms,
                 stopped_first,
+                went_back: None,
+                changed_keys: None,
             })
         };
         assert_eq!(told("web:1", "b", ""), some("web:1 -> web:2"));

@@ -422,6 +422,7 @@ mod tests {
                 pull: false,
                 reason,
                 detail: detail.to_owned(),
+                gist: Default::default(),
                 image: ImagePair::default(),
                 containers: Vec::new(),
             };

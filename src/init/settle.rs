@@ -105,9 +105,7 @@ fn touches(action: &Action) -> bool {
 fn hold_back(service: &mut DraftService, action: &Action) -> Option<String> {
     let Action { compose_service: name, detail, reason, .. } = action;
     if !touches(action) {
-        let is_plain =
-            detail == Action::ADOPTED || [Reason::Settled, Reason::Completed].contains(reason);
-        return (!is_plain).then(|| format!("{}: {name}: {detail}", service.name));
+        return (!action.is_quiet()).then(|| format!("{}: {name}: {detail}", service.name));
     }
     service.per_service.entry(name.clone()).or_default().insert("mode", OBSERVE.to_owned());
     Some(format!(

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::{Action, ImagePair, ServiceKey};
+use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
 use crate::events::{EventName, Lasting};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
@@ -244,11 +244,17 @@ impl ServiceReport {
 
 /// Hides the secrets in an action. Names stay: anybody with access to docker can see them.
 fn action_without_secrets(action: Action) -> Action {
-    let Action { project, compose_service, step, pull, reason, detail, image, containers } = action;
+    let Action { project, compose_service, step, pull, reason, detail, gist, image, containers } =
+        action;
     let ImagePair { running, declared, builder } = image;
     let image = ImagePair { running, declared: declared.map(|image| hide(&image)), builder };
     let detail = hide(&detail);
-    Action { project, compose_service, step, pull, reason, detail, image, containers }
+    let gist = match gist {
+        Gist::Disconnected(names) => Gist::Disconnected(names.iter().map(|it| hide(it)).collect()),
+        Gist::Redefined(keys) => Gist::Redefined(hide(&keys)),
+        other => other,
+    };
+    Action { project, compose_service, step, pull, reason, detail, gist, image, containers }
 }
 
 impl Report {

@@ -18,7 +18,7 @@ use super::locks::ServiceLock;
 use super::stored_key::StoredKey;
 pub use super::unchecked_images::UncheckedImage;
 use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::{Reason, ServiceKey, Step};
+use crate::decide::plan::{DetailKind, Reason, ServiceKey, Step, changed_keys_in};
 use crate::problem::Problem;
 use crate::secrets::hide;
 
@@ -230,6 +230,28 @@ pub struct PastAction {
     /// The reason why the old container stopped first, although the new one was meant to start first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_first: Option<String>,
+    /// True if the container was recreated from a good release. An old history has only the detail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub went_back: Option<bool>,
+    /// The keys of the definition that changed together with the image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_keys: Option<String>,
+}
+
+impl PastAction {
+    /// Returns true if the container was recreated from a good release.
+    pub(crate) fn has_gone_back(&self) -> bool {
+        self.went_back
+            .unwrap_or_else(|| DetailKind::from_text(&self.detail) == DetailKind::WentBack)
+    }
+
+    /// The keys of the definition that changed together with the image.
+    pub(crate) fn keys_beside_image(&self) -> Option<&str> {
+        match self.went_back {
+            Some(_) => self.changed_keys.as_deref(),
+            None => changed_keys_in(&self.detail),
+        }
+    }
 }
 
 /// The image of a compose service before and after.

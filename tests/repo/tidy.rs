@@ -285,6 +285,15 @@ fn compares_text(line: &str) -> bool {
         && ["match ", "matches!", "==", "!=", "contains("].iter().any(|test| line.contains(test))
 }
 
+/// Returns true if a line compares a message or a detail with anything, or parses a detail.
+fn reads_prose(line: &str) -> bool {
+    let tests = [" ==", " !=", ".contains(", ".starts_with(", ".split"];
+    tests.iter().any(|test| {
+        [".message", ".detail"].iter().any(|text| line.contains(&format!("{text}{test}")))
+    }) || line.contains("DetailKind::")
+        || line.contains("changed_keys_in(")
+}
+
 #[test]
 fn no_decision_compares_the_text_of_a_reason_or_message() {
     let mut problems = Vec::new();
@@ -294,8 +303,10 @@ fn no_decision_compares_the_text_of_a_reason_or_message() {
         if is_test || module_of(&path) == "problem" || path.ends_with("text/normalize.rs") {
             continue;
         }
+        let is_of_run = path.to_string_lossy().contains("reconcile/run")
+            || path.to_string_lossy().contains("reconcile/record");
         for (number, line) in (1..).zip(product(&text).lines()) {
-            if compares_text(line) {
+            if compares_text(line) || is_of_run && reads_prose(line) {
                 problems.push(format!(
                     "{}:{number}: match on a Cause, or translate the text in problem::foreign",
                     path.display()
@@ -312,4 +323,5 @@ fn no_decision_compares_the_text_of_a_reason_or_message() {
     ] {
         assert_eq!(compares_text(line), bad, "{line}");
     }
+    assert!(reads_prose("error.message == refusal.message"));
 }

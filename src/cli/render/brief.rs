@@ -3,7 +3,7 @@
 
 use crate::cli::diagnostics::key_behind;
 use crate::cli::group::{Detail, Item, by_cause, classes, distinct, some_names};
-use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::plan::{Action, Gist, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::{Report, ServiceReport};
 
@@ -59,15 +59,14 @@ impl<'r> Omitted<'r> {
     }
 }
 
-/// The reason of an action without a step, and the key with which the detail of an obstacle
-/// begins. `None` if all is well with its compose service.
+/// The reason of an action without a step, and the key of its obstacle. `None` if all is well with
+/// its compose service.
 fn kind(action: &Action) -> Option<(Reason, &str)> {
-    let is_key = |word: &&str| word.bytes().all(|byte| byte == b'_' || byte.is_ascii_lowercase());
-    let key = action.detail.split_once(": ").map(|(start, _)| start).filter(is_key);
-    let is_quiet = matches!(action.reason, Reason::Settled | Reason::Completed)
-        || action.detail == Action::ADOPTED;
-    let cause = key.filter(|_| action.reason.needs_operator()).unwrap_or_default();
-    (!is_quiet).then_some((action.reason, cause))
+    let cause = match &action.gist {
+        Gist::Obstacle(key) if action.reason.needs_operator() => key,
+        _ => "",
+    };
+    (!action.is_quiet()).then_some((action.reason, cause))
 }
 
 /// The lines below the table: the warnings by cause, then the other notes.

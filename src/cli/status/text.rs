@@ -8,7 +8,7 @@ use crate::cli::screen::{Screen, Tone};
 use crate::cli::table::Table;
 use crate::cli::untrusted_text::{self, one_line};
 use crate::decide::outcome::Outcome;
-use crate::decide::plan::{DetailKind, Reason};
+use crate::decide::plan::Reason;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::StoredKey::Known;
 use crate::state::{DataCopy, SavedWorkEntry};
@@ -212,9 +212,7 @@ fn failed_change(service: &ServiceStatus, compose_service: &str) -> String {
     let failed = entries
         .rfind(|entry| entry.quarantined.iter().any(|one| one.compose_service == compose_service));
     // A change that failed in its probation is quarantined by a later run, which only rolls back.
-    let failed = failed.filter(|entry| {
-        entry.actions.iter().any(|done| DetailKind::from_text(&done.detail) != DetailKind::WentBack)
-    });
+    let failed = failed.filter(|entry| entry.actions.iter().any(|done| !done.has_gone_back()));
     failed.map_or_else(|| "a change that failed".to_owned(), |entry| entry.all_causes().join("; "))
 }
 

@@ -8,7 +8,7 @@ use crate::cli::history::images;
 use crate::cli::screen::Screen;
 use crate::cli::{last_output, releases, untrusted_text};
 use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::{Reason, changed_keys_in};
+use crate::decide::plan::Reason;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::Release;
 use crate::state::StoredKey::Known;
@@ -214,7 +214,7 @@ fn push_action(done: &PastAction, lines: &mut Vec<String>) {
     });
     if done.reason == Known(Reason::Image) {
         // The detail of an image change repeats that line, except for the changed keys.
-        lines.extend(changed_keys_in(&done.detail).map(|keys| format!("    changed: {keys}")));
+        lines.extend(done.keys_beside_image().map(|keys| format!("    changed: {keys}")));
     } else {
         lines.push(format!("    {}", done.detail));
     }

@@ -1,5 +1,6 @@
 //! The output of the planner: one action per compose service, with its reason. Plain values.
 
+use super::gist::Gist;
 use super::key::ServiceKey;
 use super::policy::Builder;
 use crate::decide::named::named_enum;
@@ -19,6 +20,8 @@ pub struct Action {
     pub reason: Reason,
     /// The reason, explained for people.
     pub detail: String,
+    /// The kind of that explanation.
+    pub gist: Gist,
     /// The running and the declared image.
     pub image: ImagePair,
     /// The containers to start, remove or signal. A `Start` without any lets compose create them. A
@@ -73,6 +76,19 @@ impl Action {
     /// Returns true if it recreates containers to follow git, not to repair them.
     pub fn follows(&self) -> bool {
         self.step == Step::Recreate && !self.reason.is_repair()
+    }
+
+    /// Returns true if all is well with its compose service, and its detail adds nothing.
+    pub(crate) fn is_quiet(&self) -> bool {
+        matches!(
+            (self.reason, &self.gist),
+            (Reason::Settled | Reason::Completed, _) | (Reason::Adopted, Gist::Adopted)
+        )
+    }
+
+    /// Replaces the detail and its kind.
+    pub(crate) fn explain(&mut self, gist: Gist, detail: String) {
+        (self.gist, self.detail) = (gist, detail);
     }
 
     /// Turns the action into doing nothing, for `reason`. Keeps the detail.

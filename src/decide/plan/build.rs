@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::action::{Action, Reason, Step};
 use super::decision::Decision;
-use super::detail::NEW_SOURCES;
+use super::gist::Gist;
 use super::key::ServiceKey;
 use super::policy::Builder;
 use super::types::{BuildFact, Desired, DesiredService, ImageFact, Observed};
@@ -27,10 +27,11 @@ pub(super) fn drift(build: &BuildFact, has_stale: bool) -> Option<Decision> {
     let detail = match build.changes.join(", ") {
         changes if changes.is_empty() && !build.is_due => return None,
         changes if changes.is_empty() => "no image was built from this commit".to_owned(),
-        changes => format!("{NEW_SOURCES}{changes}"),
+        changes => format!("new sources: {changes}"),
     };
     let decision = Decision::new(Step::Recreate, Reason::Build, detail).pulling(build.is_due);
-    (build.is_due || has_stale).then_some(decision)
+    let gist = if build.only_bases_changed { Gist::NewBase } else { Gist::Other };
+    (build.is_due || has_stale).then(|| decision.of_kind(gist))
 }
 
 /// Says in the `actions` of a report how a person builds an image that is missing or older than its

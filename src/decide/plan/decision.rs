@@ -1,6 +1,7 @@
 //! The result of one check of a compose service, from which its action is built.
 
 use super::action::{Reason, Step};
+use super::gist::Gist;
 use super::types::{ImageFact, ServiceMemory};
 
 /// The fields of an action that a check determines.
@@ -9,18 +10,25 @@ pub(super) struct Decision {
     pub reason: Reason,
     pub pull: bool,
     pub detail: String,
+    pub gist: Gist,
     pub containers: Vec<String>,
 }
 
 impl Decision {
     /// A decision that needs no pull and names no container.
     pub fn new(step: Step, reason: Reason, detail: impl Into<String>) -> Decision {
-        Decision { step, reason, pull: false, detail: detail.into(), containers: Vec::new() }
+        let (detail, gist) = (detail.into(), Gist::Other);
+        Decision { step, reason, pull: false, detail, gist, containers: Vec::new() }
     }
 
     /// Sets whether the image has to be pulled first.
     pub fn pulling(self, pull: bool) -> Decision {
         Decision { pull, ..self }
+    }
+
+    /// Sets the kind of the detail.
+    pub fn of_kind(self, gist: Gist) -> Decision {
+        Decision { gist, ..self }
     }
 
     /// Sets the containers to act on.
@@ -41,6 +49,9 @@ impl Decision {
         };
         if !self.detail.is_empty() && !note.is_empty() {
             self.detail.push_str("; ");
+        }
+        if self.gist == Gist::Adopted && !note.is_empty() {
+            self.gist = Gist::Other;
         }
         self.detail.push_str(&note);
         self

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::action::{Action, Reason, Step};
-use super::detail::CUT_OFF;
+use super::gist::{Gist, networks};
 use super::key::ServiceKey;
 use super::policy::Heal;
 use super::sharing::{Join, Joined, Shared};
@@ -58,9 +58,9 @@ impl Propagation<'_> {
         if let Some((shared, parent)) = self.cause(action, all, running) {
             let parent = parent_name(action, Some(parent));
             let detail = format!("{} {parent}, which is recreated", shared.phrase());
-            return Some(self.recreate(action, detail));
+            return Some(self.recreate(action, (Gist::Other, detail)));
         }
-        let cause = self.outlived(action, &containers, all);
+        let cause = self.outlived(action, &containers, all).map(|detail| (Gist::Other, detail));
         let repaired = match cause.or_else(|| cut_off(action, &containers)) {
             Some(detail) => self.recreate(action, detail),
             None => self.restart(action, &containers, all)?,
@@ -68,7 +68,7 @@ impl Propagation<'_> {
         let declared = self.desired.service(&action.key());
         if declared.is_some_and(|declared| declared.policy.heal == Heal::Nothing) {
             let detail = format!("{}; left alone: heal is none", repaired.detail);
-            return Some(Action { detail, ..action.clone() });
+            return Some(Action { detail, gist: repaired.gist, ..action.clone() });
         }
         Some(repaired)
     }
@@ -133,12 +133,13 @@ impl Propagation<'_> {
             reason: Reason::Dependent,
             pull: false,
             detail: format!("{} {parent}, which started later", join.shared.phrase()),
+            gist: Gist::Other,
             containers: ids.into_iter().collect(),
             ..action.clone()
         })
     }
 
-    fn recreate(&self, action: &Action, detail: String) -> Action {
+    fn recreate(&self, action: &Action, (gist, detail): (Gist, String)) -> Action {
         let image = action.image.declared.as_ref().and_then(|name| self.observed.images.get(name));
         // `together` starts the stopped containers if the parent is not replaced after all.
         let stopped = |id: &&String| {
@@ -150,6 +151,7 @@ impl Propagation<'_> {
             reason: Reason::Dependent,
             pull: image.is_none_or(|image| image.local_id.is_none()),
             detail,
+            gist,
             containers: match action.step {
                 Step::Start => action.containers.iter().filter(stopped).cloned().collect(),
                 Step::Recreate | Step::Remove | Step::Signal | Step::Nothing => Vec::new(),
@@ -225,6 +227,7 @@ fn withheld(parent: &Action, shared: Shared, dependent: &Action) -> Action {
             dependent.reason.name(),
             parent.wanted(),
         ),
+        gist: Gist::Other,
         ..parent.clone()
     }
 }
@@ -236,14 +239,13 @@ fn makes_first(action: &Action) -> bool {
 
 /// Describes the networks that a running or starting container has lost. Only a new container gets
 /// its aliases and addresses back.
-fn cut_off(action: &Action, containers: &[&ContainerFact]) -> Option<String> {
+fn cut_off(action: &Action, containers: &[&ContainerFact]) -> Option<(Gist, String)> {
     let affected = containers.iter().find(|c| {
         let runs = c.state == ContainerState::Running || action.containers.contains(&c.id);
         runs && !c.lost_networks.is_empty()
     });
     let lost = &affected?.lost_networks;
-    let word = if lost.len() == 1 { "network" } else { "networks" };
-    Some(format!("{CUT_OFF}{word} {} any more", lost.join(", ")))
+    Some((Gist::Disconnected(lost.clone()), format!("is not in its {} any more", networks(lost))))
 }
 
 /// Returns true for a shared namespace whose owner has restarted or is about to start.

@@ -1,5 +1,5 @@
-//! The `detail` texts of actions. The history stores only the text, which an earlier version of
-//! renew may have written, so a changed phrase must still be read in its old form.
+//! Reads the `detail` of an action in an old history, which stored only that text. The phrases here
+//! are frozen. Everything else reads [`super::Gist`].
 
 /// A kind of action that only its detail identifies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,29 +38,20 @@ pub fn changed_keys_in(detail: &str) -> Option<&str> {
     detail.split_once(CHANGED).map(|(_, keys)| keys)
 }
 
-/// Returns true if a detail tells of a change that waits until somebody starts the containers.
-pub(crate) fn awaits_start(detail: &str) -> bool {
-    detail.starts_with(NOT_RUNNING)
-}
-
-/// The start of a detail for which [`awaits_start`] holds.
-pub const NOT_RUNNING: &str = "it does not run; ";
 /// The start of a detail of kind [`DetailKind::WentBack`].
 pub const BACK: &str = "back to a good release";
 /// The wordings of [`BACK`] in histories that earlier versions of renew stored.
 const FORMER_BACK: &[&str] = &["back to what is in force", "back to the running version"];
 /// The start of a detail of kind [`DetailKind::RecreatedOutside`].
-pub const RECREATED_OUTSIDE: &str = "recreated outside renew";
+const RECREATED_OUTSIDE: &str = "recreated outside renew";
 /// The start of a detail of kind [`DetailKind::Disconnected`].
-pub const CUT_OFF: &str = "is not in its ";
+const CUT_OFF: &str = "is not in its ";
 /// The text before the list of the sources for which an image is built again.
-pub const NEW_SOURCES: &str = "new sources: ";
+const NEW_SOURCES: &str = "new sources: ";
 /// The text before the name of a base image in that list.
-pub const BASE_IMAGE: &str = "the base image ";
-/// The detail of a start that only ends the stop for a snapshot.
-pub(crate) const FOR_SNAPSHOT: &str = "stops for the snapshot, and starts again";
+const BASE_IMAGE: &str = "the base image ";
 /// The text before the list of changed keys.
-pub const CHANGED: &str = "; changed: ";
+const CHANGED: &str = "; changed: ";
 
 #[cfg(test)]
 mod tests {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::action::{Action, ImagePair, Reason, Step};
 use super::dependents::follow;
+use super::gist::Gist;
 use super::judge::action_for;
 use super::key::ServiceKey;
 use super::mounts::MountSource;
@@ -66,6 +67,7 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
             pull: false,
             reason: if renamed.is_some() { Reason::Config } else { Reason::Orphan },
             detail,
+            gist: Gist::Other,
             image: ImagePair { running: Some(container.image_id.clone()), ..ImagePair::default() },
             containers: all.iter().map(|c| c.id.clone()).collect(),
         };

@@ -12,6 +12,7 @@ pub use renamed::stay_as_one;
 
 use super::action::{Action, Reason, Step};
 use super::draft::wanted;
+use super::gist::Gist;
 use super::judge::action_for;
 use super::stop_tool::StopTool;
 use super::types::{Desired, Memory, Observed};
@@ -39,7 +40,7 @@ pub fn guard(
             open.iter().filter(|danger| danger.is_caused_by(action)).collect();
         if !caused.is_empty() {
             let up_again = started_as_it_was(action, desired, memory, observed);
-            refuse(action, &describe(&caused), &resolution(&caused, &desired.service));
+            refuse(action, caused[0], &describe(&caused), &resolution(&caused, &desired.service));
             if let Some(start) = up_again {
                 let detail = format!("{}; refused: {}", start.detail, action.detail);
                 *action = Action { detail, ..start };
@@ -114,8 +115,9 @@ pub fn withholds(
     })
 }
 
-fn refuse(action: &mut Action, why: &str, resolution: &str) {
-    action.detail = format!("{why}; {}{resolution}", action.wanted());
+fn refuse(action: &mut Action, danger: &Danger, why: &str, resolution: &str) {
+    let detail = format!("{why}; {}{resolution}", action.wanted());
+    action.explain(Gist::Obstacle(danger.kind.name().to_owned()), detail);
     action.cancel(Reason::Refused);
 }
 
@@ -156,7 +158,7 @@ fn take_along(actions: &mut [Action], network: &Danger, desired: &Desired) {
         if action.starts_again() || (action.reason.is_in_sync() && action.image.running.is_some()) {
             action.step = Step::Recreate;
             action.reason = Reason::Config;
-            action.detail = format!("{} changed", network.topology);
+            action.explain(Gist::Other, format!("{} changed", network.topology));
             action.containers.clear();
         }
     }
@@ -171,7 +173,7 @@ fn make_as_declared(actions: &mut [Action], unlike: &Danger) {
         {
             action.step = Step::Recreate;
             action.reason = Reason::Config;
-            action.detail = format!("accepted: {}", unlike.description);
+            action.explain(Gist::Other, format!("accepted: {}", unlike.description));
         }
     }
 }
@@ -191,7 +193,7 @@ fn all_or_none(actions: &mut [Action], network: &Danger, desired: &Desired, obse
             "topology: {} changed, and {name}, which is on it, cannot be recreated now",
             network.topology
         );
-        refuse(action, &why, "");
+        refuse(action, network, &why, "");
     }
 }
 

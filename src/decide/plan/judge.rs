@@ -3,7 +3,7 @@
 
 use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::{Decision, recreate};
-use super::detail::{CHANGED, RECREATED_OUTSIDE};
+use super::gist::Gist;
 use super::key::ServiceKey;
 use super::policy::{EnvRestart, Fetch};
 use super::types::{
@@ -52,6 +52,7 @@ pub fn action_for(
         pull: builds || decision.pull && service.policy.fetch != Fetch::Never,
         reason: decision.reason,
         detail: decision.detail,
+        gist: decision.gist,
         image: ImagePair {
             running: containers.first().map(|c| c.image_id.clone()),
             declared: Some(service.image.clone()),
@@ -100,7 +101,10 @@ fn drift(
     {
         let keys = past.map_or("", |past| past.difference.as_str());
         if service.policy.recreate_on.config && !keys.is_empty() {
-            decision.detail.push_str(&format!("{CHANGED}{keys}"));
+            decision.detail.push_str(&format!("; changed: {keys}"));
+            if decision.reason == Reason::Image {
+                decision.gist = Gist::Redefined(keys.to_owned());
+            }
         }
         return Some(decision);
     }
@@ -110,7 +114,7 @@ fn drift(
     if rotated(service, past) && !up_to_date && !completed(service, containers) {
         let detail = match past.difference.as_str() {
             "" => "the env file has other content".to_owned(),
-            keys => format!("the env file has other content{CHANGED}{keys}"),
+            keys => format!("the env file has other content; changed: {keys}"),
         };
         return Some(recreate(Reason::Env, detail, image));
     }
@@ -123,8 +127,8 @@ fn drift(
             return Some(recreate(Reason::Config, detail, image));
         }
         if containers.iter().any(|c| c.definition == Definition::Foreign) {
-            let detail = format!("{RECREATED_OUTSIDE} with another definition");
-            return Some(recreate(Reason::Config, detail, image));
+            let detail = "recreated outside renew with another definition".to_owned();
+            return Some(recreate(Reason::Config, detail, image).of_kind(Gist::RecreatedOutside));
         }
     }
     files::drift(service, past, containers, image)
@@ -270,7 +274,8 @@ fn no_step(
     containers: &[&ContainerFact],
 ) -> Decision {
     if past.is_none_or(|past| past.first_seen.is_some()) {
-        return Decision::new(Step::Nothing, Reason::Adopted, Action::ADOPTED);
+        return Decision::new(Step::Nothing, Reason::Adopted, Action::ADOPTED)
+            .of_kind(Gist::Adopted);
     }
     if completed(service, containers) {
         return Decision::new(Step::Nothing, Reason::Completed, "exited with code 0");

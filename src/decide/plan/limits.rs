@@ -2,7 +2,7 @@
 //! wanted.
 
 use super::action::{Action, Reason, Step};
-use super::detail::NOT_RUNNING;
+use super::gist::Gist;
 use super::policy::{Changes, Heal};
 use super::stop_tool::StopTool;
 use super::types::{
@@ -48,7 +48,8 @@ pub fn apply_heal(
             if stopped.is_empty() && !stays_down {
                 return action;
             }
-            action.detail = format!("{NOT_RUNNING}{}", action.wanted_in_detail());
+            let detail = format!("it does not run; {}", action.wanted_in_detail());
+            action.explain(Gist::AwaitsStart, detail);
             Reason::Stopped
         }
         Step::Start | Step::Recreate | Step::Remove | Step::Signal | Step::Nothing => {
@@ -73,11 +74,12 @@ pub fn apply_suspension(mut action: Action, tool: Option<StopTool>) -> Action {
         return action;
     }
     let left = format!("left alone until {tool} starts it");
-    action.detail = if action.step != Step::Nothing || action.reason == Reason::Files {
-        format!("{NOT_RUNNING}{}; {left}", action.wanted_in_detail())
+    if action.step != Step::Nothing || action.reason == Reason::Files {
+        let detail = format!("it does not run; {}; {left}", action.wanted_in_detail());
+        action.explain(Gist::AwaitsStart, detail);
     } else {
-        format!("stopped on purpose; {left}")
-    };
+        action.explain(Gist::Other, format!("stopped on purpose; {left}"));
+    }
     action.cancel(Reason::Stopped);
     action
 }
@@ -91,7 +93,7 @@ pub fn apply_observe_mode(mut actions: Vec<Action>, desired: &Desired) -> Vec<Ac
             continue;
         }
         if action.step != Step::Nothing || action.reason == Reason::Files {
-            action.detail = action.wanted_in_detail();
+            action.explain(Gist::Other, action.wanted_in_detail());
             action.cancel(Reason::Observed);
         } else if action.reason == Reason::Refused {
             // The detail of a refusal already says what was wanted.
@@ -103,6 +105,6 @@ pub fn apply_observe_mode(mut actions: Vec<Action>, desired: &Desired) -> Vec<Ac
 
 /// Cancels an action that cannot be carried out now, and adds `why` to its detail.
 pub fn blocked(action: &mut Action, why: &str) {
-    action.detail = format!("{why}; {}", action.wanted_in_detail());
+    action.explain(Gist::Other, format!("{why}; {}", action.wanted_in_detail()));
     action.cancel(Reason::Blocked);
 }

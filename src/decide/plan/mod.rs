@@ -8,6 +8,7 @@ mod dependents;
 mod detail;
 mod draft;
 mod files;
+mod gist;
 mod guard;
 mod judge;
 mod kept;
@@ -29,8 +30,8 @@ pub use action::{Action, ImagePair, Reason, Step};
 pub(crate) use build::mark_unbuilt;
 pub use dependents::{settle, together};
 pub use detail::{BACK, DetailKind, changed_keys_in};
-pub(crate) use detail::{BASE_IMAGE, FOR_SNAPSHOT, awaits_start};
 pub use draft::wanted;
+pub(crate) use gist::{Gist, networks as networks_in_words};
 pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
 };

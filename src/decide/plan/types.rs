@@ -414,6 +414,8 @@ pub struct BuildFact {
     pub is_due: bool,
     /// The sources that differ from those of the running image, for people.
     pub changes: Vec<String>,
+    /// True if there are such sources, and all are base images.
+    pub only_bases_changed: bool,
 }
 
 /// The result of comparing a tag in the registry with the local image.

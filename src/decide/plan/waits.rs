@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::action::{Action, Reason, Step};
 use super::detail::BACK;
+use super::gist::Gist;
 use super::key::ServiceKey;
 use super::policy::FilesAction;
 use super::types::{Desired, Memory, Observed};
@@ -179,7 +180,7 @@ fn await_window(
         }
         Some(healing) => healing.clone(),
         None if changes || action.step != Step::Nothing => {
-            action.detail = format!("until {until}; {}", action.wanted_in_detail());
+            action.explain(Gist::Other, format!("until {until}; {}", action.wanted_in_detail()));
             action.cancel(Reason::Deferred);
             action
         }
@@ -200,13 +201,16 @@ fn roll_back(
     let completed = known.is_some_and(|past| past.completed);
     // A one-shot that completed for an earlier release is not run again.
     if let Some(healing) = healing.filter(|_| known.is_some() && !completed) {
-        let why = if healing.step == Step::Recreate { BACK } else { &healing.detail };
-        return Action { detail: format!("{why}; {description}"), ..healing.clone() };
+        let (gist, why) = match healing.step {
+            Step::Recreate => (Gist::WentBack, BACK),
+            _ => (healing.gist.clone(), healing.detail.as_str()),
+        };
+        return Action { detail: format!("{why}; {description}"), gist, ..healing.clone() };
     }
     let containers: Vec<String> =
         observed.present(&action.key()).iter().map(|c| c.id.clone()).collect();
     let excess = known.is_none() && !containers.is_empty();
-    description.clone_into(&mut action.detail);
+    action.explain(Gist::Other, description.to_owned());
     action.cancel(reason);
     if excess {
         action.step = Step::Remove;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{ImageCheck, Service};
-use crate::decide::plan::{BASE_IMAGE, BuildFact, Builder, Changes, Desired, ImageFact, Registry};
+use crate::decide::plan::{BuildFact, Builder, Changes, Desired, ImageFact, Registry};
 use crate::docker::reference::Reference;
 use crate::key_text::KeyText;
 use crate::problem::Problem;
@@ -142,11 +142,15 @@ fn built_by_renew(
     let running = users.filter_map(|(_, past)| record.images.build_of(&past.image, &past.image_id));
     let running = running.min_by_key(|built| built.at);
     let names: Vec<&String> = bases.values().flatten().collect();
+    let changes = running.map(|built| changes(source.recipe, bases, built)).unwrap_or_default();
+    let has_same_recipe =
+        running.is_some_and(|built| source.recipe.changes_since(&built.parts).is_empty());
     Ok(BuildFact {
         key: sha256(&format!("{} {}", source.recipe.parts.key_text(), names.key_text())),
         image_id,
         is_due: !is_here,
-        changes: running.map(|built| changes(source.recipe, bases, built)).unwrap_or_default(),
+        only_bases_changed: has_same_recipe && !changes.is_empty(),
+        changes,
     })
 }
 
@@ -156,7 +160,7 @@ fn changes(recipe: &Recipe, bases: &BaseImages, built: &BuiltImage) -> Vec<Strin
     let mut changes = Vec::from_iter(recipe.changes_since(&built.parts));
     for (name, now) in bases.iter().filter(|(_, now)| !now.is_empty()) {
         if built.bases.get(name).is_some_and(|then| then.is_disjoint(now)) {
-            changes.push(format!("{BASE_IMAGE}{name}"));
+            changes.push(format!("the base image {name}"));
         }
     }
     changes

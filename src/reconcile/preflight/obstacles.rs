@@ -203,7 +203,7 @@ pub fn replanned(
             // The image was pulled for this action, so report it as it was first planned.
             action.pull = true;
             if !action.starts_again() {
-                action.detail.clone_from(&before.detail);
+                action.explain(before.gist.clone(), before.detail.clone());
             }
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::config::Service;
 use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
-use crate::decide::plan::{Action, Joined, Reason, Shared, Step};
+use crate::decide::plan::{Action, Gist, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
 use crate::health::{GateQuery, HealthUrl, Prober, UrlHistory, with_prober};
 use crate::problem::Problem;
@@ -105,7 +105,8 @@ impl<'a> QuorumGate<'a> {
         }
         let Some(refused @ Judgement::Refused { .. }) = &*cached else { return Ok(()) };
         for action in actions.iter_mut().filter(|action| stops(action, observation)) {
-            action.detail = format!("quorum: {refused}; {}", action.wanted());
+            let detail = format!("quorum: {refused}; {}", action.wanted());
+            action.explain(Gist::Obstacle("quorum".to_owned()), detail);
             (action.step, action.reason, action.pull) = (Step::Nothing, Reason::Refused, false);
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Explains a change as caused by a commit or by an event outside git. Does no I/O.
 //! A commit is not the cause merely because it is the newest.
 
-use crate::decide::plan::{Action, DetailKind, FOR_SNAPSHOT, Reason, changed_keys_in};
+use crate::decide::plan::{Action, Gist, Reason, networks_in_words};
 use crate::reconcile::report::Baseline;
 
 /// The most files that an explanation lists as candidates.
@@ -11,14 +11,11 @@ const FILES_MAX: usize = 3;
 /// files that the service uses changed since the previous release.
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
-    for action in tried.iter().filter(|action| action.detail != FOR_SNAPSHOT) {
+    for action in tried.iter().filter(|action| action.gist != Gist::AfterCopy) {
         let mut found = Vec::from_iter(beside_git(action, baseline));
         let is_unexplained = found.is_empty();
         // An action has one reason, but a moved tag may arrive together with a new definition.
-        let is_redefined = action.reason == Reason::Image
-            && DetailKind::from_text(&action.detail) != DetailKind::WentBack
-            && changed_keys_in(&action.detail).is_some();
-        if is_unexplained || is_redefined {
+        if is_unexplained || matches!(action.gist, Gist::Redefined(_)) {
             by_commit |= moved;
             if action.reason != Reason::Files {
                 found.extend(baseline.edited.chunks(1).map(outside));
@@ -41,8 +38,7 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     let name = &action.compose_service;
     let before = baseline.images.get(&action.key());
     let declared = action.image.declared.as_ref();
-    let kind = DetailKind::from_text(&action.detail);
-    if kind == DetailKind::WentBack {
+    if action.gist == Gist::WentBack {
         return Some(format!("{name} was rolled back to a good release"));
     }
     match action.reason {
@@ -53,11 +49,11 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
                 false => format!("the tag means another image on this host: {image}"),
             })
         }
-        Reason::Build if kind == DetailKind::NewBase => {
+        Reason::Build if action.gist == Gist::NewBase => {
             Some(format!("{name} was built again; {}", action.detail))
         }
         Reason::Env => Some("rotated: the env file was given other content".to_owned()),
-        Reason::Config if kind == DetailKind::RecreatedOutside => {
+        Reason::Config if action.gist == Gist::RecreatedOutside => {
             Some(format!("somebody else recreated {name} with another definition"))
         }
         // The replica count grew; no container vanished.
@@ -69,14 +65,11 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
         Reason::Missing if before.is_some() => Some(format!("healed: {name} had no container")),
         Reason::Stopped => Some(format!("healed: {name} had stopped")),
         Reason::Unhealthy => Some(format!("healed: the health check of {name} failed")),
-        Reason::Dependent => Some(match kind {
-            DetailKind::Disconnected(network) => format!("healed: {name} was not in its {network}"),
-            DetailKind::WentBack
-            | DetailKind::RecreatedOutside
-            | DetailKind::NewBase
-            | DetailKind::Other => {
-                format!("{name} depends on a container that changed")
+        Reason::Dependent => Some(match &action.gist {
+            Gist::Disconnected(lost) => {
+                format!("healed: {name} was not in its {} any more", networks_in_words(lost))
             }
+            _ => format!("{name} depends on a container that changed"),
         }),
         Reason::Image
         | Reason::Build
@@ -115,7 +108,7 @@ fn outside(files: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::causes;
-    use crate::decide::plan::{Action, ImagePair, Reason, Step};
+    use crate::decide::plan::{Action, Gist, ImagePair, Reason, Step};
     use crate::reconcile::report::Baseline;
 
     #[test]
@@ -127,6 +120,7 @@ mod tests {
             pull,
             reason,
             detail: detail.to_owned(),
+            gist: Gist::Other,
             image: ImagePair { declared: Some(declared.to_owned()), ..ImagePair::default() },
             containers: Vec::new(),
         };
@@ -167,6 +161,7 @@ mod tests {
             pull: false,
             reason,
             detail: detail.to_owned(),
+            gist: Gist::Other,
             image: ImagePair { running: running.map(str::to_owned), ..ImagePair::default() },
             containers: Vec::new(),
         };
@@ -181,7 +176,10 @@ mod tests {
             ),
             (of(Reason::Missing, none, None), false, Some("healed: web had no container")),
             (
-                of(Reason::Dependent, "is not in its network back any more", Some("i")),
+                Action {
+                    gist: Gist::Disconnected(vec!["back".into()]),
+                    ..of(Reason::Dependent, "", Some("i"))
+                },
                 false,
                 Some("healed: web was not in its network back any more"),
             ),

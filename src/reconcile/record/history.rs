@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
 use super::{publish, sighting};
-use crate::decide::plan::{Action, Reason, ServiceKey, Step, awaits_start};
+use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
 use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
@@ -116,7 +116,7 @@ fn release(cx: &Context<'_>, service: &str) -> (u64, BTreeMap<String, DateTime<U
 
 /// The history's entry for an action whose change is pending.
 fn pending(action: &Action) -> Option<PendingService> {
-    let is_pending = action.reason.is_pending() || awaits_start(&action.detail);
+    let is_pending = action.reason.is_pending() || action.gist == Gist::AwaitsStart;
     let waits = is_pending && action.step == Step::Nothing;
     waits.then(|| PendingService {
         project: action.project.clone(),
@@ -191,6 +191,12 @@ fn entry(
         action: Known(action.step),
         reason: Known(action.reason),
         detail: action.detail.clone(),
+        went_back: Some(action.gist == Gist::WentBack),
+        changed_keys: if let Gist::Redefined(keys) = &action.gist {
+            Some(keys.clone())
+        } else {
+            None
+        },
         image: ImageChange {
             before: baseline.images.get(&action.key()).cloned(),
             running: action.image.running.clone(),

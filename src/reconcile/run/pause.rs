@@ -3,7 +3,7 @@
 use chrono::Local;
 
 use crate::config::Service;
-use crate::decide::plan::{Action, ImagePair, Reason, Step};
+use crate::decide::plan::{Action, Gist, ImagePair, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport};
@@ -32,6 +32,7 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
             pull: false,
             reason: Reason::Paused,
             detail: description.clone(),
+            gist: Gist::Other,
             image: ImagePair { declared: Some(service.image), ..ImagePair::default() },
             containers: Vec::new(),
         });

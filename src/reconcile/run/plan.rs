@@ -11,7 +11,7 @@ use super::target::Target;
 use crate::config::Mode;
 use crate::decide::data::{DataTies, Keys};
 use crate::decide::plan::{
-    Action, BACK, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
+    Action, BACK, Gist, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
 };
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
@@ -266,9 +266,12 @@ impl Plan {
 /// The planner's actions, as far as they are the business of this kind of run.
 fn wanted(scope: RunScope<'_>, target: &Target, observation: &Observation) -> Vec<Action> {
     let (mut actions, record) = (target.actions(observation), &observation.record);
-    for action in actions.iter_mut().filter(|it| it.makes() && it.reason == Reason::Missing) {
-        if record.data.removed.contains(&action.key()) && target.restores(&action.key()) {
-            action.detail = format!("{BACK}, on the restored data");
+    for action in actions.iter_mut().filter(|_| !record.data.removed.is_empty()) {
+        let (key, is_missing) = (action.key(), action.makes() && action.reason == Reason::Missing);
+        if action.starts_again() && record.data.stopped.contains(&key) {
+            action.gist = Gist::AfterCopy;
+        } else if is_missing && record.data.removed.contains(&key) && target.restores(&key) {
+            action.explain(Gist::WentBack, format!("{BACK}, on the restored data"));
         }
     }
     if scope.is_rollback() {

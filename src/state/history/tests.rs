@@ -32,6 +32,8 @@ fn entry(commit: &str, result: &str, minutes: i64) -> HistoryEntry {
         action: "start".into(),
         reason: "stopped".into(),
         detail: "exited with code 1".to_owned(),
+        went_back: None,
+        changed_keys: None,
         image: ImageChange::default(),
         down_ms: Some(minutes.unsigned_abs()),
         stopped_first: None,
@@ -126,4 +128,14 @@ fn repeated_entries_displace_no_history() {
         (ENTRIES_MAX, "10", "29"),
         "the oldest go"
     );
+}
+
+#[test]
+fn only_an_old_history_has_its_details_parsed() {
+    let golden = include_str!("../../../tests/golden/history-v1-actions.json");
+    let actions: Vec<PastAction> = serde_json::from_str(golden).unwrap();
+    let read =
+        Vec::from_iter(actions.iter().map(|it| (it.has_gone_back(), it.keys_beside_image())));
+    assert_eq!(read, [(true, Some("command")), (false, None), (true, None), (false, Some("user"))]);
+    assert_eq!(serde_json::json!(actions), golden.parse::<serde_json::Value>().unwrap());
 }

@@ -84,6 +84,7 @@ fn read(text: &str) -> World {
             pull: false,
             reason,
             detail: String::new(),
+            gist: Default::default(),
             image: ImagePair {
                 running: there.then(|| "1".into()),
                 declared: Some("i".into()),

@@ -23,6 +23,7 @@ pub fn action(name: &str, step: Step) -> Action {
         pull: false,
         reason: Reason::Image,
         detail: "as planned".into(),
+        gist: Default::default(),
         image: ImagePair { declared: Some(name.into()), ..ImagePair::default() },
         containers: Vec::new(),
     }

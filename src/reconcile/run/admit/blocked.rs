@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::decide::plan::{Action, Gist, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::obstacles::{Obstacles, possible};
@@ -62,6 +62,7 @@ pub fn mark(actions: &mut [Action], blocked: &Blocked) {
             let why = headline.filter(|_| problem.cause == Cause::BuildFailed);
             let why = format!("{}: {}", problem.cause, why.unwrap_or(&problem.message));
             crate::decide::plan::blocked(action, &why);
+            action.gist = Gist::Obstacle(problem.cause.to_string());
         }
     }
 }

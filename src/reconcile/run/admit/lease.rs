@@ -2,15 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, Reason, ServiceKey, Step, Wait};
+use crate::config::LeaseUrl;
+use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
 use crate::lease::{Slot, TURN_MAX};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::report::Outcome;
 use crate::reconcile::run::check::Check;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::state::StoredKey::Known;
 use crate::state::{History, Record};
 
 /// Takes the slot if the plan needs it; a preview only looks at it. Without it, the plan is cut down
@@ -34,7 +37,7 @@ pub fn take(
     let Err(mut problem) = answer else { return Ok(false) };
     // If a change also waits for `renew accept`, this host's turn would not help.
     let is_stuck = plan.actions.iter().any(|action| action.reason.needs_operator());
-    if problem.trouble == Trouble::Pending && (is_stuck || has_lasted(scope, &problem)) {
+    if problem.trouble == Trouble::Pending && (is_stuck || has_waited_long(scope)) {
         problem.trouble = Trouble::Refused;
     }
     if problem.cause != Cause::LeaseTaken && plan.gate(scope).is_down(&acting, &plan.observation)? {
@@ -51,14 +54,18 @@ pub fn refusal(plan: &Plan) -> Option<&Problem> {
     plan.vetoes.of(Source::Lease).or(plan.vetoes.of(Source::Turn))
 }
 
-/// Returns true if this very refusal has been the answer for a whole turn. A FleetLock server does
-/// not say since when its slots are taken.
-fn has_lasted(scope: RunScope<'_>, refusal: &Problem) -> bool {
+/// Returns true if a FleetLock server has had no slot for a whole turn. Unlike etcd, it does not say
+/// since when its slots are taken.
+fn has_waited_long(scope: RunScope<'_>) -> bool {
+    let is_fleetlock =
+        scope.service.lease.iter().any(|it| matches!(it.url, LeaseUrl::FleetLock(_)));
     let history = History::read_status(&scope.cx.state, scope.name()).unwrap_or_default();
-    history.last.is_some_and(|last| {
-        let was_reported = last.error.is_some_and(|error| error.message == refusal.message);
-        let has_waited = last.waits.iter().any(|wait| wait.detail.contains(&refusal.message));
-        was_reported || has_waited && scope.cx.clients.clock.now() - last.since >= TURN_MAX
+    history.last.filter(|_| is_fleetlock).is_some_and(|last| {
+        // Only the wait for a turn is stored as a deferred run with a refused action.
+        let waits = last.result == Known(Outcome::Deferred)
+            && last.waits.iter().any(|wait| wait.reason == Known(Reason::Refused));
+        last.error.is_some_and(|error| Cause::from_key(&error.reason) == Cause::LeaseTaken)
+            || waits && scope.now() - last.since >= TURN_MAX
     })
 }
 
@@ -139,6 +146,7 @@ fn only_heal(
         } else if was_deferred || !is_down && !undoes && stops(action, &plan.observation) {
             let wanted = wanted.unwrap_or(action).wanted();
             action.detail = format!("{}: {}; {wanted}", refusal.cause, refusal.message);
+            action.gist = Gist::Obstacle(refusal.cause.to_string());
             (action.step, action.reason, action.pull) = (Step::Nothing, Reason::Refused, false);
             left_out = true;
         }

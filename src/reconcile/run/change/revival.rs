@@ -9,7 +9,7 @@ use super::todo::Todo;
 use super::{Applying, Part};
 use crate::config::Mode;
 use crate::decide::data::{Keys, Role};
-use crate::decide::plan::{Action, ContainerState, FOR_SNAPSHOT, ServiceKey, Step};
+use crate::decide::plan::{Action, ContainerState, Gist, ServiceKey, Step};
 use crate::docker::compose::Launch;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
@@ -19,6 +19,7 @@ use crate::reconcile::data::members::is_of_release;
 use crate::reconcile::model::STOP_GRACE;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::wait::Resumable;
@@ -104,7 +105,7 @@ pub fn owed(
             && !applied.blocked.contains_key(&key)
     });
     for action in &mut actions {
-        FOR_SNAPSHOT.clone_into(&mut action.detail);
+        action.explain(Gist::AfterCopy, snapshot_need::FOR_SNAPSHOT.to_owned());
         applied.verdicts.remove(&action.key());
         applied.tried.retain(|tried| tried.step != Step::Start || tried.key() != action.key());
     }

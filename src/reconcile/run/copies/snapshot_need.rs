@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use chrono::TimeDelta;
 
 use crate::decide::data::{Circle, CopyFor, DataTies, Keys, Ran, Role};
-use crate::decide::plan::{Action, FOR_SNAPSHOT, ImagePair, Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::data::impossible;
@@ -20,6 +20,8 @@ use crate::state::Record;
 
 /// The time after which a job that keeps a change waiting needs a human.
 const JOB_PATIENCE: TimeDelta = TimeDelta::hours(1);
+/// The detail of a start that only ends the stop for a snapshot.
+pub const FOR_SNAPSHOT: &str = "stops for the snapshot, and starts again";
 
 /// A snapshot that can be taken.
 pub struct SnapshotPlan {
@@ -270,6 +272,7 @@ pub fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
                 pull: false,
                 reason: Reason::Dependent,
                 detail: FOR_SNAPSHOT.to_owned(),
+                gist: Gist::AfterCopy,
                 image: ImagePair {
                     running: Some(container.image_id.0.clone()),
                     ..ImagePair::default()

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Local, Utc};
 
 use crate::config::value::duration;
-use crate::decide::plan::{Action, KeptUntil, Reason, Registry, Step};
+use crate::decide::plan::{Action, Gist, KeptUntil, Reason, Registry, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::report::ServiceReport;
@@ -145,7 +145,8 @@ pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     for action in report.actions.iter_mut().filter(|action| is_idle(action)) {
         let image = action.image.declared.as_ref().filter(|it| unpulled.contains(*it));
         if let Some(problem) = image.and_then(|image| plan.vetoes.image(image)) {
-            action.reason = Reason::Blocked;
+            (action.reason, action.gist) =
+                (Reason::Blocked, Gist::Obstacle(problem.cause.to_string()));
             action.detail = format!("{}: {}", problem.cause, problem.message);
         }
     }
