@@ -25,8 +25,8 @@ use std::collections::BTreeMap;
 
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step, Ties, needs, stack_order, ties};
 use crate::docker::compose::Scope;
+use crate::reconcile::preflight::handover_sequence::in_turn;
 use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::turns::in_turn;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::reconcile::wait::{Halt, Resumable};
 use stack_waves::StackWaves;

@@ -4,10 +4,10 @@
 
 pub mod accepted;
 pub mod exposure;
+pub mod handover_sequence;
 pub mod obstacles;
 pub mod overlap;
 pub mod quorum_gate;
-pub mod turns;
 pub mod values;
 pub mod vanished;
 pub mod vetoes;

@@ -13,7 +13,7 @@ use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::foreign::hints::{VANISHED, diagnose};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::turns::rounds;
+use crate::reconcile::preflight::handover_sequence::rounds;
 use crate::reconcile::verify::Verdict;
 
 /// Compose services that must be created by the same `up`.

@@ -14,7 +14,7 @@ use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::engine::taken_name;
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::turns::Turn;
+use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::{Claim, claimed};
 use crate::secrets;
 use crate::sys::exec::Exit;

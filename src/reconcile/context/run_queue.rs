@@ -67,11 +67,11 @@ impl RunQueue {
 
     /// Takes the first service whose run may begin now.
     pub fn pop(&self) -> Option<String> {
-        let order = &mut *self.0.borrow_mut();
-        let at = order.queued.iter().position(|name| !order.after.contains_key(name))?;
-        let name = order.queued.remove(at)?;
-        if order.parked.is_empty() && order.n_postponed > order.queued.len() {
-            order.deadlocked.insert(name.clone());
+        let lineup = &mut *self.0.borrow_mut();
+        let at = lineup.queued.iter().position(|name| !lineup.after.contains_key(name))?;
+        let name = lineup.queued.remove(at)?;
+        if lineup.parked.is_empty() && lineup.n_postponed > lineup.queued.len() {
+            lineup.deadlocked.insert(name.clone());
         }
         Some(name)
     }
@@ -83,41 +83,41 @@ impl RunQueue {
 
     /// Notes that the run of a service waits. Its partners wait with it.
     pub fn park(&self, name: &str) {
-        let order = &mut *self.0.borrow_mut();
-        order.parked.insert(name.to_owned());
-        for partner in order.queue_partners(name) {
-            order.after.insert(partner, BTreeSet::from([name.to_owned()]));
+        let lineup = &mut *self.0.borrow_mut();
+        lineup.parked.insert(name.to_owned());
+        for partner in lineup.queue_partners(name) {
+            lineup.after.insert(partner, BTreeSet::from([name.to_owned()]));
         }
     }
 
     /// Notes that the run of a service has returned, and queues it again if it was postponed.
     /// Returns the partners that come next.
     pub fn end(&self, name: &str) -> Vec<String> {
-        let order = &mut *self.0.borrow_mut();
-        let is_postponed = order.postponed.remove(name);
-        if is_postponed && order.after.contains_key(name) {
+        let lineup = &mut *self.0.borrow_mut();
+        let is_postponed = lineup.postponed.remove(name);
+        if is_postponed && lineup.after.contains_key(name) {
             // It keeps its footprint, so that the services that depend on it stay behind it.
-            order.queued.push_back(name.to_owned());
+            lineup.queued.push_back(name.to_owned());
             return Vec::new();
         }
-        order.release(name);
-        let partners = order.queue_partners(name);
-        order.next.remove(name);
-        if order.again.remove(name) && !is_postponed {
-            order.queued.push_back(name.to_owned());
+        lineup.release(name);
+        let partners = lineup.queue_partners(name);
+        lineup.next.remove(name);
+        if lineup.again.remove(name) && !is_postponed {
+            lineup.queued.push_back(name.to_owned());
             return partners;
         }
         if !is_postponed {
-            order.n_postponed = 0;
-            order.pending.remove(name);
-            order.finished.insert(name.to_owned());
+            lineup.n_postponed = 0;
+            lineup.pending.remove(name);
+            lineup.finished.insert(name.to_owned());
             return partners;
         }
-        order.queued.push_back(name.to_owned());
+        lineup.queued.push_back(name.to_owned());
         // A parked run may be the one that it needs, so this is no sign of a circle.
-        match order.parked.is_empty() {
-            true => order.n_postponed += 1,
-            false => drop(order.after.insert(name.to_owned(), order.parked.clone())),
+        match lineup.parked.is_empty() {
+            true => lineup.n_postponed += 1,
+            false => drop(lineup.after.insert(name.to_owned(), lineup.parked.clone())),
         }
         partners
     }
@@ -164,18 +164,18 @@ impl RunQueue {
 
     /// Queues the handover partner of a service next, unless the partner has run already.
     pub fn run_partner_next(&self, name: &str, partner: &str) {
-        let mut order = self.0.borrow_mut();
-        order.next.entry(name.to_owned()).or_default().push(partner.to_owned());
-        order.partners.extend([name.to_owned(), partner.to_owned()]);
+        let mut lineup = self.0.borrow_mut();
+        lineup.next.entry(name.to_owned()).or_default().push(partner.to_owned());
+        lineup.partners.extend([name.to_owned(), partner.to_owned()]);
     }
 
     /// Gives `other` a run after that of `name`, even if it has had one or is having one.
     pub fn run_again(&self, name: &str, other: &str) {
         self.run_partner_next(name, other);
-        let order = &mut *self.0.borrow_mut();
-        order.finished.remove(other);
-        if order.parked.contains(other) {
-            order.again.insert(other.to_owned());
+        let lineup = &mut *self.0.borrow_mut();
+        lineup.finished.remove(other);
+        if lineup.parked.contains(other) {
+            lineup.again.insert(other.to_owned());
         }
     }
 
@@ -257,7 +257,7 @@ mod tests {
             let tokens = needs.split_whitespace();
             let queue = queue(tokens.clone().take_while(|token| *token != "|").count());
             let needs: Vec<&str> = tokens.filter(|token| *token != "|").collect();
-            let mut order = Vec::new();
+            let mut lineup = Vec::new();
             while let Some(name) = queue.pop() {
                 let needed = needs[name.parse::<usize>().unwrap()];
                 let lacks = needed != "-" && !queue.has_run(needed);
@@ -265,11 +265,11 @@ mod tests {
                     queue.run_partner_next(&name, needed);
                     queue.postpone(&name);
                 } else {
-                    order.push(format!("{name}{}", if lacks { "!" } else { "" }));
+                    lineup.push(format!("{name}{}", if lacks { "!" } else { "" }));
                 }
                 queue.end(&name);
             }
-            assert_eq!(order.join(" "), expected, "{needs:?}");
+            assert_eq!(lineup.join(" "), expected, "{needs:?}");
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::turns::Turn;
+use super::handover_sequence::Turn;
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{

@@ -7,7 +7,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::sequence::blocked_by_unhealthy;
 use crate::reconcile::preflight::accepted::refuses;
 use crate::reconcile::preflight::exposure::not_accepted;
-use crate::reconcile::preflight::turns::{turns, unready};
+use crate::reconcile::preflight::handover_sequence::{turns, unready};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::preflight::{Blocked, Preflight};
 use crate::reconcile::run::copies::snapshot_need;

@@ -2,8 +2,8 @@
 
 use crate::decide::plan::Action;
 use crate::problem::Problem;
+use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::overlap::{OverlapCheck, Overlaps};
-use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::report::{Order, ServiceReport};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;

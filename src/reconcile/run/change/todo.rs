@@ -2,10 +2,10 @@
 //! container.
 
 use crate::decide::plan::{Action, Step};
+use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::obstacles::possible;
 use crate::reconcile::preflight::overlap::Overlaps;
 use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::turns::Turn;
 use crate::reconcile::preflight::vetoes::Extent;
 use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::Applied;

@@ -10,7 +10,7 @@ use crate::decide::rollback::{ChangedServices, tied_to};
 use crate::docker::engine::State;
 use crate::problem::{Blame, Cause, Problem};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::turns::bound_to;
+use crate::reconcile::preflight::handover_sequence::bound_to;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::copies::data_back::{self, Change, DataBack};
