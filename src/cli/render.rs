@@ -14,6 +14,7 @@ use super::table::Table;
 use super::untrusted_text::{self, one_line};
 use crate::config::hints;
 use crate::decide::plan::{Action, Reason, Step};
+use crate::lease::SlotOutlook;
 use crate::problem::Cause;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes, short};
 use crate::state::history::{self, ContainerEvidence};
@@ -45,6 +46,8 @@ struct ServicePart<'r> {
     evidence: &'r [ContainerEvidence],
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     notes: &'r [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lease: Option<&'r SlotOutlook>,
 }
 
 #[derive(Serialize)]
@@ -87,6 +90,7 @@ fn service_part(service: &ServiceReport) -> ServicePart<'_> {
         actions: service.actions.iter().map(action_part).collect(),
         evidence: &service.evidence,
         notes: &service.notes,
+        lease: service.lease.as_ref(),
     }
 }
 

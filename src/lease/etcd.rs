@@ -87,20 +87,18 @@ impl Etcd<'_> {
 
     /// Checks that the key can be read and has a free slot.
     pub fn probe(&self, slots: usize) -> Result<(), SlotError> {
-        self.on_any_member(|member| self.check_room(&self.read(member)?.1, slots))
+        self.check_room(&self.holders()?, slots)
     }
 
-    /// Checks that this holder has a slot, or would get one once it has freed those of its `own` ids.
-    pub fn foresee(&self, slots: usize, own: &[&str]) -> Result<(), SlotError> {
-        self.on_any_member(|member| {
-            let (_, mut holders) = self.read(member)?;
-            let has_one = holders.iter().any(|holder| holder.id == self.entry.id);
-            holders.retain(|holder| !own.contains(&holder.id.as_str()));
-            if has_one { Ok(()) } else { self.check_room(&holders, slots) }
-        })
+    /// Reads the holders.
+    pub fn holders(&self) -> Result<Vec<SlotHolder>, SlotError> {
+        let mut holders = Vec::new();
+        self.on_any_member(|member| self.read(member).map(|(_, read)| holders = read))?;
+        Ok(holders)
     }
 
-    fn check_room(&self, holders: &[SlotHolder], slots: usize) -> Result<(), SlotError> {
+    /// Fails if these holders have all `slots`.
+    pub fn check_room(&self, holders: &[SlotHolder], slots: usize) -> Result<(), SlotError> {
         if holders.len() >= slots {
             return Err(SlotError::Full(Blocker::among(holders, self.clock.now())));
         }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
 use crate::events::{EventName, Lasting};
+use crate::lease::SlotOutlook;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
@@ -78,6 +79,8 @@ pub struct ServiceReport {
     pub evidence: Vec<ContainerEvidence>,
     /// Findings that need no action; `None` if the run ended before it observed.
     pub remarks: Option<Remarks>,
+    /// In the plan of a push, the state of the lease.
+    pub lease: Option<SlotOutlook>,
 }
 
 /// The order of a change under `update_order: "start_first"`.
@@ -237,6 +240,7 @@ impl ServiceReport {
             orders: self.orders.into_iter().map(|(key, it)| (key, it.without_secrets())).collect(),
             set_aside: self.set_aside.iter().map(|line| hide(line)).collect(),
             evidence: self.evidence,
+            lease: self.lease,
             remarks,
         }
     }

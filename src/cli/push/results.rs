@@ -15,6 +15,7 @@ use crate::cli::table::Table;
 use crate::cli::untrusted_text::one_line;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::{Reason, Step};
+use crate::lease::SlotOutlook;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::push::sender::delivery::{DeliveryEnd, Errand};
 use crate::push::sender::rollout::{HostChoice, HostResult, Rollout};
@@ -49,12 +50,21 @@ struct UpdatePart {
 pub fn print(rollout: &Rollout<'_>, results: &[HostResult], args: &Args) -> u8 {
     let mut rows: Vec<Row<'_>> = results.iter().map(|result| row(rollout, result)).collect();
     let has_taker = !results.iter().all(|result| rollout.choice.passes_over(result));
-    for (row, result) in rows.iter_mut().zip(results) {
+    let plans = Vec::from_iter(rows.iter().map(|row| row.answer));
+    for (index, (row, result)) in rows.iter_mut().zip(results).enumerate() {
+        // The first host goes alone, and the hosts of one batch take turns.
+        let n_reached =
+            index.next_multiple_of(rollout.batch.max(1)).saturating_add(1).min(plans.len());
+        let refusal = lease_refusal(row.answer, &plans[..n_reached]);
         if has_taker && rollout.choice.passes_over(result) {
             row.exit_code = 0;
         } else if args.has(EXIT_CODE) && row.exit_code == 0 {
-            row.exit_code = foreseen_code(row.answer);
+            row.exit_code = worst_code(&[
+                foreseen_code(row.answer),
+                refusal.as_ref().map_or(0, |_| EXIT_REFUSED),
+            ]);
         }
+        row.error = row.error.take().or(refusal);
     }
     let code = worst_code(&rows.iter().map(|row| row.exit_code).collect::<Vec<_>>());
     let (unlisted, removed): (Vec<_>, Vec<_>) = match rollout.choice {
@@ -123,6 +133,19 @@ fn foreseen_code(plan: &Value) -> u8 {
         codes.extend((codes.len() == before && service["error"].is_object()).then_some(EXIT_SETUP));
     }
     worst_code(&codes)
+}
+
+/// The refusal of a lease that would stop the push of a plan. A holder is no obstacle if the push has
+/// `reached` it by then, and ends its change.
+fn lease_refusal(plan: &Value, reached: &[&Value]) -> Option<StoredProblem> {
+    let outlook = |service: &Value| SlotOutlook::deserialize(&service["lease"]).ok();
+    let waits = |action: &Value| text(&action["reason"]).parse().is_ok_and(Reason::puts_off);
+    let services = reached.iter().flat_map(|plan| items(&plan["services"]));
+    let ending = services.filter(|service| !items(&service["actions"]).iter().any(waits));
+    let freed = Vec::from_iter(ending.filter_map(outlook).map(|slot| slot.id));
+    items(&plan["services"]).iter().filter_map(outlook).find_map(|slot| {
+        slot.refusal.filter(|_| !slot.held_by.iter().flatten().any(|id| freed.contains(id)))
+    })
 }
 
 /// Reports a problem that came before any result, and returns the exit code.
@@ -228,6 +251,12 @@ fn notes(row: &Row<'_>, origin: &Origin<'_>) -> Vec<String> {
             }
         }
         own.extend(explain(&subject, &service["error"]));
+        let lease = &service["lease"];
+        if row.error.is_some() {
+            own.extend(explain(&subject, &lease["refusal"]));
+        } else if lease["needed"] == true && lease["held_by"].is_null() {
+            own.push(format!("{subject}: needs a slot; FleetLock does not tell if one is free"));
+        }
         lines.extend(own.iter().map(|line| origin.translate(line, Some(name))));
         let evidence = Vec::<ContainerEvidence>::deserialize(&service["evidence"]);
         lines.extend(last_output::lines(&evidence.unwrap_or_default(), "  "));

@@ -65,6 +65,10 @@ impl Admission {
                 Check::Builds => build::veto_unbuilt(scope, plan),
                 Check::Job => snapshot_need::await_job(scope, plan, record, tried)?,
                 Check::Down => down::fall_back(scope, plan, record, tried)?,
+                Check::Lease if scope.service.lease.is_none() => {}
+                Check::Lease if scope.is_preview() => {
+                    applied.slot = Some(lease::foresee(scope, plan, record)?)
+                }
                 Check::Lease => {
                     let is_newly_refused = lease::take(scope, plan, record, tried, notes)?;
                     if is_newly_refused && plan.actions.iter().any(Action::pulls) {

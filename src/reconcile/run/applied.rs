@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use crate::decide::data::{DataTies, Writer};
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
+use crate::lease::SlotOutlook;
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::OutageWatch;
@@ -42,6 +43,8 @@ pub struct Applied {
     pub unmoved: Unmoved,
     /// Notices an outage of the engine between the apply and its verdicts.
     pub outage_watch: Option<OutageWatch>,
+    /// The slot that a preview has looked at in place of taking it.
+    pub slot: Option<SlotOutlook>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
     /// The compose services that were good before their soak.

@@ -79,7 +79,20 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     let observation = target.observe(scope, &record, &[].into())?;
     let mut plan = Plan::draft(scope, target, observation, &record);
     plan.ask_gate(scope)?;
-    admit(scope, &mut plan, &record, &mut report.notes)?;
+    pull::foresee(scope, &mut plan, &record)?;
+    let (mut applied, notes) = (Applied::new(&plan.observation, &record), &mut report.notes);
+    let mut checks = Admission::default();
+    match checks.advance(scope, &mut plan, (&record, &mut applied), notes, predict_run) {
+        Ok(Course::NoWayBack | Course::PullAgain) => {}
+        Ok(Course::Ahead | Course::Restore(_)) => {
+            let copies = way_back::due(&record).chain(record.data.at(CopyStage::Restoring));
+            notes.extend(copies.map(|copy| format!("{} goes back to its copy first", copy.of)));
+        }
+        Err(Halt::Failed(problem)) => return Err(problem),
+        // No check that waits applies to a preview.
+        Err(Halt::Wait(_) | Halt::Repeat(_)) => return Err(Problem::interrupted()),
+    }
+    report.lease = applied.slot;
 
     let blocked = blocked::to_report(&plan, &blocked::expected_unmoved(scope, &plan)?, &[]);
     blocked::mark(&mut plan.actions, &blocked);
@@ -100,29 +113,6 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         skipped_updates::mark(scope, &plan, &mut report);
     }
     Ok((report, plan.target.effective_stacks().list.clone()))
-}
-
-/// Foresees the pulls, and runs the checks of a sync.
-fn admit(
-    scope: RunScope<'_>,
-    plan: &mut Plan,
-    record: &Record,
-    notes: &mut Vec<String>,
-) -> Result<(), Problem> {
-    pull::foresee(scope, plan, record)?;
-    let applied = &mut Applied::new(&plan.observation, record);
-    match Admission::default().advance(scope, plan, (record, applied), notes, predict_run) {
-        Ok(Course::PullAgain) => return admit(scope, plan, record, notes),
-        Ok(Course::NoWayBack) => {}
-        Ok(Course::Ahead | Course::Restore(_)) => {
-            let copies = way_back::due(record).chain(record.data.at(CopyStage::Restoring));
-            notes.extend(copies.map(|copy| format!("{} goes back to its copy first", copy.of)));
-        }
-        Err(Halt::Failed(problem)) => return Err(problem),
-        // No check that waits applies to a preview.
-        Err(Halt::Wait(_) | Halt::Repeat(_)) => return Err(Problem::interrupted()),
-    }
-    Ok(())
 }
 
 /// Adds notes on overlaps, snapshots and the way back. They stand below one table, so they

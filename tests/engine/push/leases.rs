@@ -55,6 +55,12 @@ fn a_batch_takes_turns_at_the_lease_and_a_failed_host_blocks_the_others() {
     sandbox.draft("compose.yaml", &dying_stack());
     sandbox.as_operator("push h1 --json").hosts_are(&["rolled_back exited"]);
     sandbox.draft("compose.yaml", &stack("c"));
+    let holders = etcd.holders("app");
+    sandbox.as_operator("push --all --plan").expect(0).shows(&["to the holder first"]);
+    for (hosts, code) in [("--all", 3), ("h2", 3), ("h1", 0), ("h1 h0 h2", 0)] {
+        sandbox.as_operator(&format!("push {hosts} --plan --exit-code")).expect(code);
+    }
+    assert_eq!(etcd.holders("app"), holders);
     sandbox.as_operator("push --all").expect(3).shows(&[
         "to the holder first",
         "keeps the commit",
@@ -66,5 +72,10 @@ fn a_batch_takes_turns_at_the_lease_and_a_failed_host_blocks_the_others() {
         .shows(&["app on h1 (lease_kept)", "`renew push unlock h1 app`"]);
     sandbox.as_operator("push unlock h2 app").expect(0).shows(&["held no slot"]);
     sandbox.as_operator("push h1 h0 --json").expect(0).hosts_are(&["changed"; 2]);
+    sandbox.as_operator("push h2 --plan --exit-code").expect(0);
     assert!(etcd.holders("app").is_empty());
+
+    drop(etcd);
+    sandbox.as_operator("push h2 --plan --exit-code").expect(3).shows(&["lease_unreachable"]);
+    sandbox.as_operator("push h0 --plan --exit-code").expect(0);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::config::LeaseUrl;
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
-use crate::lease::{Slot, TURN_MAX};
+use crate::lease::{Slot, SlotOutlook, TURN_MAX};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -16,8 +16,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::StoredKey::Known;
 use crate::state::{History, Record};
 
-/// Takes the slot if the plan needs it; a preview only looks at it. Without it, the plan is cut down
-/// to healing the current release. Returns true if this call has met the refusal.
+/// Takes the slot if the plan needs it. Without it, the plan is cut down to healing the current
+/// release. Returns true if this call has met the refusal.
 pub fn take(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -28,13 +28,8 @@ pub fn take(
     if let Some(earlier) = refusal(plan).cloned() {
         return only_heal(scope, plan, record, tried, &earlier).map(|_| false);
     }
-    let mut acting = if scope.service.lease.is_some() { plan.remaining(tried) } else { Vec::new() };
-    acting.retain(|action| action.step != Step::Nothing && plan.image_problem(action).is_none());
-    if !acting.iter().any(|action| needs_slot(plan, record, action)) {
-        return Ok(false);
-    }
-    let answer = if scope.is_preview() { slot(scope).foresee(notes) } else { slot(scope).take() };
-    let Err(mut problem) = answer else { return Ok(false) };
+    let Some(acting) = under_slot(plan, record, tried) else { return Ok(false) };
+    let Err(mut problem) = slot(scope).take() else { return Ok(false) };
     // If a change also waits for `renew accept`, this host's turn would not help.
     let is_stuck = plan.actions.iter().any(|action| action.reason.needs_operator());
     if problem.trouble == Trouble::Pending && (is_stuck || has_waited_long(scope)) {
@@ -47,6 +42,26 @@ pub fn take(
         plan.vetoes.add(source, Extent::LeftOut, problem);
     }
     Ok(refusal(plan).is_some())
+}
+
+/// Predicts [`take`]. The plan stays whole: the same push may first reach the holder, and free its slot.
+pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<SlotOutlook, Problem> {
+    let acting = under_slot(plan, record, &[]);
+    let mut outlook = slot(scope).foresee(acting.is_some())?;
+    // A service that is down changes without a slot if the server cannot be asked.
+    if let (Some(acting), Some(_), None) = (acting, &outlook.refusal, &outlook.held_by)
+        && plan.gate(scope).is_down(&acting, &plan.observation)?
+    {
+        (outlook.is_needed, outlook.refusal) = (false, None);
+    }
+    Ok(outlook)
+}
+
+/// The actions that remain and have their images, if one of them needs the slot.
+fn under_slot(plan: &Plan, record: &Record, tried: &[Action]) -> Option<Vec<Action>> {
+    let mut acting = plan.remaining(tried);
+    acting.retain(|action| action.step != Step::Nothing && plan.image_problem(action).is_none());
+    acting.iter().any(|action| needs_slot(plan, record, action)).then_some(acting)
 }
 
 /// The refusal of a slot, because of which the run only heals.
