@@ -149,18 +149,30 @@ impl Verdicts {
     /// ran and failed speaks against the whole change, and a renamed project moves as a whole. One
     /// that the engine refused takes only those that are bound to it.
     fn take_back(&self, failed: &Keys, reversible: &Keys, ruling: &mut Ruling) {
-        let mut culprits = failed.clone();
-        culprits.retain(|key| self.faults[key].needs.is_disjoint(failed));
-        let is_renamed = !culprits.is_disjoint(&self.renamed);
-        let has_run = culprits.iter().any(|key| self.faults[key].has_run);
+        let culprits = self.culprits(failed);
         let bound: Keys = culprits.iter().flat_map(|key| self.faults[key].bound.clone()).collect();
-        let mut kept = &(&kept(failed, &self.changed) - &bound) - &ruling.with_data;
-        kept.retain(|key| !is_renamed && !self.in_rename.contains(key));
-        let mut going = reversible - &self.completed;
-        going.retain(|key| is_renamed || bound.contains(key) || has_run && !kept.contains(key));
-        ruling.companions = &(&(&going | failed) | &ruling.with_data) - &culprits;
+        let mut going = if !culprits.is_disjoint(&self.renamed) {
+            reversible.clone()
+        } else if culprits.iter().any(|key| self.faults[key].has_run) {
+            let kept = &self.worth_keeping(failed, &(&bound | &ruling.with_data)) & reversible;
+            ruling.withheld.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
+            reversible - &kept
+        } else {
+            reversible & &bound
+        };
+        going.retain(|key| !self.completed.contains(key));
+        going.extend(failed | &ruling.with_data);
+        ruling.companions = &going - &culprits;
         ruling.culprits = culprits;
-        kept.retain(|key| has_run && reversible.contains(key));
-        ruling.withheld.extend(kept.into_iter().map(|key| (key, KEPT.to_owned())));
+    }
+
+    /// Those of the `failed` that need no other of them. If `web` fails without its `db`, that is `db`.
+    fn culprits(&self, failed: &Keys) -> Keys {
+        failed.iter().filter(|key| self.faults[*key].needs.is_disjoint(failed)).cloned().collect()
+    }
+
+    /// The good changes with data that stay, such as the upgrade of a database beside a failed proxy.
+    fn worth_keeping(&self, failed: &Keys, must_go: &Keys) -> Keys {
+        &(&kept(failed, &self.changed) - must_go) - &self.in_rename
     }
 }

@@ -1,5 +1,6 @@
-//! One run of one service. [`reconcile`] names its steps in order; each step is a child module. A
-//! run is level-triggered: repeated, it does nothing.
+//! One run of one service. [`reconcile`] names its steps in order, and each phase has a folder. A run
+//! is level-triggered: repeated, it does nothing. Any step fails if the engine does not answer, the
+//! record cannot be stored, or renew is asked to stop; a function lists only its other errors.
 
 mod admit;
 mod applied;
@@ -205,7 +206,7 @@ impl Run {
     ) -> Result<Option<ServiceReport>, Wakeup> {
         let (name, _secrets) = (service.name.as_str(), self.secrets.enter());
         let done = match (self.lock_and_advance(cx, service), cx.clients.round.needed()) {
-            // A result does not count if `NoPrograms` refused a program on the way to it.
+            // A run on shared facts may start no git or compose. If it tried to, its result is void.
             (Ok(_) | Err(Halt::Failed(_)), Some(needed)) => Err(Halt::Repeat(needed)),
             (done, _) => done,
         };
@@ -257,7 +258,7 @@ impl Run {
         }
         locked.record = record?;
         if self.chosen_at.is_some_and(|at| is_overtaken(cx, &locked.record, at)) {
-            // Like a run that is locked out, this one leaves the history alone.
+            // The history stays as the newer run has left it.
             self.locked = None;
             let message = "another run has meanwhile deployed a newer commit";
             return Err(
@@ -275,7 +276,7 @@ impl Locked {
     }
 }
 
-/// Returns true if a later pass has chosen another target and deployed it. This one would undo that.
+/// Returns true if a later pass has deployed another commit, as a push does during a slow sync.
 fn is_overtaken(cx: &Context<'_>, record: &Record, chosen_at: DateTime<Utc>) -> bool {
     record.at.is_some_and(|at| (chosen_at..=cx.clients.clock.now()).contains(&at))
         && (record.behind || record.commit != cx.target.id)

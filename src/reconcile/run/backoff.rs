@@ -140,7 +140,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Ap
         let key = action.key();
         let before = record.delays.find(DelayKey::Service(&key));
         let hash = target_hash(plan, &key);
-        // Each try of a snapshot stops containers.
+        // A failed snapshot backs off too, or every run would stop the database for another try.
         if let Some(problem) =
             plan.vetoes.of(Source::Snapshot).filter(|_| applied.blocked.contains_key(&key))
         {
@@ -149,7 +149,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Ap
         }
         match applied.verdicts.get(&key) {
             Some(Verdict::Good | Verdict::Starting | Verdict::Undecided(_)) => {}
-            // The engine refuses such a start at once, so trying again costs nothing.
+            // The engine refuses a start on a taken port at once, so trying again costs nothing.
             Some(Verdict::Bad(problem))
                 if action.starts_again() && problem.cause.retry() == Retry::NextStart => {}
             Some(Verdict::Bad(problem)) if failed_by_itself(plan, applied, &key, problem) => {

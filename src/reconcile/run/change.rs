@@ -38,9 +38,6 @@ use todo::Todo;
 
 /// Notes how the service's URL and the engine are before a change, so that a later failure can be
 /// judged. Returns no watch if there is nothing to apply or verify.
-///
-/// # Errors
-/// Fails if renew is asked to stop, or the engine does not answer.
 pub fn prepare(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -106,9 +103,6 @@ impl Applying {
 
     /// Carries out the actions and observes the result. If the attempt cannot be stored first, or a
     /// built image cannot get its name, it only starts stopped containers.
-    ///
-    /// # Errors
-    /// Fails if renew is asked to stop, or the engine does not answer.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -126,7 +120,7 @@ impl Applying {
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
             report.notes.extend(old_images::notes(scope, plan, record, actions));
-            // A snapshot has taken the outset before it stopped anything.
+            // If a snapshot has stopped containers, it has noted before that which of them were well.
             if applied.stopped.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())
             {

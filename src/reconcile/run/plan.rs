@@ -88,7 +88,7 @@ impl SnapshotProspect {
             }
         }
         let is_wanted = !scope.service.snapshot.data.is_empty() && !scope.is_inner();
-        // The record of an observation has the goal of an attempt as soon as its container exists.
+        // A killed run may have created the container already, which the observed record then shows.
         let mut begun = observation.unproven.clone();
         begun.retain(|key| {
             let [before, now] = [record, &observation.record].map(|it| it.service(key));

@@ -85,9 +85,6 @@ impl Progress {
 
 impl Stage {
     /// The first stage of a run that has a plan.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer.
     pub fn first(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Stage, Problem> {
         match HookWait::begin(scope, plan)? {
             Some(wait) => Ok(Stage::AwaitHooks(wait)),
@@ -96,9 +93,6 @@ impl Stage {
     }
 
     /// Selects the builds of a plan.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer.
     pub fn build(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Stage, Problem> {
         let building = Building::select(scope, plan, record)?;
         Ok(Stage::Build(Box::new(building), Meanwhile::default(), Box::default()))
@@ -136,9 +130,6 @@ impl Stage {
     }
 
     /// Applies `todo`, or rolls it back if earlier attempts at it were cut off too often.
-    ///
-    /// # Errors
-    /// Fails if renew is asked to stop, or the engine does not answer.
     pub fn apply_or_give_up(
         scope: RunScope<'_>,
         plan: &Plan,

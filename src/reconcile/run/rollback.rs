@@ -159,7 +159,7 @@ fn conclude(
     if let Some(error) = &mut report.error {
         error.trouble = Trouble::Engine;
     }
-    // A rollback that succeeds ends with one of these two.
+    // Even a rollback that succeeds ends with an error, which says that the target waits.
     if let Some(problem) = rollback.error
         && !matches!(problem.cause, Cause::Quarantined | Cause::RetriedLater)
     {
@@ -172,7 +172,8 @@ fn conclude(
     }
     let is_back = |key: &&ServiceKey| record.last_quarantine(key).is_some_and(Quarantine::holds);
     if rollback.tried.is_empty() || !failure.culprits.keys().any(|key| is_back(&key)) {
-        // The change failed before it replaced anything, or its old version runs even less.
+        // The change failed before it replaced anything, or went forward again because the old version
+        // failed.
         return Outcome::Failed;
     }
     let mut restored: Vec<&ServiceKey> =

@@ -129,17 +129,11 @@ impl<'a> LockedRecord<'a> {
     }
 
     /// Writes the record to disk.
-    ///
-    /// # Errors
-    /// Fails if the state directory cannot be written.
     pub fn store(&self) -> Result<(), Problem> {
         self.state.store(self.lock, self.record)
     }
 
     /// Writes `new` to disk if it differs, and takes it as the record once that succeeded.
-    ///
-    /// # Errors
-    /// Fails if the state directory cannot be written.
     pub fn replace(&mut self, new: Record) -> Result<(), Problem> {
         if new != *self.record {
             self.state.store(self.lock, &new)?;

@@ -127,9 +127,6 @@ impl Target {
 
     /// Observes containers and images, as if the `unpulled` tags had not moved. The images can lift a
     /// quarantine, so the fallback may change.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer.
     pub fn observe(
         &mut self,
         scope: RunScope<'_>,
@@ -251,7 +248,7 @@ impl Target {
             by_service: waits::from_record(scope, record, &self.stacks, &self.desired, images),
         };
         if scope.is_beside_build() {
-            // The build would lift the quarantine, but is no remedy for a failure on probation yet.
+            // A container that has failed on probation goes back now, although its fix is being built.
             waits.by_service.extend(waits::of_last_failure(record));
         }
         for (key, wait) in &self.held.waits {
@@ -272,12 +269,12 @@ impl Target {
             let needs = &|key: &ServiceKey| self.dependencies_of(key);
             let held = held_images::find(scope, &self.desired, record, &waits, needs)?;
             let stacks = self.stacks.with_recorded(record, &waits, |past, wait| {
-                // The apply step gives such an image its name back.
+                // The old image of a build keeps its name, or gets it back in the apply step.
                 if held.get(&past.image) == Some(&past.image_id) {
                     return Ok(past.image.clone());
                 }
-                // A run pulls before it is refused a slot, so the tag may name a bad image by now.
-                // The same holds for an image that is refused once it is here, or is too new.
+                // The tag may name a newer image by now: one that was pulled before the lease or a
+                // check refused it, or one that is too young. Healing then goes by the id.
                 let may_have_pulled = scope.service.lease.is_some()
                     || !self.down_and_blocked.is_empty()
                     || record.images.tags.contains_key(&past.image)

@@ -35,9 +35,6 @@ impl Verifying {
     }
 
     /// Completes the verdicts.
-    ///
-    /// # Errors
-    /// Fails if renew is asked to stop, or the engine does not answer.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -65,8 +62,8 @@ impl Verifying {
     }
 }
 
-/// A rollback also sees the rest of the change, which it has left alone. A failure there is none
-/// of the rollback, and only an ordinary run can undo it.
+/// While `web` is rolled back, a `db` that has kept its new version may fail too. A rollback cannot
+/// start another, so the next run judges that.
 fn leave_to_next_run(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
     for (key, problem) in applied.failed() {
         if scope.is_rollback() && applied.action(&key).is_none() && !plan.target.restores(&key) {

@@ -58,7 +58,8 @@ fn plan_healing(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result
             healed.insert(key);
         }
     }
-    // The others have nothing to fall back to: a one-shot is done, or the old image is gone.
+    // One that is not healed, because it is a finished one-shot or its old image is gone, stays
+    // blocked.
     plan.target.down_and_blocked = healed;
     plan.target.choose_fallback(scope, record, Some(&plan.observation.observed.images))
 }

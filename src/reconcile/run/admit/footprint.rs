@@ -24,7 +24,7 @@ pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
         return false;
     }
     queue.occupy(scope.name(), footprint(scope, plan));
-    // The taker in a handover continues the giver's change, and nobody answers until it has.
+    // A run that takes over a port never waits: the giver has stopped, so that port is dead until then.
     !scope.cx.clients.stop.is_changing() && queue.defer_if_related(scope.name())
 }
 
@@ -52,7 +52,7 @@ fn footprint(scope: RunScope<'_>, plan: &Plan) -> Footprint {
     }
     let service = scope.service;
     let needs_consent = service.pre_script.is_some() || service.health.peers_required > 0;
-    // The peer that is missing may be the one that another run is replacing.
+    // The gate may have refused only because another run of this pass is just replacing that peer.
     let is_refused = plan.gate(scope).decision() == Gate::Refused;
     if is_refused || needs_consent && actions.iter().any(|action| stops(action, observation)) {
         owns.insert(CONSENT.to_owned());

@@ -47,8 +47,8 @@ pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem
     Err(postpone(scope))
 }
 
-/// Returns true for a service that this pass of a daemon can still run, and whose turn it is too: this
-/// one has overtaken it, or they are of one `discover` entry, in which nobody has chosen the order.
+/// Returns true if a daemon should run `other` within this pass. A webhook may have put this service
+/// ahead of it, or both come from one `discover` entry, in which nobody has chosen who goes first.
 fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
     let RunScope { cx, service, .. } = scope;
     let entry = |service: &Service| cx.config.entry_of_service(service);
@@ -62,11 +62,8 @@ fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
 
 /// Waits while another pass works on a service that creates something which this plan lacks. Only
 /// services that are listed earlier count, so that no two wait for each other.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn await_provider(scope: RunScope<'_>, plan: &Plan, wait: &mut LockWait) -> Resumable<()> {
-    // The consent of gate, window and lease to a stop must not grow old.
+    // A run that stops a container does not wait, because gate and window could close meanwhile.
     if plan.actions.iter().any(|action| stops(action, &plan.observation)) {
         return Ok(());
     }
@@ -106,7 +103,8 @@ pub fn negotiate(
     let (name, queue) = (scope.name(), &scope.cx.queue);
     let remaining = plan.remaining(tried);
     let exchange = exchange(scope, plan, &remaining, predict_run)?;
-    // A giver goes before its taker, but a taker that has to pull does that first.
+    // The giver of a port goes first. A taker pulls before that, so that the port is not dead
+    // meanwhile.
     let first = exchange.givers(name).into_iter().chain(exchange.pulling_takers(name));
     let first: Vec<String> = first.filter(|other| !queue.has_run(other)).collect();
     // A run that has done something must report it, so it cannot be postponed.
@@ -134,9 +132,6 @@ pub fn negotiate(
 
 /// Predicts the result of [`negotiate`], assuming that pulls succeed and every service gets its
 /// run.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn predict(
     scope: RunScope<'_>,
     plan: &mut Plan,

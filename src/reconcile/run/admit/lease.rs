@@ -100,7 +100,7 @@ pub fn cover(
     }
     let mut changes = BTreeSet::new();
     for action in actions.iter().filter(|action| concerns_fleet(plan, record, action)) {
-        // Healing under a quarantine must not bring back a brake that an operator has lifted.
+        // After `renew unlock`, healing a quarantined compose service must not keep the slot again.
         if !has_failed(plan, action) || begins_undo(plan, record, action) {
             changes.insert(journal_key(&action.key()));
         }
@@ -113,8 +113,8 @@ pub fn concerns_fleet(plan: &Plan, record: &Record, action: &Action) -> bool {
     needs_slot(plan, record, action) || Comparison::new(plan, record).is_change(action)
 }
 
-/// Returns true if an action stops a container, or changes the version of a compose service that is
-/// down: a new version may have failed on another host, and one that failed here must stop there.
+/// Returns true if an action stops a container or changes a version. That holds even if the compose
+/// service is down, because the new version may have failed on another host.
 fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     stops(action, &plan.observation)

@@ -65,9 +65,6 @@ pub fn await_repository(
 }
 
 /// Finds the `actions` that are known to fail, assuming that the containers `leaving` give way.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn impossible(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -25,9 +25,6 @@ pub struct HookWait {
 
 impl HookWait {
     /// Begins a wait if an action of the plan would disturb a hook.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer.
     pub fn begin(scope: RunScope<'_>, plan: &Plan) -> Result<Option<HookWait>, Problem> {
         let now = scope.cx.clients.clock.monotonic();
         Ok(in_the_way(scope, plan)?.first().map(|Container { compose_service, name, .. }| {
@@ -37,9 +34,6 @@ impl HookWait {
     }
 
     /// Waits until the hooks have ended or are overdue. The apply step leaves the latter alone.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer, or renew is asked to stop.
     pub fn advance(&mut self, scope: RunScope<'_>, plan: &Plan) -> Resumable<()> {
         let (clients, hooks) = (scope.cx.clients, in_the_way(scope, plan)?);
         let now = clients.clock.monotonic();

@@ -39,9 +39,6 @@ impl<'a> Scripts<'a> {
     }
 
     /// Asks `pre_script` whether the actions may be carried out, and returns its objection.
-    ///
-    /// # Errors
-    /// Fails if renew is asked to stop.
     pub fn before(
         &self,
         stacks: &Stacks,

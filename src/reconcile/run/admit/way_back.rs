@@ -96,7 +96,7 @@ fn find_obstacle(
     let stays = |key| {
         before.service(&key).zip(record.service(&key)).is_some_and(|(now, then)| now.runs_as(then))
     };
-    // One that is down and stays as it is must not keep the others from going back.
+    // A missing container that is the same in both releases does not block the rollback of the others.
     let needed = plan.actions.iter().filter(concerns).filter(|it| {
         it.step == Step::Recreate || it.makes() && (clearing.is_some() || !stays(it.key()))
     });
@@ -127,7 +127,7 @@ impl Clearing {
         let ties = members.ties(&places)?;
         let paths: Vec<&Path> = places.iter().map(AsRef::as_ref).collect();
         let users = Users::of(members.engine, &paths, |key| members.keys.contains(key))?;
-        // The later version may have had ties that the earlier one lacks.
+        // A client that only the later version has must stop too, and only the copy names it.
         let mut tied = ties.circle(&ties.owners(&places)).members;
         tied.extend(due(record).flat_map(|copy| &copy.writers).map(|(key, _)| key.clone()));
         tied.retain(|key| members.keys.contains(key));
@@ -188,7 +188,7 @@ impl Clearing {
         if let Some(job) = self.stopping.iter().find(is_job) {
             return refuse(format!("the job {} runs on the data", job.name), "wait for it");
         }
-        // After a kill, a reboot may have started them.
+        // If renew was killed, a reboot may have started the held clients, whose writes would be lost.
         let (members, taken) =
             (plan.members(scope)?, due(record).map(|it| it.taken).min().unwrap_or_default());
         if let Some(client) =

@@ -8,9 +8,6 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::state::{Probation, Record, releases};
 
 /// Archives the current release if `actions` replace it, unless it was never verified.
-///
-/// # Errors
-/// Fails if the state directory cannot be written.
 pub fn add(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -54,7 +54,7 @@ fn move_back(
     if target.fallback.is_none() {
         return Ok(());
     }
-    // A file that a following compose service mounts as well stays at the target.
+    // If `web` goes back and `worker` follows git, a file that both mount stays at the target.
     let shared = match moving {
         Moving::AllBut(_) => files_of_followers(target),
         Moving::Nothing => BTreeSet::new(),

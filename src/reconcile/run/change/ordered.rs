@@ -29,7 +29,7 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
     let Some(order) = open else { return Ok(()) };
     let (state, before) = (&scope.cx.state, Standing::of(record));
     let mut all = [Release::of(record)].into_iter().chain(releases::load(state, scope.name()));
-    // Without it the order stays open, which the status shows.
+    // If the release is no longer kept, the order stays open, and the status shows that.
     let Some(release) = all.find(|release| release.id == order.release) else { return Ok(()) };
     quarantine_kept_failures(record, &History::read(state, scope.name())?);
     let signals = |name: &str| {
@@ -102,7 +102,8 @@ pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Pro
         |copy: &&DataCopy| copy.set_aside_at().is_some_and(|at| scope.now() - at < UNATTENDED_MAX);
     undone.data.due = replaced.filter(is_recent).filter_map(DataCopy::choice).collect();
     undone.probation = None;
-    // A failed change that had been left in place has lost its containers, and begins anew.
+    // A change that `on_failure: "keep"` had left running comes back too. The containers of the ordered
+    // release must not pass for its own.
     for (project, attempts) in &mut undone.attempts {
         for (name, attempt) in attempts {
             attempt.before.extend(plan.observation.ids_of(&ServiceKey::new(project, name)));

@@ -9,9 +9,6 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 
 /// Decides the orders of `actions`, and enters them into the report.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn choose(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -28,7 +25,7 @@ pub fn choose(
         stopping: &plan.snapshot.stopping,
     };
     let orders = check.orders(actions)?;
-    // A rollback may keep the old containers, whatever the order says.
+    // A rollback may just give the old containers their names back, so nothing is said of its sequence.
     for (key, order) in orders.iter().filter(|(key, _)| !plan.target.restores(key)) {
         let name = &key.service;
         match order {

@@ -47,9 +47,6 @@ pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Ap
 }
 
 /// Carries out one of the `phases` after the other.
-///
-/// # Errors
-/// As [`Applying::advance`].
 pub fn apply(
     phases: &mut VecDeque<Applying>,
     scope: RunScope<'_>,
@@ -75,9 +72,6 @@ pub fn is_held(record: &Record, action: &Action) -> bool {
 
 /// Plans the starts that are owed once the change is judged: of the held clients, of those that did not
 /// come up at their first try, and of those that exited with their database.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn owed(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -94,7 +88,7 @@ pub fn owed(
             && applied.ran_before.iter().any(|id| id.0 == fact.id)
     });
     let owed = &victims.map(|fact| fact.key()).collect::<Keys>() | &record.data.stopped;
-    // They start whatever `heal` says.
+    // renew has caused these stops, so the containers start whatever `heal` says.
     observed.begun.extend(owed.clone());
     let mut actions = plan.target.actions(&plan.observation);
     actions.retain(|action| {
@@ -114,9 +108,6 @@ pub fn owed(
 
 /// Starts the containers of the release that a snapshot has stopped, in this run or in a killed one,
 /// and that the change has not reached. Without the snapshot they would run.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn start_unreached(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -198,7 +189,7 @@ fn try_follow_addresses(
     for proxy in running.iter().filter(|it| keeps_addresses(&it.key())) {
         let upstreams = ties.calls(&proxy.key());
         let before = known.iter().filter(|old| upstreams.contains(&old.key()));
-        // It would not start while one of its names is unknown.
+        // nginx does not start while one of its upstreams is down, so the restart waits for all.
         let Some(pairs) = before.map(|old| Some((old, now(old)?))).collect::<Option<Vec<_>>>()
         else {
             continue;

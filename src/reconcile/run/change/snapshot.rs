@@ -148,7 +148,7 @@ fn entries(
         (snapshot, plan.members(scope)?, scope.now());
     let mut users =
         plan.observation.containers.iter().filter(|it| circle.members.contains(&it.key()));
-    // Then the release has not shown that it runs on this data.
+    // If a failed version has run on this data, the current release may not be able to read it.
     let after_failure = users.any(|it| {
         let is_unproven = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
         it.state == State::Restarting || is_unproven && it.state != State::Created

@@ -36,9 +36,6 @@ pub struct Change<'a> {
 
 /// Finds the snapshot of this change whose data is connected to the compose services `tied` to its
 /// failure. There is none if no new version has run on it, or if it cannot be restored.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,

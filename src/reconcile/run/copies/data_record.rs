@@ -44,9 +44,6 @@ pub fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), 
 }
 
 /// Decides if the snapshot of a killed run may still be restored by itself.
-///
-/// # Errors
-/// Fails if the engine does not answer, or the record cannot be stored.
 pub fn review(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -56,7 +53,8 @@ pub fn review(
         return Ok(());
     };
     let Plan { target, observation, .. } = plan;
-    // The old containers are about to be replaced, and with them the evidence that they have run.
+    // After a reboot the old containers may have run again and taken writes. Only they show that, so it
+    // is checked before they are replaced.
     let others_wrote = || {
         let changed = plan
             .actions
@@ -130,7 +128,7 @@ pub fn expire(
     (old, n_kept): (&Record, usize),
     new: &mut Record,
 ) -> Vec<String> {
-    // An order may need any of them.
+    // No snapshot expires while an order is open, because that may restore it.
     if new.order.is_some()
         || new.data.at(CopyStage::Kept).count() + new.images.for_snapshots.len() == 0
     {
@@ -142,7 +140,7 @@ pub fn expire(
         true => !copy.is_spare,
         false => earlier.iter().rev().take(n_kept).any(|release| release.id == copy.release),
     };
-    // A pull needs room on the disk of the images.
+    // If a pull has failed for lack of space, snapshots on the disk of the images make room.
     let is_short = plan.vetoes.error().is_some_and(|error| error.cause == Cause::DiskLow);
     let short =
         is_short.then(|| folders::device(&scope.cx.clients.info()?.image_folder())).flatten();
@@ -160,9 +158,6 @@ pub fn expire(
 }
 
 /// Deletes the snapshots that have a part at one of the `paths`, to make room for a new one.
-///
-/// # Errors
-/// Fails if the record cannot be stored.
 pub fn give_up(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,

@@ -114,7 +114,7 @@ impl SnapshotPlan {
             .iter()
             .find(|it| it.reason == Reason::Refused && owners.contains(&it.key()))
         {
-            // It may still run on other data than git declares.
+            // If the move of a database's folder is refused, the folder that git names is not its data.
             let why =
                 format!("the change of {} is refused ({})", owner.compose_service, owner.detail);
             return Err(impossible(why, "settle that first"));
@@ -139,7 +139,7 @@ impl SnapshotPlan {
                 "check the other hosts; the next run asks again",
             ));
         }
-        // One that is down and would be healed is held too. One that rests stays as it is.
+        // A client that has crashed is held too, or healing would start it during the change.
         let starting = actions.iter().filter(|it| it.starts_again()).map(Action::key);
         let running: Keys = stopping.iter().map(Container::key).chain(starting).collect();
         let held = &ties.held(&circle, &changed) & &running;
@@ -229,9 +229,6 @@ pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Opti
 }
 
 /// Defers the changes of a plan while a job runs on their data. After an hour that is an error.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn await_job(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -257,7 +254,7 @@ pub fn await_job(
 pub fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
     for container in stopped {
         let (key, id) = (container.key(), container.id.0.clone());
-        // A start delivers changed files too.
+        // A container reads its changed files when it starts again, so it needs no signal.
         actions.retain(|action| !action.belongs_to(&key) || action.step != Step::Signal);
         let mut own = actions.iter_mut().filter(|action| action.belongs_to(&key));
         match own.find(|action| action.step != Step::Remove || action.containers.contains(&id)) {

@@ -110,7 +110,7 @@ fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Out
 }
 
 /// The problem of the first compose service that fails or is in back-off while its dependencies are
-/// well. The order is that of the names, so the error stays the same from run to run.
+/// well. They are taken by name, so that the error stays the same from run to run.
 fn root_cause(plan: &Plan, applied: &Applied) -> Option<(ServiceKey, Problem)> {
     let (target, mut failing) = (&plan.target, plan.vetoes.services_of(Source::Delay));
     failing.extend(applied.failed());

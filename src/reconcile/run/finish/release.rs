@@ -33,7 +33,8 @@ pub fn store(
 ) -> Result<(), Problem> {
     let Plan { target, observation, actions, .. } = plan;
     let unmoved = &applied.unmoved;
-    // An old container that a snapshot has stopped starts again although its change is blocked.
+    // After a failed snapshot the old container starts again. Its good verdict is not that of the new
+    // version.
     let mut verdicts = applied.verdicts.clone();
     for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
         if applied.action(&key).is_some_and(Action::starts_again) {
@@ -80,7 +81,7 @@ pub fn store(
     if stored.is_ok() && new.release != old.release {
         stored = releases::trim(&scope.cx.state, old.lock, n_kept);
     }
-    // Only now, or a half deleted copy could pass for a snapshot.
+    // Copies are deleted after the record is stored, or a kill would leave half of one as a snapshot.
     if stored.is_ok() && delete_unused(&mut new.data) {
         stored = scope.cx.state.store(old.lock, &new);
     }

@@ -70,7 +70,8 @@ fn progress(
         {
             return Progress::Failed(key);
         }
-        // Whatever keeps the target from being tried hides its failure, and mends nothing.
+        // A hold, a window or a broken commit keeps the bad version from being tried here. The other
+        // hosts would still take it, so the slot stays.
         let hides_failure = record.hold.is_some()
             || applied.blocked.contains_key(&key)
             || is_put_off(plan, &key) && failed.contains_key(&key)

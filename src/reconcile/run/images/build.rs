@@ -35,9 +35,6 @@ pub struct Building {
 
 impl Building {
     /// Selects the builds that the plan needs, and those of their base images.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer.
     pub fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Building, Problem> {
         let mut wanted: Vec<Action> = plan
             .actions
@@ -62,9 +59,6 @@ impl Building {
     }
 
     /// Continues the builds. A failure blocks only the compose services that need its image.
-    ///
-    /// # Errors
-    /// Fails if renew is asked to stop, or the engine does not answer.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,

@@ -77,7 +77,7 @@ impl Meanwhile {
             }
             Err(halt) => return Err(halt),
         }
-        // A stop waits for healing, and not for the rest of the build.
+        // The healing is over, so a SIGTERM may end the build at once again.
         scope.cx.clients.stop.end_change();
         **record = scope.load_record()?;
         self.left_down = down(scope, record)?;

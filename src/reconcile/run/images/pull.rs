@@ -130,9 +130,6 @@ fn record_pull_times(
 }
 
 /// Records one pull as [`record_pull_times`] does, and returns its image.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn record_pull_time(
     scope: RunScope<'_>,
     plan: &Plan,

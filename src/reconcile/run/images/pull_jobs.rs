@@ -24,7 +24,7 @@ pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullJobs {
             jobs.extend(helpers.map(|image| PullJob::new(&image, &service.policy, None)));
         }
     }
-    // One pull serves all compose services of a tag, and that of the aged digest suits them all.
+    // If only one user of a tag has `image_min_age`, the others get its aged image too.
     for aged in jobs.clone().into_iter().filter(|job| job.aged.is_some()) {
         jobs.remove(&PullJob { aged: None, ..aged });
     }

@@ -15,9 +15,6 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::{DelayKey, Record};
 
 /// Plans again without the updates that could not be pulled, if one of them holds up another change.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn go_ahead(
     scope: RunScope<'_>,
     plan: &mut Plan,

@@ -19,9 +19,6 @@ use crate::state::{Forward, Quarantine, Record};
 pub type Returning = BTreeMap<ServiceKey, Problem>;
 
 /// Finds the compose services whose rollback has failed, and the dependencies that went back too.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -49,7 +46,7 @@ pub fn find(
             Cause::Unhealthy => entry.with.is_some(),
             _ => false,
         };
-        // A rollback that was blocked has left the failed containers, which say nothing of the old.
+        // If the rollback was blocked, the failing containers are still those of the new version.
         let old = plan.observation.record.service(&key);
         let is_old =
             old.is_some_and(|old| plan.observation.ids_of(&key).is_subset(&old.containers));

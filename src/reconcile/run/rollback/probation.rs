@@ -40,9 +40,6 @@ struct Review<'a> {
 
 /// Sets the record back to the earlier release if a change on probation has failed, and stores it
 /// unless the run is a preview. Returns the failures that are not rolled back.
-///
-/// # Errors
-/// Fails if the engine does not answer, or the record cannot be stored.
 pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Problem> {
     let (now, verify, mut withheld) = (scope.now(), scope.service.verify, Withheld::new());
     let probation = record.probation.as_ref().filter(|probation| now < probation.until);
@@ -88,7 +85,8 @@ impl Review<'_> {
         for (project, names) in &self.probation.services {
             for container in clients.observed_containers(project)? {
                 let key = container.key();
-                // A later run of a completed one-shot is somebody else's.
+                // If a completed one-shot fails later, a person or a timer has started it, not the
+                // change.
                 let recorded = self.record.service(&key).filter(|recorded| !recorded.completed);
                 if names.contains(&key.service)
                     && !is_steady(&container)
@@ -120,7 +118,7 @@ impl Review<'_> {
             true => None,
             false => crashes(clients.engine()?, container, seen, now)?,
         };
-        // Anybody may have sent these signals.
+        // An exit by KILL or TERM may be a person's `docker kill`, so it is no crash.
         let has_crashed = ![0, KILLED, TERMINATED].contains(&exit_code) || seen.oom_killed;
         let is_unhealthy = seen.state == State::Running && seen.is_unhealthy();
         if !(is_unhealthy || exits.is_some() || seen.state == State::Exited && has_crashed)
@@ -135,7 +133,7 @@ impl Review<'_> {
         let neighbours = self.neighbours(&key, seen)?;
         let (name, started) = (&key.service, seen.started_at.unwrap_or(now));
         let (sign, cause, message) = if let Some(exits) = exits.filter(|_| !is_unhealthy) {
-            // Each run began after the exit before it.
+            // Each life of the container began at the exit before it, and the first at the change.
             let runs = [&self.times.changed].into_iter().chain(&exits).zip(&exits);
             let excused =
                 runs.filter(|(from, to)| neighbours.excuse(**from..**to).is_some()).count();
@@ -181,7 +179,7 @@ impl Review<'_> {
         let changed: Vec<ServiceKey> = self.probation.keys().collect();
         let definition = self.record.service(key).map(|own| &own.definition["service"]);
         let mut setting = Setting::new(key, &self.dependencies(), changed.iter(), self.times);
-        // The container may have waited for one that changed with it, and give up only now.
+        // An application may exit only now because its database, which changed with it, was slow.
         for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
             let is_named = definition.is_some_and(|own| names(own, &other.service));
             if is_named || setting.relation(&other) == Relation::Dependency {

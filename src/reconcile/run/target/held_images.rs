@@ -11,9 +11,6 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
 /// Finds those that are still on this host.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn find(
     scope: RunScope<'_>,
     desired: &Desired,
@@ -31,7 +28,8 @@ pub fn find(
                 continue;
             }
             if waits.get(&key).is_none() {
-                // It never got the new image if it needs one that has failed, such as a migration.
+                // If its migration has failed, it never got the new image, and has no claim to the
+                // name.
                 let is_stopped_by = |other: &ServiceKey| {
                     let ids = [other, &key].map(|it| record.service(it).map(|past| &past.image_id));
                     waits.get(other).is_some_and(Wait::follows_failure) && ids[0] == ids[1]

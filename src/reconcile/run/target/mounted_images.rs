@@ -31,9 +31,6 @@ impl Target {
 
 /// Enters the ids, and returns true if one has changed. Until the `images` are observed, one that renew
 /// builds counts as the image that has its name.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn enter(
     scope: RunScope<'_>,
     stacks: &mut Stacks,

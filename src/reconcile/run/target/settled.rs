@@ -63,7 +63,7 @@ fn has_work(
         || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
         || !observation.record.images.private.is_empty()
         || observation.observed.images.values().any(|image| image.is_untagged)
-        // An older commit would pass for a revert, and free a slot that has to be kept.
+        // A host that keeps a slot needs the newest commit: an older one would look like a revert.
         || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
         || may_move && !target.unmoved(scope)?.0.is_empty())
 }

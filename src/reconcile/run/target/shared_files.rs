@@ -59,8 +59,8 @@ pub fn review(
     Ok(held)
 }
 
-/// The wait of a compose service that mounts these `paths` of a failed `file`. It has none on its
-/// way forward again.
+/// The wait of a compose service that mounts these `paths` of a failed `file`. It has none if it failed
+/// with the old file too, and returns to the new one.
 fn wait_of(
     scope: RunScope<'_>,
     record: &mut Record,

@@ -10,9 +10,6 @@ use crate::reconcile::run::scope::RunScope;
 
 /// Has the compose services of the `unpulled` references keep their images. A rollback does so for
 /// all references: a newer image in a registry must not lift the quarantine that it goes by.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn keep_images(
     scope: RunScope<'_>,
     desired: &Desired,

@@ -39,7 +39,7 @@ pub fn from_record(
         }
         if let Some(OrderStage::Undoing { services, .. }) = record.order_stage() {
             waits.extend(services.iter().map(|key| (key.clone(), wait.clone())));
-            // A failed change that had been left in place ran as git declares it.
+            // A change that `on_failure: "keep"` had left running comes back as git declares it.
             let was_left =
                 |key: &ServiceKey| record.attempt(key).is_some_and(|it| it.left_because.is_some());
             waits.retain(|key, _| record.hold.is_some() || !was_left(key));
@@ -48,7 +48,7 @@ pub fn from_record(
         let failed = failed_targets(scope, record, stacks);
         waits = quarantine::waits(&failed, desired, images, scope.now());
     }
-    // They come back as they were, whatever drift their policy has let pass.
+    // Containers that a restore has removed come back exactly as recorded, even under `recreate_on`.
     for key in record.data.removed.iter().filter(|key| record.service(key).is_some()) {
         waits
             .entry(key.clone())
@@ -124,7 +124,7 @@ pub fn problem(service: &str, waits: &Waits) -> Option<Problem> {
         let message = format!("{} is {}", key.service, wait.description());
         return Some(Problem::engine(Cause::RetriedLater, message, retry));
     }
-    // It went back with a compose service of another service.
+    // No failure is this service's own, so it went back because another failed with a shared file.
     let (key, wait) =
         waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Companion(_)))?;
     let message = format!("the new version of {} {}", key.service, wait.description());
@@ -141,7 +141,8 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
             let failed = all.entry(key.clone()).or_default();
             for entry in entries.iter().filter(|entry| entry.holds()) {
                 let is_asked_for = scope.cx.clients.urgency.asked_at > Some(entry.since);
-                // If the preflight sees the cause, there is no need to wait for the back-off.
+                // A change that failed on a taken port is due at once: the preflight blocks it while
+                // that lasts.
                 let is_due = (entry.checked_locally || is_asked_for) && !scope.is_rollback();
                 failed.push(quarantine::QuarantinedTarget {
                     target: quarantine::ServiceTarget {

@@ -41,9 +41,6 @@ pub struct WorkCheck {
 impl WorkCheck {
     /// Begins to measure the compose services that failed by their timeout, with their databases.
     /// Also those that would go back with a `failure`, unless a health check shows them ready.
-    ///
-    /// # Errors
-    /// Fails if the engine does not answer.
     pub fn start(
         scope: RunScope<'_>,
         plan: &Plan,
@@ -59,7 +56,7 @@ impl WorkCheck {
             let goes_along = failure.is_some_and(|failure| failure.companions.contains(key))
                 && applied.verified.contains(key)
                 && !demands_rollback(scope, key);
-            // Work that is cut off does no harm to data that goes back.
+            // A migration may be cut off if its data is restored from a snapshot anyway.
             let is_at_risk =
                 (is_late || goes_along) && !failure.is_some_and(|it| it.with_data.contains(key));
             let Some(attempt) = record.attempt(key).filter(|_| is_at_risk) else { continue };
@@ -88,9 +85,6 @@ impl WorkCheck {
 
     /// Waits for the end of the measurement. The compose services that are at work, or have come
     /// up meanwhile, are undecided from then on.
-    ///
-    /// # Errors
-    /// Fails if renew is asked to stop, or the engine does not answer.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -126,7 +120,7 @@ impl WorkCheck {
                 undecided.insert(key, format!("{name} is at work, and may be migrating data"));
             }
         }
-        // The silence of the URL has one cause, whichever compose services it was held against.
+        // If the URL is silent because one container is migrating, no other is to blame for that.
         let of_url = undecided.iter().find(|(key, _)| is_blamed_for_url(applied, key));
         if let Some(why) = of_url.map(|(_, why)| why.clone()) {
             let blamed = applied.verdicts.keys().filter(|key| is_blamed_for_url(applied, key));
@@ -138,8 +132,8 @@ impl WorkCheck {
         Ok(())
     }
 
-    /// Returns true if a container was checked during the measurement, or that is past due. Its
-    /// work may have ended after the check before.
+    /// Returns true if a health check has run during the measurement, or is overdue. An older result
+    /// may be from just before a migration ended.
     fn has_fresh_health(&self, seen: &Inspected, elapsed: Duration) -> bool {
         let Some(check) = seen.healthcheck.as_ref().filter(|_| seen.has_process()) else {
             return true;

@@ -50,9 +50,6 @@ pub struct Consequences {
 }
 
 /// Finds the changes of this run that have to be rolled back. Healing is never rolled back.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,

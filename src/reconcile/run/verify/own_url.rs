@@ -59,7 +59,8 @@ impl UrlCheck {
         }
         let (containers, mut stale) = (&plan.observation.containers, BTreeMap::new());
         for key in &changed {
-            // After a rollback a dependent may have either of two earlier addresses.
+            // A dependent is fine if the address has stayed. After a rollback it may have that of the
+            // failed container.
             if !plan.target.restores(key) && has_moved(applied, key, containers) == Some(false) {
                 continue;
             }
@@ -184,9 +185,6 @@ fn behind_url(
 }
 
 /// Names the dependents under which a replaced container got another address.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<String>, Problem> {
     let mut notes = Vec::new();
     let mut replaced: Vec<&ServiceKey> = applied.addresses.keys().collect();

@@ -55,9 +55,6 @@ impl Soak {
     }
 
     /// Watches until a whole `verify.soak` has passed without a restart.
-    ///
-    /// # Errors
-    /// Fails if renew is asked to stop, or the engine does not answer.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -76,7 +73,7 @@ impl Soak {
             Watch::new(clients, watched.map(|key| subject(scope, plan, applied, &key)).collect())
         });
         match watching(clients, watch, |watch| watch.soak(clients, time)) {
-            // Another container waits for the next run.
+            // Another container has just died, and its healing must not wait for this soak.
             Err(Halt::Wait(_)) if self.yields_to_fault && clients.fault.load(Ordering::SeqCst) => {}
             result => result?,
         }
@@ -87,7 +84,7 @@ impl Soak {
 
 /// The good compose services whose containers were created or started, and still run.
 fn started(plan: &Plan, applied: &Applied) -> BTreeSet<ServiceKey> {
-    // A container that had ended may end again.
+    // A container that was only started again is watched too, since it may crash as before.
     let started =
         applied.tried.iter().filter(|it| it.makes() || it.starts_again() && !it.restarts());
     let all = started.map(Action::key).chain(plan.observation.unproven.iter().cloned());
@@ -127,9 +124,6 @@ pub fn rule_out_outage(
 /// Adds verdicts for containers in a crash loop that this run did not touch. A compose service
 /// without a record gets none, so that it is recorded as it runs; the first such problem is
 /// returned.
-///
-/// # Errors
-/// Fails if the engine does not answer.
 pub fn find_crash_loops(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -62,7 +62,8 @@ impl Phase {
             }
             *self = match self {
                 Phase::NotBegun => {
-                    // Another compose service may want the image that this one must not build.
+                    // A contained service must not build a forbidden image, even for an allowed
+                    // neighbour.
                     let desired = &job.plan.target.desired;
                     not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
                     job.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
@@ -208,7 +209,7 @@ impl BuildJob<'_> {
         record.images.record_build(self.reference, built);
         if same.is_some() {
             log::info!("{}: the image of {name} is the same as before", service.name);
-            // The section may have more tags now.
+            // The commit may have added `build.tags`, which the unchanged image has to get.
             name_publicly(cx.clients, &record.images, self.reference, id)?;
         }
         record.store().map(|()| id.to_owned())
