@@ -8,6 +8,7 @@ mod etcd;
 mod fleetlock;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod outlook;
 mod refusal;
 mod server;
 #[cfg(test)]
@@ -15,8 +16,6 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::path::Path;
-
-use serde::{Deserialize, Serialize};
 
 use crate::config::Lease;
 use crate::problem::{Cause, Problem};
@@ -28,6 +27,7 @@ use crate::sys::env;
 use crate::sys::exec::Cancel;
 use crate::sys::fs::{real, text_or_empty};
 use crate::sys::sha256::sha256;
+pub(crate) use outlook::SlotOutlook;
 use refusal::SlotError;
 pub(crate) use refusal::TURN_MAX;
 use server::SlotServer;
@@ -51,20 +51,6 @@ pub struct Slot<'a> {
     pub clock: &'a dyn Clock,
     /// Set when renew is asked to stop: no request is repeated after that.
     pub cancel: &'a Cancel,
-}
-
-/// What the plan of a push knows about the slot of a service.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct SlotOutlook {
-    /// The id under which this host holds it.
-    pub id: String,
-    /// True if the run would ask for it.
-    #[serde(rename = "needed")]
-    pub is_needed: bool,
-    /// The ids of the other holders. A FleetLock server does not tell.
-    pub held_by: Option<Vec<String>>,
-    /// The reason why a run would not get it now.
-    pub refusal: Option<StoredProblem>,
 }
 
 impl Slot<'_> {
@@ -191,29 +177,6 @@ impl Slot<'_> {
         let answer = self.server(&entry).and_then(|server| server.probe(lease.slots));
         answer.map_err(|error| error.problem(self.name, &entry))?;
         Ok(format!("{} answers; group {}, id {}", entry.server, entry.group, entry.id))
-    }
-
-    /// Predicts [`Slot::take`] if the slot `is_needed`, and changes nothing.
-    ///
-    /// # Errors
-    /// Fails if no lease is configured, or the journal cannot be read.
-    pub(crate) fn foresee(&self, is_needed: bool) -> Result<SlotOutlook, Problem> {
-        let (lease, journal) = (self.configured()?, self.journal()?);
-        let (entry, mut held_by) = (self.entry(lease), None);
-        let mut ask = || match self.server(&entry)? {
-            SlotServer::FleetLock(server) => server.probe(),
-            SlotServer::Etcd(etcd) => {
-                let mut holders = etcd.holders()?;
-                let has_slot = holders.iter().any(|holder| holder.id == entry.id);
-                // A run first frees the slots that it has under former ids.
-                holders.retain(|holder| journal.slots.iter().all(|own| own.id != holder.id));
-                held_by = Some(holders.iter().map(|holder| holder.id.clone()).collect());
-                if has_slot { Ok(()) } else { etcd.check_room(&holders, lease.slots) }
-            }
-        };
-        let error = if is_needed { ask().err() } else { None };
-        let refusal = error.map(|error| StoredProblem::from(&error.problem(self.name, &entry)));
-        Ok(SlotOutlook { id: entry.id, is_needed, held_by, refusal })
     }
 
     fn configured(&self) -> Result<&Lease, Problem> {
