@@ -173,8 +173,7 @@ impl Engine {
     /// # Errors
     /// See [`EngineError`].
     pub fn image_ids(&self) -> Result<BTreeSet<ImageId>, EngineError> {
-        let listed: Vec<wire::Image> = self.read("/images/json")?;
-        Ok(listed.into_iter().map(|image| ImageId(image.id)).collect())
+        Ok(self.read_images("/images/json")?.into_iter().map(|image| ImageId(image.id)).collect())
     }
 
     /// All images of the repositories these references name. The filter takes repositories, not
@@ -185,10 +184,24 @@ impl Engine {
         if names.is_empty() {
             return Ok(Vec::new());
         }
-        let filters = serde_json::json!({ "reference": names }).to_string();
-        let path = format!("/images/json?filters={}", escape(&filters));
-        let listed: Vec<wire::Image> = self.read(&path)?;
+        self.images_matching(&names)
+    }
+
+    /// All images with a name that matches one of these patterns.
+    pub(crate) fn images_matching(
+        &self,
+        patterns: &BTreeSet<String>,
+    ) -> Result<Vec<Image>, EngineError> {
+        let filters = serde_json::json!({ "reference": patterns }).to_string();
+        let listed = self.read_images(&format!("/images/json?filters={}", escape(&filters)))?;
         Ok(listed.into_iter().map(Image::from).collect())
+    }
+
+    /// The containerd store answers 404 for a whole list if one of its images is deleted meanwhile.
+    fn read_images(&self, path: &str) -> Result<Vec<wire::Image>, EngineError> {
+        const RETRIES: usize = 4;
+        let listed = (0..RETRIES).find_map(|_| self.read_optional(path).transpose());
+        listed.unwrap_or_else(|| self.read(path))
     }
 
     /// Protects an image from pruning by creating a container of it that is never started. The

@@ -108,7 +108,9 @@ impl<'c> SecondTags<'c> {
     /// Lists the tags with their images.
     fn list(&self) -> Result<BTreeMap<String, ImageId>, Problem> {
         let mut tags = BTreeMap::new();
-        for image in self.clients.engine()?.list_images(&[parse(SECOND_TAGS)?])? {
+        for image in
+            self.clients.engine()?.images_matching(&[format!("{}*", self.prefix)].into())?
+        {
             let own = image.repo_tags.into_iter().filter(|name| name.starts_with(&self.prefix));
             tags.extend(own.map(|name| (name, image.id.clone())));
         }

@@ -91,3 +91,17 @@ fn manifests_that_are_here() {
     let (_dir, _, engine) = answering(r#"{"Id":"sha256:1","Manifests":null}"#);
     assert!(engine.manifests(&id).unwrap().is_empty());
 }
+
+#[test]
+fn a_list_of_images_is_asked_again_if_one_vanishes_meanwhile() {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    let n_asked = AtomicUsize::new(0);
+    let (_dir, _, engine) =
+        engine("1.51", move |_, out| match n_asked.fetch_add(1, Ordering::SeqCst) {
+            2 => answer(out, 200, &[], r#"[{"Id":"sha256:1"}]"#),
+            _ => answer(out, 404, &[], r#"{"message":"content digest sha256:2: not found"}"#),
+        });
+    let engine = engine.unwrap();
+    assert_eq!(engine.image_ids().unwrap().len(), 1);
+    assert!(engine.image_ids().is_err());
+}
