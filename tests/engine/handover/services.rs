@@ -151,7 +151,7 @@ fn two_services_that_swap_ports_are_both_blocked() {
     assert_eq!(port_owners(&sandbox, [&p, &q]), "b a");
 }
 
-/// Both services are due every second, independently, and see a push at the same time.
+/// Both services are due every second, independently, and see a push at the same time. `TRIALS` repeats it.
 #[test]
 fn a_handover_works_under_the_daemon() {
     let Some(sandbox) = host(["one", "two"]) else { return };
@@ -162,12 +162,15 @@ fn a_handover_works_under_the_daemon() {
     config["run_on_start"] = json!(true);
     sandbox.write("renew.json", &config.to_string());
     let daemon = sandbox.start_renew(["run"]);
+    let trials = std::env::var("TRIALS").map_or(1, |it| it.parse().expect("a number"));
     for (what, one, two, expected) in [
         ("they begin", &*p, &*q, "a b"),
         ("it moves", "", &*p, "b -"),
         ("and back", &*p, &*q, "a b"),
         ("the other one", &*q, "", "- a"),
-    ] {
+    ]
+    .repeat(trials)
+    {
         push(&sandbox, what, &vec![("a", one, "", "")], &vec![("b", two, "", "")]);
         wait_for(&format!("{what}: {expected}"), 300, || {
             (port_owners(&sandbox, [&p, &q]) == expected).then_some(())
