@@ -1,6 +1,6 @@
 # Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz
+.PHONY: build test thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs
 PREFIX ?= /usr/local
 
 build:
@@ -64,6 +64,10 @@ fuzz:
 # Every test that needs no docker engine, except the slow `endless`.
 unit:
 	SHARD= $(SUPERVISED) --lib --test local --test repo
+
+# Writes docs/reference/, docs/errors.md and renew.schema.json from the tables in the source.
+docs:
+	WRITE_DOCS=1 cargo test $(CARGO_FLAGS) --test repo -- --exact reference::the_generated_pages_are_current
 
 # --all-targets leaves out the suites with `test = false`.
 clippy:

@@ -54,15 +54,21 @@ Example:
 
 #[derive(Serialize)]
 struct AcceptedPart {
+    /// The name of the service.
     name: String,
+    /// The refusals that this call has lifted.
     accepted: Vec<DangerPart>,
+    /// Those that an earlier call has lifted.
     accepted_before: Vec<DangerPart>,
 }
 
 #[derive(Serialize)]
 struct DangerPart {
+    /// The key of the refusal, such as `mount_moved`.
     reason: &'static str,
+    /// Its compose project.
     project: String,
+    /// What was refused.
     message: String,
 }
 

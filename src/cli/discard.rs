@@ -42,7 +42,9 @@ Example:
 
 #[derive(Serialize)]
 struct Discarded {
+    /// The name of the service.
     name: String,
+    /// The copies that were deleted.
     deleted: Vec<DataPart>,
 }
 

@@ -49,17 +49,25 @@ Example:
 
 #[derive(Serialize)]
 struct Document<'f> {
+    /// False if a check fails.
     ok: bool,
+    /// The findings.
     checks: Vec<Check<'f>>,
 }
 
 #[derive(Serialize)]
 struct Check<'f> {
+    /// The [check](commands.md#doctor). A name can occur several times.
     name: &'f str,
+    /// The service; `None` for the host as a whole.
     service: Option<&'f str>,
+    /// `ok`, `warn` or `fail`.
     status: &'f str,
+    /// The key of the [error](errors.md); `None` if all is well.
     reason: Option<&'f str>,
+    /// What was found.
     message: &'f str,
+    /// What to do; `None` if all is well.
     resolution: Option<&'f str>,
 }
 

@@ -48,15 +48,21 @@ const MESSAGE_CHARS_MAX: usize = 200;
 
 #[derive(Serialize)]
 struct Document {
+    /// One entry for each service of this host, or for those that were named.
     services: Vec<ServicePart>,
+    /// Why the configuration or some state cannot be read. The exit code is 1 then.
     errors: Vec<StoredProblem>,
 }
 
 #[derive(Serialize, Deserialize)]
 struct ServicePart {
+    /// The name of the service.
     name: String,
+    /// The number of the current release; 0 before the first.
     release: u64,
+    /// The releases that `renew rollback NAME --to ID` can go to, the oldest first.
     releases: Vec<KeptRelease>,
+    /// The runs that changed something or tried to, the oldest first.
     entries: Vec<HistoryEntry>,
 }
 

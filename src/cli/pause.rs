@@ -86,7 +86,9 @@ impl PauseArgs<'_> {
 /// A service that was paused.
 #[derive(Serialize)]
 struct Paused<'p> {
+    /// The name of the service.
     name: String,
+    /// The pause.
     paused: PausePart<'p>,
     /// The run that was in progress, and will still finish.
     busy: Option<String>,

@@ -23,48 +23,72 @@ use brief::Omitted;
 
 #[derive(Serialize)]
 struct Document<'r> {
+    /// The commits, which are `None` if the run ended before it knew them.
     commit: CommitPart<'r>,
+    /// The services of this host, or those that were named, in the order of `renew.json`.
     services: Vec<ServicePart<'r>>,
+    /// Problems of the whole pass: git, or the configuration, also if its last good copy was used.
     errors: Vec<history::StoredProblem>,
+    /// The exit code of the process.
     exit_code: u8,
 }
 
 #[derive(Serialize)]
 struct CommitPart<'r> {
+    /// The commit that was checked out before.
     current: Option<&'r str>,
+    /// The commit of the target.
     target: Option<&'r str>,
 }
 
 #[derive(Serialize)]
 struct ServicePart<'r> {
+    /// The name of the service.
     name: &'r str,
+    /// The [result](reference/reasons.md#results); `None` in a plan.
     result: Option<&'static str>,
+    /// The decision of [the gate](reference/reasons.md#the-gate).
     gate: &'static str,
+    /// The first thing that went wrong.
     error: Option<history::StoredProblem>,
+    /// One entry for each compose service and each orphan.
     actions: Vec<ActionPart<'r>>,
+    /// The last output of the containers that failed in this run.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     evidence: &'r [ContainerEvidence],
+    /// Remarks for people, such as why something was not rolled back.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     notes: &'r [String],
+    /// The state of its lease, only in the answer to `renew push --plan`.
     #[serde(skip_serializing_if = "Option::is_none")]
     lease: Option<&'r SlotOutlook>,
 }
 
 #[derive(Serialize)]
 struct ActionPart<'r> {
+    /// Its compose project.
     project: &'r str,
+    /// Its name in the compose file.
     compose_service: &'r str,
+    /// The [action](reference/reasons.md#actions).
     action: &'static str,
+    /// True if the image is pulled first.
     pull: bool,
+    /// True if the image has yet to be built; false once a sync has built it.
     build: bool,
+    /// Its [reason](reference/reasons.md#reasons).
     reason: &'static str,
+    /// The evidence, for people. Its wording may change.
     detail: &'r str,
+    /// The image of the compose service.
     image: ImagePart<'r>,
 }
 
 #[derive(Serialize)]
 struct ImagePart<'r> {
+    /// The id of the image of its container; `None` without a container.
     running: Option<&'r str>,
+    /// The reference in the compose file; `None` for an orphan.
     declared: Option<&'r str>,
 }
 

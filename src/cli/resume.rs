@@ -42,7 +42,9 @@ Example:
 
 #[derive(Serialize)]
 struct Resumed {
+    /// The name of the service.
     name: String,
+    /// False if there was no pause to end.
     was_paused: bool,
 }
 

@@ -52,8 +52,11 @@ Example:
 
 #[derive(Serialize)]
 struct Unlocked {
+    /// The name of the service.
     name: String,
+    /// The holder that was named; `None` for this host.
     holder: Option<String>,
+    /// False if it had no slot.
     was_held: bool,
 }
 

@@ -59,6 +59,7 @@ struct Document<'s> {
     service: Option<ServicePart<'s>>,
     #[serde(flatten)]
     explanation: Option<Explanation<'s>>,
+    /// Why the configuration or some state cannot be read. The exit code is 1 then.
     errors: Vec<StoredProblem>,
 }
 

@@ -6,30 +6,46 @@ named_enum! {
     /// The result of a run.
     pub enum Outcome {
         /// Nothing had to be done.
+        /// - exit code: 0
         Ok = "ok",
         /// Something was changed and is good.
+        /// - exit code: 0
         Changed = "changed",
-        /// Something could not be done or is not good.
+        /// Something could not be done, or is not good.
+        /// - exit code: 1 or 2, by its cause
         Failed = "failed",
-        /// Changed; its health is not yet known.
+        /// Changed, and left alone without a verdict: still starting or [at
+        /// work](troubleshooting.md#a-container-at-work) when `verify.timeout` was over, or stopped on
+        /// purpose.
+        /// - exit code: 0
         Unverified = "unverified",
-        /// Not done, because that would not be safe.
+        /// At least one change was refused, by the gate, by the [lease](fleet.md#lease), by `pre_script` or
+        /// by renew itself; nothing failed.
+        /// - exit code: 3
         Refused = "refused",
-        /// A change waits for its window.
+        /// At least one change waits, mostly for its window; nothing failed.
+        /// - exit code: 0
         Deferred = "deferred",
-        /// There is drift, and the mode is `observe`.
+        /// There is drift, and the service is only observed.
+        /// - exit code: 0
         Observed = "observed",
-        /// An operator paused the service, so it was not examined.
+        /// A person paused the service: nothing was observed, pulled, moved or healed.
+        /// - exit code: 0
         Paused = "paused",
-        /// The change failed, and the previous release runs again.
+        /// A change failed, and the service went back to the release before.
+        /// - exit code: 2
         RolledBack = "rolled_back",
-        /// The target has failed before and is not tried again.
+        /// A target that failed before is not tried again; the current release is kept running and healed.
+        /// - exit code: 2
         Quarantined = "quarantined",
-        /// An operator rolled the service back and holds it there.
+        /// A person rolled the service back, and it stays on that release.
+        /// - exit code: 0
         Held = "held",
-        /// Another run works on it.
+        /// Another run works on this service.
+        /// - exit code: 0
         Skipped = "skipped",
-        /// A fault in renew ended the run. Only the live status of the daemon shows this.
+        /// A fault in renew ended the run; only the status of a daemon shows this.
+        /// - exit code: none
         Panicked = "panicked",
     }
 }

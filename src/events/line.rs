@@ -12,20 +12,20 @@ use crate::state::history::HistoryEntry;
 /// An event as it is stored, served and sent. Free of secrets.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct EventLine {
-    /// Its number in the stream of this state directory, from 1. Must stay the first field: the
-    /// event log recognises its files by it.
+    /// Its number, rising by one across restarts and rotation. It stays the first key, by which renew
+    /// recognises its files.
     pub seq: u64,
-    /// The time at which it was published.
+    /// The time in UTC. Sort by `seq`, since a clock can be set back.
     pub ts: DateTime<Utc>,
-    /// Its severity.
+    /// `info`, `warn` or `error`.
     pub level: EventLevel,
-    /// Its type.
+    /// Its [type](reference/reasons.md#event-types).
     pub event: StoredKey<EventName>,
     /// The stable key of its cause, or else the same as `event`.
     pub reason: String,
-    /// Its description.
+    /// Its description, with secrets hidden.
     pub msg: String,
-    /// The id of the run, if it came from one.
+    /// The id of the run, if it came from one. The runs of one `renew sync` share an id.
     pub run: Option<String>,
     /// The name of this host.
     pub host: String,
@@ -53,7 +53,7 @@ pub struct EventLine {
     /// The target commit of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
-    /// The user id of the operator.
+    /// The operator: the caller on the control socket, or the user who typed the command or its `sudo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid: Option<u32>,
     /// The actions of the run, as in the history.
@@ -91,35 +91,40 @@ pub enum EventLevel {
 named_enum! {
     /// The type of a line.
     pub enum EventName {
-        /// A change was applied.
+        /// A run deployed or healed something.
         Changed = "changed",
-        /// A failure began or changed.
+        /// A failure began or changed, or a change is left running without a verdict (reason `unverified`);
+        /// a failed fetch or a dead engine is one event of the host, not one per service.
         Failed = "failed",
-        /// A change failed, was rolled back and is quarantined.
+        /// A change failed, the previous release runs again, and the target is quarantined.
         RolledBack = "rolled_back",
-        /// The target is one that failed earlier.
+        /// The target is one that failed earlier; not written right after its `rolled_back`.
         Quarantined = "quarantined",
-        /// A change would not be safe.
+        /// A change would not be safe now; the wait for a lease is one event, whoever holds it.
         Refused = "refused",
-        /// A change is pending on purpose.
+        /// A change is pending on purpose: a window, or `"mode": "observe"` (reason `observed`).
         Deferred = "deferred",
-        /// A problem ended.
+        /// One of these problems ended, or its service left the configuration.
         Recovered = "recovered",
-        /// The repository or a tag has not been followed for a long time.
+        /// For an hour, the repository could not be fetched or its commit was refused; or a tag of a
+        /// service could not be checked (reason `image_unknown`). Also a tag that moves too often for
+        /// `image_min_age` (reason `image_too_new`).
         Stale = "stale",
-        /// There is too little space for a pull.
+        /// A pull would go below `disk_floor`, or docker's disk is full.
         DiskLow = "disk_low",
-        /// The configuration file does not load.
+        /// `renew.json` does not load; the message leaves out quoted values.
         ConfigRejected = "config_rejected",
-        /// A run acted, and ended with the problem that is already known.
+        /// A run acted, and ended with the failure that is already known.
         Attempted = "attempted",
-        /// A requested run ended.
+        /// A run that was requested on the control socket ended; `run` is the id from the answer.
         RunEnded = "run_ended",
-        /// An operator gave a command.
+        /// A command; `reason` is its verb, such as `pause` or `push`. For [`renew push`](push.md), `msg`
+        /// names the operator and there is no `uid`.
         Operator = "operator",
         /// A notice was given up.
         NoticeFailed = "notice_failed",
-        /// Any other fact.
+        /// Anything else, by `reason`: `daemon_started`, `daemon_stopped`, `config_loaded`,
+        /// `update_switched`, `update_restart`, `enrolled`, `push_refused`, `snapshot_deleted` and others.
         Note = "note",
     }
 }

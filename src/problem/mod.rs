@@ -2,6 +2,7 @@
 //! This module decides no exit code and prints nothing.
 
 mod cause;
+mod consequences;
 pub mod foreign;
 
 use std::fmt;

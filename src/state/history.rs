@@ -97,11 +97,11 @@ pub struct PendingService {
 /// A problem as it is stored and printed as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredProblem {
-    /// The stable key.
+    /// The stable key of the [error](errors.md).
     pub reason: String,
-    /// Description of the failure.
+    /// What failed, and why. Its wording may change.
     pub message: String,
-    /// Advice for the operator.
+    /// What to do about it. It is empty only for a mistake in `renew.json` that speaks for itself.
     pub resolution: String,
 }
 
@@ -146,7 +146,8 @@ impl ProblemSince {
 /// One run that changed something or tried to.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HistoryEntry {
-    /// The current release after the run; 0 if there was none.
+    /// The current release after the run; 0 if there was none. Every verified change gets a new number,
+    /// even a removal. Healing and automatic rollbacks keep the number.
     pub id: u64,
     /// End of the run.
     pub at: DateTime<Utc>,
@@ -165,7 +166,8 @@ pub struct HistoryEntry {
     pub author: Option<String>,
     /// The first line of its message.
     pub subject: Option<String>,
-    /// The event that started the run.
+    /// `sync`, `follow`, `retry` or `rollback`; in the daemon `push`, `schedule`, `start`, `engine` or
+    /// `request`.
     pub trigger: String,
     /// The result of the run.
     pub result: StoredKey<Outcome>,
@@ -216,7 +218,7 @@ pub struct PastAction {
     pub project: String,
     /// Its name.
     pub compose_service: String,
-    /// The step.
+    /// The [action](reference/reasons.md#actions).
     pub action: StoredKey<Step>,
     /// The reason key.
     pub reason: StoredKey<Reason>,
@@ -224,8 +226,8 @@ pub struct PastAction {
     pub detail: String,
     /// Its image.
     pub image: ImageChange,
-    /// Time from the end of the old container to the start of the new one; `None` if unknown, as
-    /// with several containers.
+    /// Milliseconds from the end of the old container to the start of the new one; 0 if that started first,
+    /// and `None` if unknown, as with several containers.
     pub down_ms: Option<u64>,
     /// The reason why the old container stopped first, although the new one was meant to start first.
     #[serde(default, skip_serializing_if = "Option::is_none")]

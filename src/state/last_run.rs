@@ -40,7 +40,7 @@ const RUNNERS: [(Runner, &str); 5] = [
 pub struct LastRun {
     /// Its time.
     pub at: DateTime<Utc>,
-    /// Its starter.
+    /// Its starter: `daemon`, `systemd`, `cron`, `hand` or another `script`.
     pub by: Runner,
 }
 

@@ -11,7 +11,7 @@ use crate::decide::plan::StopTool;
 pub struct LeftDown {
     /// Its compose service.
     pub compose_service: String,
-    /// The tool that stopped it; `None` for a one-shot.
+    /// The tool that stopped it, `docker-volume-backup` or `sablier`; `None` for a one-shot.
     #[serde(default)]
     pub stopped_by: Option<StoredKey<StopTool>>,
     /// Its exit code.

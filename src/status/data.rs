@@ -10,13 +10,21 @@ use crate::state::{DataCopy, RollbackOrder};
 /// A snapshot, or data that was set aside.
 #[derive(Debug, Serialize)]
 pub(crate) struct DataPart {
+    /// Its name for `--copy`.
     id: String,
+    /// The volume or folder that it is a copy of.
     of: String,
+    /// Its place on this host.
     pub path: PathBuf,
+    /// `snapshot` or `set_aside`.
     kind: &'static str,
+    /// Its size.
     pub bytes: u64,
+    /// The release that it belongs to.
     release: u64,
+    /// The time of the snapshot.
     taken: DateTime<Utc>,
+    /// Data that was set aside has the writes from `taken` to this time.
     until: Option<DateTime<Utc>>,
 }
 
@@ -32,8 +40,11 @@ impl From<&DataCopy> for DataPart {
 /// An order of `renew rollback` or `renew restore` that no run has finished.
 #[derive(Debug, Serialize)]
 pub(crate) struct OrderPart {
+    /// The release to go to.
     release: u64,
+    /// True if data goes back too.
     with_data: bool,
+    /// The time of the command.
     since: DateTime<Utc>,
 }
 

@@ -13,11 +13,15 @@ use crate::state::leases::{self, Journal, SlotEntry};
 pub struct SlotStatus {
     /// The service that it belongs to.
     pub service: String,
+    /// The address of its server.
     server: String,
+    /// Its group.
     group: String,
+    /// The id of this host as a holder.
     id: String,
-    /// `requested`, `held`, `kept` or `unreleased`.
+    /// `requested` or `held`, which are warnings; `kept` or `unreleased`, which need a human.
     state: &'static str,
+    /// The time of the request.
     since: DateTime<Utc>,
     /// True if the slot is not part of a change in progress.
     #[serde(skip)]

@@ -52,7 +52,7 @@ pub struct LiveConfig {
 pub struct LiveWorkers {
     /// Number of services that may run at once.
     pub size: usize,
-    /// Number of services that run now.
+    /// Number of runs that work now. [Parked](daemon.md#waiting) ones are not counted.
     pub busy: usize,
     /// Number of services that wait for a worker.
     pub waiting: usize,
@@ -63,7 +63,7 @@ pub struct LiveWorkers {
 pub struct LiveComponent {
     /// Its name.
     pub name: String,
-    /// Its state.
+    /// [`running`, `degraded`, `backoff` or `stopped`](daemon.md#the-control-socket).
     pub state: StoredKey<SupervisedState>,
     /// Time at which it entered that state.
     pub since: DateTime<Utc>,
@@ -103,7 +103,7 @@ pub struct LiveService {
 pub struct LiveRun {
     /// Its id.
     pub run: String,
-    /// The event that started it: `schedule`, `start`, `request`.
+    /// `schedule`, `start` (of the daemon), `engine` (an event) or `request`.
     pub trigger: String,
     /// Its start time.
     pub since: DateTime<Utc>,

@@ -73,16 +73,29 @@ pub struct HostStatus {
 /// The JSON form of the status.
 #[derive(Debug, Serialize)]
 pub struct Document<'s> {
+    /// The running daemon's own report; `None` without a daemon.
     daemon: Option<&'s Live>,
+    /// The timer or cron job that runs `renew sync`; `None` if there is none, or a daemon runs.
     timer: Option<&'s str>,
+    /// The last run of any service since the boot.
     last_run: Option<LastRun>,
+    /// One entry for each service of this host, or for those that were named.
     services: Vec<ServicePart<'s>>,
+    /// What somebody should look at.
     needs_human: &'s [Attention],
+    /// What can wait, such as `service_removed`, `new_stack`, and the risks `exposes_repository`,
+    /// `remote_unprotected` and `env_file_open`. Mounts are those that the last run saw.
     warnings: &'s [Attention],
+    /// The [local work](reconcile.md#local-work-and-untracked-files) that syncs have saved, the oldest
+    /// first.
     put_aside: &'s [SavedWorkEntry],
+    /// The [lease slots](fleet.md#failures) of this host.
     leases: &'s [leases::SlotStatus],
+    /// The [push](push.md#a-push-and-the-branch) that is the target, if one is.
     pushed: Option<&'s PushStatus>,
+    /// The state of [self-update](self-update.md); `None` if it was never used.
     self_update: Option<&'s UpdateStatus>,
+    /// Why the configuration or some state cannot be read. The exit code is 1 then.
     errors: Vec<ProblemSince>,
 }
 

@@ -17,7 +17,8 @@ use crate::state::{OrderStage, Record};
 pub struct Attention {
     /// The service concerned; `None` for renew as a whole.
     pub service: Option<String>,
-    /// Stable machine key.
+    /// That of an [error](errors.md), or `not_running`, `down`, `disk_full`, `held`, `paused`, `gate` (too
+    /// few peers), `refused`, `backup_overdue`, `rerun_failed`, or `lease_` and the state of a slot.
     pub reason: String,
     /// Description of the condition.
     pub message: String,
@@ -25,7 +26,7 @@ pub struct Attention {
     pub resolution: String,
     /// Start of the condition, if known.
     pub since: Option<DateTime<Utc>>,
-    /// The reason why this can wait until the morning, if it can.
+    /// Why this can wait until the morning: the earlier version was seen running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meanwhile: Option<String>,
 }

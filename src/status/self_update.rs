@@ -33,11 +33,17 @@ pub struct UpdateStatus {
 pub struct TrialStatus {
     /// The version on trial.
     pub version: Version,
+    /// Its slot.
     slot: SlotName,
+    /// The beginning of the trial.
     since: DateTime<Utc>,
+    /// True once the version has been started.
     started: bool,
+    /// The starts that it still gets.
     tries_left: u32,
+    /// The time that it still gets.
     seconds_left: u64,
+    /// The proof that it has not given yet.
     missing: Option<String>,
 }
 

@@ -38,32 +38,55 @@ pub struct ServiceStatus {
 /// A service in the document.
 #[derive(Debug, Serialize)]
 pub struct ServicePart<'s> {
+    /// The name of the service.
     name: &'s str,
+    /// As [STATE](commands.md#status); `never_run` before the first run.
     state: String,
+    /// The beginning of that state, if it is known.
     since: Option<DateTime<Utc>>,
+    /// What is wrong.
     error: Option<ProblemSince>,
+    /// The decision of [the gate](reference/reasons.md#the-gate).
     gate: Option<&'s StoredKey<Gate>>,
+    /// The compose services with a pending change.
     waits: &'s [PendingService],
+    /// The images whose registry [could not be asked](reconcile.md#asking-registries) in several passes.
     unasked: &'s [UncheckedImage],
+    /// The compose services that run although [their profile is off](reconcile.md#inactive-profiles).
     inactive: Vec<InactivePart<'s>>,
+    /// Containers that [a tool has stopped](reconcile.md#backups-and-sablier), and one-shots that failed
+    /// for somebody else.
     left_down: &'s [LeftDown],
+    /// The number of the current release; 0 before the first.
     release: u64,
+    /// The commit of that release.
     commit: Option<&'s str>,
+    /// The images of that release, or of a failed change that stays.
     images: Vec<ImagePart<'s>>,
+    /// The [copies of its data](snapshots.md#where-the-copies-are), the oldest first.
     data: Vec<DataPart>,
+    /// Its last run since the boot.
     last_run: Option<LastRun>,
+    /// The newest entry of its history.
     last_change: Option<ChangePart<'s>>,
+    /// How it last failed, if it ever did.
     last_failure: Option<FailurePart<'s>>,
+    /// The hold of `renew rollback`; `None` if it follows git.
     held: Option<&'s Hold>,
+    /// A rollback or restore that no run has finished.
     order: Option<OrderPart>,
+    /// The [pause](commands.md#pause-and-resume) that holds now.
     paused: Option<PausePart<'s>>,
+    /// As in `renew.json`.
     schedule: &'s str,
+    /// When it is due next, in the time of this host; `None` without a daemon.
     next: Option<String>,
 }
 
 /// The image of a compose service.
 #[derive(Debug, Serialize)]
 pub struct ImagePart<'s> {
+    /// Its compose project.
     project: &'s str,
     /// The compose service that runs it.
     pub compose_service: &'s str,
@@ -71,6 +94,7 @@ pub struct ImagePart<'s> {
     pub declared: String,
     /// Its id.
     pub running: &'s str,
+    /// Its digest in the registry, if that is known.
     digest: Option<&'s str>,
     /// Its build time, if it has one.
     pub built: Option<DateTime<Utc>>,
@@ -81,33 +105,48 @@ pub struct ImagePart<'s> {
 /// A compose service that runs although its profile is off.
 #[derive(Debug, Serialize)]
 struct InactivePart<'s> {
+    /// Its compose project.
     project: &'s str,
+    /// Its name in the compose file.
     compose_service: &'s str,
 }
 
 #[derive(Debug, Serialize)]
 struct ChangePart<'s> {
+    /// The release after it.
     id: u64,
+    /// Its end.
     at: DateTime<Utc>,
+    /// Its target.
     commit: &'s str,
+    /// The [result](reference/reasons.md#results) of the run.
     result: &'s StoredKey<Outcome>,
 }
 
 #[derive(Debug, Serialize)]
 struct FailurePart<'s> {
+    /// The [result](reference/reasons.md#results) of the run.
     result: &'s StoredKey<Outcome>,
+    /// What was wrong.
     error: Option<ProblemSince>,
+    /// The decision of [the gate](reference/reasons.md#the-gate).
     gate: &'s StoredKey<Gate>,
+    /// The changes that were pending.
     waits: &'s [PendingService],
+    /// The first run that failed so.
     since: DateTime<Utc>,
+    /// The first good run after it.
     until: Option<DateTime<Utc>>,
 }
 
 /// A pause in the document.
 #[derive(Debug, Serialize)]
 pub struct PausePart<'s> {
+    /// Its beginning.
     since: DateTime<Utc>,
+    /// Its end; `None` if it lasts until `renew resume`.
     until: Option<DateTime<Utc>>,
+    /// The operator's explanation.
     reason: Option<&'s str>,
 }
 

@@ -1,29 +1,28 @@
 //! The documentation matches the program: its JSON and shell blocks parse, its links, commands and
-//! cited files exist, and it covers every field and flag.
+//! cited files exist, and the example has every field.
 
 #[path = "../support/markdown.rs"]
-mod markdown;
+pub mod markdown;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use renew::config;
-use renew::config::field_type::Preset;
 use renew::config::fields::FIELDS;
 
-fn root() -> &'static Path {
+pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn read(name: &str) -> String {
+pub fn read(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|cause| panic!("{name}: {cause}"))
 }
 
-/// The pages in `docs` and `docs/internals`.
+/// The pages in `docs` and its folders.
 fn manual() -> Vec<PathBuf> {
-    ["docs", "docs/internals"].into_iter().flat_map(pages_in).collect()
+    ["docs", "docs/internals", "docs/reference"].into_iter().flat_map(pages_in).collect()
 }
 
 /// The manual, the pages at the top of the repository, and the map of the tests.
@@ -96,34 +95,12 @@ fn every_block_of_the_guides_is_in_a_walkthrough() {
 }
 
 #[test]
-fn the_indexes_list_every_page_and_every_command() {
+fn the_index_lists_every_page() {
     let index = read("docs/README.md");
     for page in manual().iter().filter(|page| !page.ends_with("README.md")) {
         let name = page.strip_prefix(root().join("docs")).expect("a page in docs").display();
         assert!(index.contains(&format!("]({name})")), "docs/README.md lacks {name}");
     }
-    let page = read("docs/commands.md");
-    for name in commands().keys() {
-        assert!(page.contains(&format!("`renew {name}`")), "docs/commands.md lacks {name}");
-    }
-}
-
-#[test]
-fn the_configuration_page_has_exactly_one_row_for_each_field() {
-    let page = read("docs/configuration.md");
-    for field in FIELDS.iter() {
-        let default = match field.preset {
-            Preset::Required => "required".to_owned(),
-            Preset::Nothing => "none".to_owned(),
-            Preset::Is(text) => format!("`{text}`"),
-            Preset::Described(words) => words.to_owned(),
-        };
-        let word = field.kind.word();
-        let row = format!("| `{}` | {word} | {default} | {} |", field.path, field.doc);
-        assert!(page.lines().any(|line| line == row), "docs/configuration.md lacks\n{row}");
-    }
-    let rows = page.lines().filter(|line| line.starts_with("| `")).count();
-    assert_eq!(rows, FIELDS.len(), "a row of a field that is gone");
 }
 
 #[test]
@@ -147,15 +124,6 @@ fn the_example_configuration_is_valid_and_shows_every_field() {
         }
         assert!(!at.is_empty(), "renew.example.json does not show {}", field.path);
     }
-}
-
-#[test]
-fn the_published_schema_is_the_one_the_program_prints() {
-    let published = read("renew.schema.json");
-    assert!(
-        published == config::schema::text(),
-        "run `renew validate --schema > renew.schema.json`"
-    );
 }
 
 #[test]
@@ -212,43 +180,6 @@ fn every_page_is_linked_and_every_link_resolves() {
 /// The anchors of a page's headings, as the usual renderers make them.
 fn headings(text: &str) -> BTreeSet<String> {
     text.lines().filter(|line| line.starts_with('#')).map(markdown::anchor).collect()
-}
-
-/// The output of `renew` for arguments that ask for help.
-fn help(args: &[&str]) -> String {
-    let done = Command::new(env!("CARGO_BIN_EXE_renew")).args(args).output().expect("renew");
-    assert!(done.status.success(), "renew {args:?}: {done:?}");
-    String::from_utf8(done.stdout).expect("UTF-8")
-}
-
-/// Every command of the binary with its help.
-fn commands() -> BTreeMap<String, String> {
-    let overview = help(&["--help"]);
-    let lines = overview.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let names = lines.map_while(|line| line.split_whitespace().next()).map(str::to_owned);
-    let commands: BTreeMap<String, String> =
-        names.map(|name| (name.clone(), help(&[&name, "--help"]))).collect();
-    assert!(commands.contains_key("sync"), "the commands were not found in:\n{overview}");
-    commands
-}
-
-/// The long options in a text, without values.
-fn flags(text: &str) -> BTreeSet<String> {
-    let words = text.split(|c: char| !(c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-'));
-    let flag = |word: &&str| word.strip_prefix("--").is_some_and(|name| !name.is_empty());
-    words.filter(flag).map(|word| word.trim_end_matches('-').to_owned()).collect()
-}
-
-#[test]
-fn every_flag_is_documented() {
-    let text: String = manual().iter().map(|p| fs::read_to_string(p).expect("a page")).collect();
-    let documented = flags(&text);
-    let overview = ("renew".to_owned(), help(&["--help"]));
-    for (command, help) in commands().into_iter().chain([overview]) {
-        for flag in flags(&help) {
-            assert!(documented.contains(&flag), "{flag} of {command} is in no page");
-        }
-    }
 }
 
 /// The commands that a reader may type: spans of code, and the lines of blocks that a shell, cron or

@@ -8,6 +8,6 @@
 )]
 
 mod docs;
-mod public_names;
+mod reference;
 mod supervision;
 mod tidy;

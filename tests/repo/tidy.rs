@@ -28,7 +28,7 @@ const ONLY_IN_SYS: &[(&str, &str)] = &[
 const NOT_IN_DECIDE: &[&str] =
     &["std::fs", "std::net", "std::process", "std::thread", "std::env", "std::time::Instant"];
 
-fn sources(below: &str) -> Vec<(PathBuf, String)> {
+pub fn sources(below: &str) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
     let mut open = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(below)];
     while let Some(dir) = open.pop() {

@@ -21,10 +21,15 @@ use crate::state::history::StoredProblem;
 /// One host, as it answered.
 #[derive(Serialize)]
 struct HostPart {
+    /// The name of the host.
     name: String,
+    /// Its state, as in the table.
     state: String,
+    /// Its commit.
     commit: Option<String>,
+    /// Its version of renew.
     version: Option<String>,
+    /// What somebody should look at there.
     needs_human: Vec<Need>,
     /// The reason why it gave no status.
     error: Option<StoredProblem>,
@@ -35,6 +40,7 @@ struct HostPart {
 /// A condition of a host that needs an operator.
 #[derive(Serialize, Deserialize)]
 struct Need {
+    /// The service; `None` for the host as a whole.
     service: Option<String>,
     #[serde(flatten)]
     problem: StoredProblem,

@@ -28,21 +28,32 @@ const DETAIL_CHARS_MAX: usize = 70;
 
 #[derive(Serialize)]
 struct Row<'r> {
+    /// The name of the host.
     name: &'r str,
+    /// Its address.
     address: &'r str,
+    /// Its [result](push.md#pushing).
     result: &'r str,
+    /// The first thing that went wrong, or that would.
     error: Option<StoredProblem>,
+    /// The size of what was sent.
     pack_bytes: Option<u64>,
+    /// The host's own document, as that of `sync` or `plan`.
     answer: &'r Value,
+    /// The end of its self-update, if one was asked for.
     #[serde(rename = "self")]
     update: Option<UpdatePart>,
+    /// The exit code for this host alone.
     exit_code: u8,
 }
 
 #[derive(Serialize)]
 struct UpdatePart {
+    /// As in the column SELF.
     result: &'static str,
+    /// The version of renew concerned.
     version: Option<String>,
+    /// Why it failed.
     error: Option<StoredProblem>,
 }
 

@@ -24,7 +24,7 @@ pub struct Explanation<'s> {
     pub failed_change: Option<&'s HistoryEntry>,
     /// The changes before that one which left other compose services in quarantine, newest first.
     pub other_failed_changes: Vec<&'s HistoryEntry>,
-    /// The incidents after the last change.
+    /// What happened to containers after the last change.
     pub incidents: Vec<LaterIncident>,
     /// The reason why docker could not be asked for incidents.
     pub incidents_unknown: Option<StoredProblem>,

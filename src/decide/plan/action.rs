@@ -124,13 +124,13 @@ pub struct ImagePair {
 named_enum! {
     /// The operation on a compose service.
     pub enum Step {
-        /// Its containers are replaced.
+        /// The containers are replaced.
         Recreate = "recreate",
-        /// A container that should run is started or made.
+        /// A container that should run is started, or created if it is missing.
         Start = "start",
-        /// Its containers are removed.
+        /// Containers are stopped and removed; their volumes stay.
         Remove = "remove",
-        /// It gets a signal.
+        /// Running containers get a signal and keep running.
         Signal = "signal",
         /// Nothing.
         Nothing = "none",
@@ -140,51 +140,111 @@ named_enum! {
 named_enum! {
     /// The reason for a step, or for taking none.
     pub enum Reason {
-        /// The container runs another image than the reference resolves to.
+        /// The declared reference points to another image than the container's: git has a new reference,
+        /// the tag moved in the registry, or it was rebuilt or pulled on this host.
+        /// - actions: `recreate`
+        /// - what you can do: `image_check: "local"` stops asking registries; leave `image` out of `recreate_on`
         Image = "image",
-        /// The sources of an image that renew builds changed.
+        /// renew [builds](build.md) the image, and its sources or base images have changed; the detail
+        /// names them.
+        /// - actions: `recreate`
+        /// - what you can do: leave `image` out of `recreate_on`, or turn `build` off
         Build = "build",
-        /// The secret env file changed.
+        /// `env_file` changed since the container was created; applies by default to every compose service
+        /// of the service, whether it reads the file or not, except completed one-shots.
+        /// - actions: `recreate`
+        /// - what you can do: `env_restart: "changed"` narrows it, and nothing switches it off: see [the env file](reconcile.md#the-env-file)
         Env = "env",
-        /// The definition changed.
+        /// The resolved definition differs from the one last applied (the detail names the keys, never
+        /// values), or somebody recreated the container from another one; with `remove`: git scaled the
+        /// service down.
+        /// - actions: `recreate`, `remove`
+        /// - what you can do: leave `config` out of `recreate_on`
         Config = "config",
-        /// A mounted file of the repository changed.
+        /// A mounted file or folder of the repository, or a `configs:` or `secrets:` source in it, changed;
+        /// [`files_action`](reconcile.md#changed-files) selects the action.
+        /// - actions: `recreate`, `signal`, `none`
+        /// - what you can do: leave `files` out of `recreate_on`
         Files = "files",
-        /// It shares something with a container that is replaced, gone or restarted.
+        /// It shares something with a container that is replaced, gone, or was started later; or it asks to
+        /// be restarted with that container; or it lost one of its networks. The detail says which.
+        /// - actions: `recreate`, `start`
+        /// - what you can do: see [dependent containers](reconcile.md#dependent-containers)
         Dependent = "dependent",
-        /// No container, or too few.
+        /// There is no container, or fewer than declared; with `none` it is [left
+        /// alone](reconcile.md#healing).
+        /// - actions: `start`, `none`
+        /// - what you can do: to keep it away, take it out of git, set its replicas to 0, or set `heal`
         Missing = "missing",
-        /// A container that should run does not.
+        /// A container that should run has exited; the detail has the code; with `none` it is [left
+        /// alone](reconcile.md#healing).
+        /// - actions: `start`, `none`
+        /// - what you can do: the same as for `missing`
         Stopped = "stopped",
-        /// A container's health check fails.
+        /// Its health check fails, and `recreate_on` has `unhealthy`.
+        /// - actions: `recreate`
+        /// - what you can do: leave `unhealthy` out of `recreate_on`
         Unhealthy = "unhealthy",
-        /// The compose service left the stack.
+        /// A container of the project whose compose service is in no compose file of any service any more.
+        /// - actions: `remove`, `none`
+        /// - what you can do: removed with `remove_orphans`, but not while a service of `renew.json` does not resolve; and by [`on_removed`](configuration.md#a-folder-that-leaves)
         Orphan = "orphan",
         /// Everything is as declared.
+        /// - actions: `none`
         Settled = "settled",
-        /// Taken over: recorded without a change.
+        /// Seen for the first time; recorded as it runs, not touched. The detail says how it differs from
+        /// git, if it does.
+        /// - actions: `none`
+        /// - what you can do: see [takeover](reconcile.md#takeover)
         Adopted = "adopted",
-        /// The registry could not be asked.
+        /// Everything else is as declared, and the registry lookup failed.
+        /// - actions: `none`
+        /// - what you can do: the next run asks again
         Unknown = "unknown",
-        /// A one-shot that exited 0.
+        /// A one-shot that exited with 0.
+        /// - actions: `none`
         Completed = "completed",
-        /// A person has to build the image.
+        /// The image has a `build:` section, and is missing or [older than its
+        /// sources](build.md#without-the-setting); beside another reason, the detail says so.
+        /// - actions: `none`
+        /// - what you can do: `renew compose NAME -- build`, or `"build": true`
         NeedsBuild = "needs_build",
-        /// An operator ran `docker pause` or `renew rollback`.
+        /// A person froze the container with `docker pause`, or ran `renew rollback`; any drift waits.
+        /// - actions: `none`
+        /// - what you can do: `docker unpause`; `renew follow NAME`
         Held = "held",
-        /// Not done by renew itself; the detail says what to do.
+        /// renew does not make this change by itself; the detail says why.
+        /// - actions: `none`
+        /// - what you can do: see [refused changes](troubleshooting.md#refused-changes)
         Refused = "refused",
-        /// Not done, because the mode is `observe`.
+        /// `mode` is `observe`; the detail has the wanted action.
+        /// - actions: `none`
+        /// - what you can do: set `mode` to `apply`
         Observed = "observed",
-        /// Not done before a window opens, or before it is tried again.
+        /// No [window](reconcile.md#windows) is open, a moved tag is [too new](reconcile.md#minimum-age)
+        /// (`image_too_new`), or the change failed for a temporary cause and is [retried
+        /// later](troubleshooting.md#quarantine); the detail has the time and the wanted action.
+        /// - actions: `none`
+        /// - what you can do: wait; `renew sync --now` for a window or an age, `renew retry NAME` after a failure
         Deferred = "deferred",
-        /// Not examined, because an operator paused the service.
+        /// A person paused the service; it was not observed, and the action shows the recorded state.
+        /// - actions: `none`
+        /// - what you can do: see [pausing](commands.md#pause-and-resume)
         Paused = "paused",
-        /// Not done, because the same target failed before.
+        /// This target [failed before](troubleshooting.md#quarantine), alone or together with another; with
+        /// `remove`: the failed compose service is not part of the current release.
+        /// - actions: `none`, `remove`
+        /// - what you can do: push a fix, or `renew retry NAME`
         Quarantined = "quarantined",
-        /// Planned, but impossible now.
+        /// The change is impossible now, or is in [back-off](troubleshooting.md#back-off); the detail
+        /// begins with an [error reason](errors.md) and ends with the wanted action.
+        /// - actions: `none`
+        /// - what you can do: follow the error's resolution; `renew retry NAME`
         Blocked = "blocked",
-        /// Done, and left running without a verdict.
+        /// Only among the `waits` of `renew status`: the change is [left
+        /// running](troubleshooting.md#a-container-at-work) without a verdict.
+        /// - actions: `none`
+        /// - what you can do: a later run; `renew rollback NAME`
         Unverified = "unverified",
     }
 }

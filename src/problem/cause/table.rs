@@ -1,0 +1,431 @@
+//! Every cause, grouped by its consequences. An entry says what has happened, gives its keys, names its
+//! symptom in docs/errors.md, and ends with the fix. `make docs` makes that page from this table.
+
+use crate::problem::consequences::{Blame, Owner, Retry};
+
+causes! {
+    (Owner::Stack, Blame::Change, Retry::Later) {
+        /// The container exited, or keeps restarting.
+        Exited = "exited", Restarting = "restarting" in Failed: "Read its output and push a fix.";
+        /// Its health check fails.
+        Unhealthy = "unhealthy" in Failed: "Fix the service. For a slow start, push a longer `start_period`; or raise `verify.timeout`, and then `renew retry NAME`.";
+        /// `health.local_url` answered before the change, but not after it.
+        LocalUrl = "local_url" in Failed: "Push a fix, or raise `verify.timeout` and then `renew retry NAME`.";
+        /// The change was interrupted three times.
+        CutOff = "cut_off" in Failed: "Look for out-of-memory kills in `journalctl -k`, then `renew retry NAME`";
+        /// A [`pre_start` hook](reconcile.md#lifecycle-hooks) of the new container failed.
+        HookFailed = "hook_failed" in Failed: "Read its output and push a fix.";
+    }
+    (Owner::Stack, Blame::Service, Retry::Later) {
+        /// The engine cannot start the container.
+        CannotStart = "cannot_start" in Failed: "Correct its command, user or image.";
+    }
+    (Owner::Stack, Blame::None, Retry::NextRun) {
+        /// `image:` is not a valid name.
+        ImageReference = "image_reference" in Image: "Correct it, or set the variable in it.";
+    }
+    (Owner::Stack, Blame::None, Retry::Later) {
+        /// The stack asks for more than `contained` allows.
+        NotAllowed = "not_allowed" in Refused: "Add the printed entry to `contained.allow`, or change the stack.";
+        /// renew cannot tell which other files they refer to.
+        ComposeUntold = "compose_untold" in Resolve: "Check `docker compose config`; use simpler YAML.";
+        /// An input is a device, pipe, socket or kernel file, or exceeds 16 MiB.
+        NotAFile = "not_a_file" in Resolve: "Name an ordinary file.";
+        /// A needed file is behind a link out of the working tree.
+        LeadsOutside = "leads_outside" in Resolve: "Commit the file; for secrets, use `env_file`.";
+        /// The commit lacks a listed file.
+        ComposeFileMissing = "compose_file_missing" in Resolve: "Push it, or correct `compose_files`.";
+        /// Compose rejects the files, or a stack has over 1,024 services.
+        ComposeConfig = "compose_config" in Resolve: "Fix them in git.";
+        /// Compose printed an unusable model.
+        ComposeAnswer = "compose_answer" in Resolve: "Check the compose plugin.";
+        /// An `include` or `extends` names a URL.
+        RemoteInclude = "remote_include" in Resolve: "Copy the file into the repository.";
+        /// An `env_file:` of a compose file is missing.
+        ComposeEnvFile = "compose_env_file" in Resolve: "Create it, commit it, or mark it `required: false`.";
+        /// A variable is [newly missing](troubleshooting.md#an-unset-variable). renew does not see your shell's.
+        UnsetVariable = "unset_variable" in Resolve: "Set it in `.env` or `env_file`, or give it a default.";
+        /// The stack mounts a folder that renew cleans up.
+        PrivatePath = "private_path" in Refused: "Mount another folder.";
+        /// A compose service has a `provider`, and so no container to verify.
+        UnsupportedProvider = "unsupported_provider" in Resolve: "Move it to a compose file that renew does not deploy.";
+        /// A container would get [ciphertext of sops](troubleshooting.md#an-encrypted-value).
+        EncryptedValue = "encrypted_value" in Resolve: "[Decrypt the file](cookbook.md#secrets-with-sops-or-age) that the message names.";
+        /// Two stacks of one project declare this compose service.
+        DeclaredTwice = "declared_twice" in Blocked: "Remove one, or give it another `compose_project_name`.";
+        /// Compose failed or timed out.
+        ComposeFailed = "compose_failed", ComposeTimeout = "compose_timeout" in Failed: "Check the engine, or raise `timeouts.up`.";
+        /// The script objected or timed out.
+        PreScript = "pre_script" in Refused: "Read its output; the next run calls it again.";
+        /// The script is not in the commit, or cannot be run.
+        ScriptMissing = "script_missing", ScriptUnusable = "script_unusable" in Refused: "Commit it as an executable file.";
+        /// Compose did not create, start or replace the container.
+        NotCreated = "not_created", NotReplaced = "not_replaced", NotStarted = "not_started" in Failed: "Fix what compose's message names.";
+        /// The container is not in one of its networks.
+        NotConnected = "not_connected" in Failed: "Check `docker network inspect`.";
+        /// This target failed before.
+        Quarantined = "quarantined" in Failed: "Push a fix, or `renew retry NAME`";
+        /// The change failed for a temporary cause.
+        RetriedLater = "retried_later" in Failed: "Remove the cause; renew retries.";
+        /// The previous release fails too, or `health.local_url` stays silent.
+        RollbackFailed = "rollback_failed" in Rollback: "Look for a shared cause, such as data or a dependency.";
+        /// The old image is neither on the host nor available by digest.
+        RollbackImpossible = "rollback_impossible" in Rollback: "Restore the image, or push a working version.";
+        /// The change waits for a dependency or a handover.
+        NotReached = "not_reached" in Blocked: "Fix the service that the message names.";
+        /// The container could write `.git` or the state.
+        ExposesRepository = "exposes_repository" in Refused: "Mount less, or `renew accept NAME`";
+        /// A discovered folder has a name that is taken, or that no service can have.
+        FolderName = "folder_name" in Blocked: "Rename it, add it to `exclude`, or write an entry for it.";
+        /// A pushed folder has a compose file, and no service has it.
+        NewStack = "new_stack" in Blocked: "Add an entry, or use [`discover`](configuration.md#stacks-by-folder).";
+        /// A [build](build.md#when-something-fails) failed or took too long, or its sources are not in git.
+        BuildFailed = "build_failed" in Image: "Read its last lines and push a fix, or raise `timeouts.build`.";
+    }
+    (Owner::Commit, Blame::None, Retry::Later) {
+        /// It has a path such as `..` or `.git`, a duplicate, or a name that is not UTF-8.
+        GitTreeMalformed = "git_tree_malformed" in Commit: "Find out who pushed it, and remove the path.";
+        /// It has over 300,000 paths, 50,000 copies of one file or 1 GiB of copies; or its stacks name over 50,000 files or 256 MB.
+        GitTreeTooLarge = "git_tree_too_large" in Commit: "Keep only what the stacks need.";
+        /// It has files in the state directory.
+        StateInCommit = "state_in_commit" in Commit: "Remove them with `git rm -r --cached`.";
+        /// A partial clone could not fetch the files of the target.
+        GitPartialClone = "git_partial_clone" in Resolve: "Make the remote reachable.";
+    }
+    (Owner::Repository, Blame::None, Retry::Later) {
+        /// `repo.dir` is missing, is no clone, or has no commit.
+        RepoMissing = "repo_missing", NotARepository = "not_a_repository", NothingCommitted = "nothing_committed" in Fetch: "Clone the repository there, or correct the path.";
+        /// Another branch, or none, is checked out.
+        OtherBranch = "other_branch" in Fetch: "`git switch` to `repo.branch`.";
+        /// The remote lacks the branch.
+        NoSuchBranch = "no_such_branch" in Fetch: "Correct `repo.branch`.";
+        /// The remote is unreachable or slow, or the clone's disk is full.
+        GitFetch = "git_fetch", GitTimeout = "git_timeout" in Fetch: "Check the network, raise `timeouts.git`, or free space.";
+        /// The remote denies access.
+        GitAuth = "git_auth" in Fetch: "Set `repo.ssh_key_file` or `repo.token_file`.";
+        /// Another renew is using the repository.
+        GitLock = "git_lock" in Fetch: "Wait for it.";
+        /// Another git command failed.
+        GitFailed = "git_failed" in Fetch: "Try it by hand; check the disk and the ownership.";
+        /// The tree has a merge conflict.
+        Unmerged = "unmerged" in Fetch: "Finish the merge, or `git merge --abort`";
+        /// A key, token or known-hosts file is unusable.
+        GitCredentials = "git_credentials" in Fetch: "Give it to the tree's owner, with mode 0600.";
+        /// The server's host key is unknown or has changed.
+        GitHostKey = "git_host_key" in Fetch: "Verify it, then add it to `repo.known_hosts_file`.";
+        /// A lock file of git is in the way.
+        GitLocked = "git_locked" in Fetch: "Wait ten minutes, or remove it if no git runs.";
+        /// The clone is damaged.
+        GitCorrupt = "git_corrupt" in Fetch: "`renew sync` repairs it, or prints the commands that do.";
+        /// The address or the folder for the first clone is unusable.
+        RepoUrl = "repo_url", RepoDir = "repo_dir" in Fetch: "Correct `repo.url` or `repo.dir`.";
+        /// Another user can change settings of root's git.
+        GitConfigOpen = "git_config_open" in Fetch: "Run the printed `chmod` or `chown`.";
+        /// No allowed signer signed it.
+        Unsigned = "unsigned", UnknownSigner = "unknown_signer" in Commit: "Sign it, or add the key to `repo.allowed_signers`.";
+        /// The key is not valid at this time.
+        KeyExpired = "key_expired" in Commit: "Sign with a valid key; check the clock.";
+        /// The key is revoked, or the signature does not match.
+        KeyRevoked = "key_revoked", BadSignature = "bad_signature" in Commit: "Find out who pushed it, then push a signed commit.";
+        /// The branch was rewritten.
+        NotFastForward = "not_fast_forward" in Commit: "Build on the accepted commit, or turn `repo.fast_forward_only` off for one sync.";
+        /// The remote has neither encryption nor signers.
+        RemoteUnprotected = "remote_unprotected" in Doctor: "Use https or ssh, or set `repo.allowed_signers`.";
+        /// A submodule cannot be fetched.
+        Submodule = "submodule" in Resolve: "Check `.gitmodules` and the credentials.";
+        /// The stack uses a submodule.
+        UnsupportedSubmodule = "unsupported_submodule" in Resolve: "Set `repo.submodules`.";
+        /// A needed LFS file is not available.
+        UnsupportedLfs = "unsupported_lfs" in Resolve: "`git lfs install` as the tree's owner; keep compose's inputs out of LFS.";
+        /// A git filter fails or hangs.
+        UnsupportedFilter = "unsupported_filter" in Resolve: "Install its program or key.";
+        /// The stack uses a path that the sparse checkout leaves out.
+        OutsideSparse = "outside_sparse_checkout" in Resolve: "`git sparse-checkout add PATH`";
+        /// A tracked file that compose reads is over 1 MiB.
+        InputTooLarge = "input_too_large" in Resolve: "Split it, or keep it outside git.";
+        /// The commit adds a path that exists untracked.
+        UntrackedInTheWay = "untracked_in_the_way" in Fetch: "Move that file away.";
+        /// The clone lacks the commit.
+        CommitGone = "commit_gone" in Rollback: "Push a good commit.";
+        /// The owner of the tree may not read or replace a tracked file, [as after a container's `chown`](troubleshooting.md#a-container-that-takes-over-tracked-files).
+        FileDenied = "file_denied" in Fetch: "Give it back; mount it read-only.";
+    }
+    (Owner::Renew, Blame::None, Retry::Later) {
+        /// This user has no fleet.
+        NoFleet = "no_fleet" in Push: "`renew fleet init`";
+        /// The command needs `ca.key`.
+        NoAuthority = "no_authority" in Push: "Run it on the machine that created the fleet.";
+        /// A key or certificate file is unusable, or exists already.
+        FleetFiles = "fleet_files" in Push: "Check the named file, or restore it.";
+        /// The fleet has no such host or operator.
+        UnknownMember = "unknown_member" in Push: "Pick a name from `renew fleet list`.";
+        /// The host is in no fleet, or the invitation is wrong, expired or used.
+        NotEnrolled = "not_enrolled", InvitationRefused = "invitation_refused" in Push: "`renew invite` on the host";
+        /// The machine at this address did not make the invitation.
+        PinMismatch = "pin_mismatch" in Push: "Check the address, and use the newest invitation.";
+        /// The client sent no certificate.
+        CertificateRequired = "certificate_required" in Push: "Pass `operator.crt` and `operator.key`.";
+        /// The certificate is of another fleet or host.
+        CertificateUnknown = "certificate_unknown" in Push: "Correct the address, or enrol again.";
+        /// The certificate is no longer valid.
+        CertificateExpired = "certificate_expired", CertificateRevoked = "certificate_revoked" in Push: "Add the host or operator again.";
+        /// It expires soon.
+        CertificateDue = "certificate_due" in Push: "`renew fleet check` on the machine with `ca.key`";
+        /// A clock is unset, or the two differ.
+        ClockWrong = "clock_wrong" in Push: "`timedatectl set-ntp true`";
+        /// The host does not listen, or cannot be reached.
+        PushListener = "push_listener", Unreachable = "unreachable" in Push: "Check `push.listen`, the daemon and the firewall.";
+        /// The host may have acted, but sent no result.
+        NoAnswer = "no_answer" in Push: "`renew push result HOST RUN`";
+        /// A file looks like a private key.
+        KeyInTree = "key_in_tree" in Push: "Untrack it and add it to `.gitignore`.";
+        /// The pack builds on a commit that the host lacks.
+        NeedBase = "need_base" in Push: "Build it on the commits in `have`.";
+        /// Git rejects the pack.
+        BadPack = "bad_pack" in Push: "`git fsck`; `git fetch --unshallow` in a shallow clone";
+        /// The push exceeds a limit.
+        PushTooLarge = "push_too_large" in Push: "Leave large files out, or raise `push.max_bytes`.";
+        /// The host got another target first.
+        PushSuperseded = "push_superseded" in Push: "Check `renew status` there, and push again.";
+        /// The host has `"follow": "branch"`.
+        PushOff = "push_off" in Push: "Push to its branch instead.";
+        /// A setting lacks another that it needs, a placeholder is unknown, a command is one word with spaces, or `discover` misses a stack.
+        NoEffect = "no_effect" in Warning: "Correct it, or remove it.";
+        /// Cron reads the days of a [schedule](schedules.md) in a way that surprises.
+        AmbiguousSchedule = "ambiguous_schedule" in Warning: "Check the next times.";
+        /// The schedule never fires in a window.
+        WindowMissed = "window_missed" in Warning: "Widen the window, or change the schedule.";
+        /// `peers_required` is more than the listed peers can give.
+        QuorumUnreachable = "quorum_unreachable" in Warning: "Add peers, or lower it.";
+        /// Stacks in different folders fall into one compose project.
+        SharedProject = "shared_project" in Warning: "Set `compose_project_name`.";
+        /// No stack needs an entry of `contained.allow`.
+        UnusedPrivilege = "unused_privilege" in Warning: "Remove it.";
+        /// The stacks of a contained service do not resolve.
+        PrivilegesUnknown = "privileges_unknown" in Warning: "Follow the hint.";
+        /// A commit could change `contained`.
+        ConfigInRepository = "config_in_repository" in Warning: "Move `renew.json` out of the repository.";
+        /// A compose service with `start_first` [cannot run twice](start-first.md#when-a-change-stops-first).
+        StopsFirst = "stops_first" in Warning: "Remove the obstacle, or give it the order `together`.";
+        /// A service with `snapshot` has peers or a lease, so its data may be replicated.
+        SnapshotWithPeers = "snapshot_with_peers" in Warning: "List only data that is this host's alone.";
+        /// The tags of `self_update.source` cannot be listed, or the requested one is missing.
+        UpdateSource = "update_source" in Update: "Try `git ls-remote --tags` as renew's user.";
+        /// The binary or its `.minisig` is missing or was cut off.
+        UpdateDownload = "update_download" in Update: "Check `self_update.url`. Publish the files before the tag.";
+        /// The download is not the signed release for this version and machine.
+        UpdateSignature = "update_signature" in Update: "Find out who published it. After adding a key, run `renew retry --self`.";
+        /// cargo or rustc is missing or too old.
+        UpdateToolchain = "update_toolchain" in Update: "Install or update Rust, or use the method `binary`.";
+        /// `cargo install` failed.
+        UpdateBuild = "update_build" in Update: "Run the command in the message by hand.";
+        /// The version failed its self-test or its trial.
+        UpdateBad = "update_bad" in Update: "Publish a higher one, or run `renew retry --self`.";
+        /// Both slots went bad.
+        UpdateHalted = "update_halted" in Update: "Check the disk, then run `renew retry --self`.";
+        /// The host takes no update by push.
+        UpdateOff = "update_off" in Update: "Set `self_update.from_push`.";
+        /// A push ordered an update while a service is not `ok` or `changed`.
+        UpdateUnsafe = "update_unsafe" in Update: "Fix that service first.";
+        /// `renew.json` does not load, or has no such service.
+        Config = "config" in Host: "Fix what `renew validate` lists.";
+        /// A service left `renew.json` or its folder left git, and its containers are still there.
+        ServiceRemoved = "service_removed" in Daemon: "Remove them with the printed command, or keep them.";
+        /// No such release is kept.
+        NoRelease = "no_release" in Rollback: "Pick one from `renew history NAME`, or revert in git.";
+        /// The service has already gone back.
+        BackAlready = "back_already" in Rollback: "Name the release with `--to`.";
+        /// The state directory cannot be used.
+        StateDir = "state_dir", StateUnreadable = "state_unreadable", Lock = "lock" in Host: "Run as renew's user, or correct `state_dir`.";
+        /// Other users have access to it.
+        StateDirOpen = "state_dir_open" in Host: "`chmod 0700` it, or move it to `/var/lib/renew`.";
+        /// The state or temporary directory is full or read-only.
+        StateWrite = "state_write", Export = "export", TempDir = "temp_dir" in Host: "Free space, or make it writable.";
+        /// A newer renew wrote the state.
+        StateNewer = "state_newer" in Host: "Upgrade renew.";
+        /// A process has held the service beyond its longest timeout.
+        BusyTooLong = "busy_too_long" in Daemon: "End that process; the next run continues its work.";
+        /// Another run has the service or project, or there are too many requests.
+        Busy = "busy", ProjectBusy = "project_busy" in Daemon: "Try again.";
+        /// A bug ended one run.
+        Panic = "panic" in Daemon: "Please report it. The next tick tries again.";
+        /// A run or the daemon does not respond.
+        WorkerStuck = "worker_stuck", DaemonSilent = "daemon_silent" in Daemon: "`systemctl restart renew`";
+        /// Another daemon has the socket.
+        AlreadyRunning = "already_running" in Daemon: "Stop it, or use another `state_dir` and `control.socket`.";
+        /// The socket cannot be opened.
+        ControlSocket = "control_socket" in Daemon: "Create its folder, or correct `control.socket`.";
+        /// A thread cannot be started.
+        Threads = "threads" in Daemon: "Raise the unit's task or memory limit.";
+        /// The port cannot be opened, or the page is exposed to the network.
+        Listen = "listen" in Daemon: "Change `listen.address`.";
+        /// The heartbeat request fails.
+        Heartbeat = "heartbeat" in Daemon: "Check `heartbeat.url`.";
+        /// The secret is unreadable or too short.
+        WebhookSecret = "webhook_secret" in Daemon: "[Create a new one](daemon.md#the-webhook).";
+        /// The signature is missing or wrong.
+        WebhookSignature = "webhook_signature" in Request: "Give the forge the secret of `listen.secret_file`.";
+        /// The delivery is a repeat, or its time is off.
+        WebhookReplayed = "webhook_replayed" in Request: "Send a new body; check the clocks.";
+        /// The path, method or body is wrong.
+        NotFound = "not_found", Method = "method", BadRequest = "bad_request" in Request: "See [the routes](daemon.md#the-control-socket).";
+        /// The daemon is shutting down.
+        Stopping = "stopping" in Request: "Try again after its restart.";
+        /// renew or docker was stopped during the run.
+        Interrupted = "interrupted" in Failed: "None: the next run continues.";
+    }
+    (Owner::Registry, Blame::None, Retry::OnAnswer) {
+        /// The registry is unreachable, or the pull makes no progress.
+        PullNetwork = "pull_network", PullStalled = "pull_stalled" in Image: "Check the network, or raise `timeouts.pull`.";
+        /// The pull failed for another cause.
+        PullFailed = "pull_failed" in Image: "Try `docker pull` by hand.";
+    }
+    (Owner::Registry, Blame::None, Retry::Later) {
+        /// The image does not exist, or `pull_policy` forbids the pull.
+        ImageNotFound = "image_not_found" in Image: "Correct the name, or push the image.";
+        /// It is not built for this architecture, or for its `platform:`.
+        ImagePlatform = "image_platform" in Image: "Publish it for that one too.";
+        /// The registry denies access.
+        PullDenied = "pull_denied" in Image: "Check the name; `docker login` as renew's user.";
+        /// The registry limits requests.
+        PullRateLimited = "pull_rate_limited" in Image: "Wait; `docker login` may raise the limit.";
+        /// Neither renew nor the engine can look a tag up, so it may have moved unnoticed. Also shown by `renew sync` and `renew doctor`.
+        ImageUnknown = "image_unknown" in Image: "Check the network and the login; try `docker pull` by hand.";
+        /// A moved tag has not had its digest for [`image_min_age`](reconcile.md#minimum-age).
+        ImageTooNew = "image_too_new" in Image: "Wait, or `renew sync --now`. If the tag moves too often, lower the age.";
+    }
+    (Owner::Engine, Blame::None, Retry::Later) {
+        /// Nothing listens on docker's socket.
+        EngineNotRunning = "engine_not_running" in Host: "`systemctl start docker`";
+        /// This user may not use the socket.
+        EngineDenied = "engine_denied" in Host: "Use sudo, or join the group `docker`.";
+        /// The engine's API is older than 1.41.
+        EngineTooOld = "engine_too_old" in Host: "Install a supported version of docker.";
+        /// The engine rejected a request, or gave no usable answer.
+        EngineRefused = "engine_refused", Engine = "engine" in Host: "Read `journalctl -u docker`.";
+        /// renew or docker was stopped during the run.
+        EngineInterrupted = "engine_interrupted" in Failed: "None: the next run continues.";
+    }
+    (Owner::Host, Blame::Disturbed, Retry::Later) {
+        /// Another container has the name.
+        NameTaken = "name_taken" in Blocked: "Rename or remove it, or change `container_name`.";
+        /// Something removed the container during the change.
+        Vanished = "vanished" in Failed: "Turn off other updaters; the next run continues.";
+    }
+    (Owner::Host, Blame::None, Retry::NextRun) {
+        /// Less than `disk_floor` would remain after a pull or a snapshot, or the disk of docker, the state or the clone is full.
+        DiskLow = "disk_low" in Image: "Free space; see `docker system df` and `df -h`.";
+    }
+    (Owner::Host, Blame::None, Retry::Later) {
+        /// The data [cannot be copied](snapshots.md#when-a-change-is-blocked), or exceeds `snapshot_max_bytes`.
+        SnapshotImpossible = "snapshot_impossible", SnapshotTooLarge = "snapshot_too_large" in Blocked: "Remove the named obstacle, raise the limit, or list less data.";
+        /// The copy failed, or a container started during it. The old containers run again.
+        SnapshotFailed = "snapshot_failed" in Blocked: "Remove the cause that `cp` names; a later run tries again.";
+        /// The data cannot go back: a foreign container can write it, a copy is gone, or the disk fails. Once a restore has begun, no container is created.
+        RestoreFailed = "restore_failed" in Rollback: "Remove that cause. `renew discard NAME` gives up a copy that is gone.";
+        /// That release has no [snapshot](snapshots.md), or its copy was deleted.
+        NoSnapshot = "no_snapshot" in Rollback: "`renew status NAME` lists the others. Without `--with-data` the data stays.";
+        /// A container or an unfinished restore uses the copy that `renew discard` was to delete.
+        CopyInUse = "copy_in_use" in Rollback: "Restart the named container, or let the restore finish.";
+        /// A build by hand would take copies of data into its image.
+        CopyInContext = "copy_in_context" in Rollback: "Add `**/.renew-data` to `.dockerignore`.";
+        /// A container did not stop in time for a snapshot or a restore, and was killed.
+        StopKilled = "stop_killed" in Rollback: "Raise its `stop_grace_period`.";
+        /// The branch has lost commits since data was restored on this host.
+        BranchMovedBack = "branch_moved_back" in Commit: "Push them again, or `renew accept NAME` follows the branch as it is.";
+        /// A removed service has left a copy of its data.
+        CopyLeft = "copy_left" in Rollback: "`renew discard NAME --copy ID` deletes it.";
+        /// No run has finished an order of `renew rollback` or `renew restore`.
+        RollbackOpen = "rollback_open" in Rollback: "Resume the service or remove the obstacle. `renew follow NAME` calls it off.";
+        /// Git is missing or too old.
+        GitMissing = "git_missing", GitTooOld = "git_too_old" in Host: "Install a [supported version](../README.md#install-run-and-test).";
+        /// The list is unusable, or others can change it or the tree.
+        AllowedSigners = "allowed_signers" in Commit: "Keep it outside the tree; let root own both.";
+        /// ssh-keygen or gpg cannot be run.
+        SignatureTool = "signature_tool" in Commit: "Install the package that the message names.";
+        /// Other users have access to the env file.
+        EnvFileOpen = "env_file_open" in Doctor: "`chmod 0600` it.";
+        /// Another user can change docker's configuration or plugin.
+        DockerConfigOpen = "docker_config_open" in Host: "Let root own it, or set `docker.config_dir`.";
+        /// `env_file` or the destination of its link is missing, unreadable, not a regular file, or over 1 MiB.
+        EnvFileMissing = "env_file_missing", EnvFileUnreadable = "env_file_unreadable" in Resolve: "Restore it.";
+        /// It is being written continuously.
+        EnvFileChanging = "env_file_changing" in Resolve: "Write a new file and rename it over the old one.";
+        /// A line is invalid, or sets a `COMPOSE_` variable.
+        EnvFileCompose = "env_file_compose", EnvFileSyntax = "env_file_syntax" in Resolve: "Correct or remove the line that the message names.";
+        /// The host's time zone is unknown, so no window opens.
+        TimeZone = "time_zone" in Refused: "Correct `TZ` or `/etc/localtime`.";
+        /// The compose plugin is missing or too old.
+        ComposeMissing = "compose_missing", ComposeTooOld = "compose_too_old" in Host: "Install a supported version.";
+        /// The address or context names no local Unix socket.
+        DockerContext = "docker_context", DockerHost = "docker_host" in Host: "Set `docker.host`.";
+        /// The stack runs under another project name, on the same data.
+        RunsAlready = "runs_already" in Blocked: "Set `compose_project_name` to that name.";
+        /// The subnet overlaps another, or docker has none left.
+        SubnetTaken = "subnet_taken" in Blocked: "Choose another, or remove unused networks.";
+        /// Something else created a network of that name, and compose before 5.4 refuses it.
+        NetworkForeign = "network_foreign" in Blocked: "Declare it `external`, or use another name.";
+        /// An external network or volume does not exist.
+        VolumeMissing = "volume_missing" in Blocked: "Create it, or start the stack that does.";
+        /// Docker's credentials cannot be read.
+        Credentials = "credentials" in Image: "Repair its `config.json` or the credential helper.";
+        /// Less than `disk_floor` would remain after a pull or a snapshot, or the disk of docker, the state or the clone is full.
+        DiskFull = "disk_full" in Image: "Free space; see `docker system df` and `df -h`.";
+        /// https to the peers cannot be set up.
+        HealthTls = "health_tls" in Refused: "Install `ca-certificates`.";
+        /// A network must be recreated, but a foreign container uses it.
+        NetworkInUse = "network_in_use" in Blocked: "Disconnect that container.";
+        /// The [command](cookbook.md#when-a-command-fails) failed or printed no variable.
+        EnvCommand = "env_command" in Resolve: "Run it by hand, and check its key.";
+        /// The engine has [limits](install.md#engines).
+        EnginePodman = "engine_podman", EngineRootless = "engine_rootless", EngineSnap = "engine_snap" in Doctor: "Check that your stacks stay within them.";
+        /// A swarm stack has this name.
+        SwarmStack = "swarm_stack" in Blocked: "Remove the service from `renew.json`, or the stack from the swarm.";
+        /// The tree's owner cannot write to it.
+        TreeUnwritable = "tree_unwritable" in Doctor: "Correct owner and mode, or remount the disk.";
+        /// The clone is not at the newest commit.
+        CloneBehind = "clone_behind" in Doctor: "`renew plan`, then `renew sync`";
+        /// A compose file is in use that renew does not read.
+        OverrideUnlisted = "override_unlisted" in Doctor: "Add it to `compose_files`.";
+        /// A container can see the state, which holds secrets.
+        StateMounted = "state_mounted" in Doctor: "Mount less, or move `state_dir`.";
+        /// renew cannot see the disk of docker's images, or cannot find containerd's folder, so `disk_floor` does not protect it.
+        DiskUnknown = "disk_unknown" in Doctor: "Name that folder as `root` in `/etc/containerd/config.toml`, or watch the free space yourself.";
+        /// A peer's health URL fails.
+        PeerDown = "peer_down" in Doctor: "Check that host.";
+        /// The clock is behind, or has no time server.
+        ClockBehind = "clock_behind", ClockUnsynchronized = "clock_unsynchronized" in Doctor: "`timedatectl set-ntp true`";
+        /// Nothing runs renew, now or after a reboot.
+        UnitMissing = "unit_missing", UnitInactive = "unit_inactive" in Doctor: "`systemctl enable --now renew`";
+        /// The unit would not restart the daemon.
+        UnitRestart = "unit_restart" in Doctor: "Set `Restart=always`.";
+        /// Another job or container deploys too, and would undo rollbacks.
+        OldTimer = "old_timer", RivalUpdater = "rival_updater" in Doctor: "Turn it off.";
+        /// `renew init` found no compose project in git, or several files to choose from.
+        NoStacks = "no_stacks" in Host: "Run it in a clone, give it a git address, or [choose](commands.md#init).";
+        /// Other hosts hold all slots.
+        LeaseTaken = "lease_taken" in Refused: "Wait, or see [the brake](fleet.md#the-brake).";
+        /// The lease server does not answer.
+        LeaseUnreachable = "lease_unreachable" in Refused: "Repair it, or remove `lease`.";
+        /// Its address, group or certificate is wrong.
+        LeaseMisconfigured = "lease_misconfigured" in Refused: "Correct `lease`.";
+        /// The [command](cookbook.md#when-a-command-fails) did not decrypt the file that the message names.
+        DecryptCommand = "decrypt_command" in Resolve: "Run it by hand, and check its key.";
+        /// A file of a [receiver](notices.md#tokens) is unreadable, or its address is not allowed.
+        NotifyAddress = "notify_address" in Daemon: "Correct the file, or set `allow_http`.";
+    }
+    (Owner::Host, Blame::None, Retry::NextStart) {
+        /// Another container or process has the port.
+        PortTaken = "port_taken" in Blocked: "Find it with `ss -lntup`, or publish another port.";
+        /// A fixed address is in use, or outside the subnet.
+        AddressTaken = "address_taken", AddressOutside = "address_outside" in Blocked: "Choose a free address of that network.";
+        /// An external network or volume does not exist.
+        NetworkMissing = "network_missing" in Blocked: "Create it, or start the stack that does.";
+        /// A container named by `container:NAME` is missing or stopped.
+        ContainerMissing = "container_missing" in Blocked: "Start it.";
+        /// The host lacks the runtime, device or driver.
+        RuntimeMissing = "runtime_missing", DeviceMissing = "device_missing" in Blocked: "Install it, or restrict the service with `hosts`.";
+        /// The source of a mount does not exist or [has vanished](troubleshooting.md#a-disk-or-share-that-is-away), or a volume fails to mount.
+        MountMissing = "mount_missing" in Blocked: "Bring its disk or share back. If it is new, create it on the host or commit it.";
+    }
+}
