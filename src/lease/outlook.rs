@@ -10,6 +10,8 @@ use crate::state::history::StoredProblem;
 /// What the plan of a push knows about the slot of a service.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SlotOutlook {
+    /// Its group.
+    pub group: String,
     /// The id under which this host holds it.
     pub id: String,
     /// True if the run would ask for it.
@@ -42,6 +44,6 @@ impl Slot<'_> {
         };
         let error = if is_needed { ask().err() } else { None };
         let refusal = error.map(|error| StoredProblem::from(&error.problem(self.name, &entry)));
-        Ok(SlotOutlook { id: entry.id, is_needed, held_by, refusal })
+        Ok(SlotOutlook { group: entry.group, id: entry.id, is_needed, held_by, refusal })
     }
 }

@@ -1,5 +1,5 @@
 //! One run of one service. [`reconcile`] names its steps in order, and each phase has a folder. A run
-//! is level-triggered: repeated, it does nothing. Any step fails if the engine does not answer, the
+//! is level-triggered: repeated, it does nothing. A step may fail if the engine does not answer, the
 //! record cannot be stored, or renew is asked to stop; a function lists only its other errors.
 
 mod admit;

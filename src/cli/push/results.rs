@@ -153,9 +153,10 @@ fn lease_refusal(plan: &Value, reached: &[&Value]) -> Option<StoredProblem> {
     let waits = |action: &Value| text(&action["reason"]).parse().is_ok_and(Reason::puts_off);
     let services = reached.iter().flat_map(|plan| items(&plan["services"]));
     let ending = services.filter(|service| !items(&service["actions"]).iter().any(waits));
-    let freed = Vec::from_iter(ending.filter_map(outlook).map(|slot| slot.id));
+    let freed = Vec::from_iter(ending.filter_map(outlook));
     items(&plan["services"]).iter().filter_map(outlook).find_map(|slot| {
-        slot.refusal.filter(|_| !slot.held_by.iter().flatten().any(|id| freed.contains(id)))
+        let is_freed = |id| freed.iter().any(|it| it.group == slot.group && it.id == id);
+        slot.refusal.filter(|_| !slot.held_by.into_iter().flatten().any(is_freed))
     })
 }
 

@@ -61,19 +61,19 @@ pub enum Source {
     Record,
 }
 
-/// The actions that a veto keeps from being taken.
+/// The actions that a veto keeps from being taken. Among the errors of one source, the first listed is shown.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Extent {
     /// Those that its source has already left out of the plan.
     LeftOut,
-    /// Those that have to pull or build this image.
-    Image(String),
-    /// That of this compose service.
-    ComposeService(ServiceKey),
     /// All that stop a running container.
     Stops,
     /// All but starts.
     Changes,
+    /// Those that have to pull or build this image.
+    Image(String),
+    /// That of this compose service.
+    ComposeService(ServiceKey),
 }
 
 /// The vetoes of a run, each with the problem that makes it an error.

@@ -120,7 +120,7 @@ impl Applying {
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
             report.notes.extend(old_images::notes(scope, plan, record, actions));
-            // If a snapshot has stopped containers, it has noted before that which of them were well.
+            // The snapshot step has noted which containers were healthy before it stopped them.
             if applied.stopped.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())
             {

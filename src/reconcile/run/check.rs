@@ -25,7 +25,7 @@ pub enum Check {
 }
 
 impl Check {
-    /// All checks in their order. Those up to the lease may still change the plan.
+    /// All checks in their order. Those up to the lease may plan again.
     pub const ALL: &[Check] = &[
         Gate, Updates, Builds, Job, Down, Lease, Provider, Repository, Preflight, BackOff,
         Handover, OldImages, Refusals, Files, WayBack, Script,

@@ -62,8 +62,8 @@ impl Verifying {
     }
 }
 
-/// While `web` is rolled back, a `db` that has kept its new version may fail too. A rollback cannot
-/// start another, so the next run judges that.
+/// While `web` is rolled back, a `db` that has kept its new version may fail too. A rollback undoes no
+/// further change, so the next run judges `db`.
 fn leave_to_next_run(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
     for (key, problem) in applied.failed() {
         if scope.is_rollback() && applied.action(&key).is_none() && !plan.target.restores(&key) {

@@ -117,3 +117,11 @@ fn a_new_plan_keeps_the_answers_of_registry_script_and_lease() {
     vetoes.forget_plan();
     assert_eq!(all.map(|source| vetoes.has(source)), [true, false, false, true, true]);
 }
+
+#[test]
+fn the_objection_of_a_script_is_shown_before_what_follows_from_it() {
+    let mut vetoes = Vetoes::default();
+    vetoes.add(Script, Extent::Stops, problem(Script));
+    vetoes.add(Script, Extent::ComposeService(ServiceKey::new("p", "a")), problem(Snapshot));
+    assert_eq!(vetoes.error(), Some(&problem(Script)));
+}

@@ -76,8 +76,8 @@ fn has_waited_long(scope: RunScope<'_>) -> bool {
         scope.service.lease.iter().any(|it| matches!(it.url, LeaseUrl::FleetLock(_)));
     let history = History::read_status(&scope.cx.state, scope.name()).unwrap_or_default();
     history.last.filter(|_| is_fleetlock).is_some_and(|last| {
-        // Only the wait for a turn is stored as a deferred run with a refused action.
-        let waits = last.result == Known(Outcome::Deferred)
+        // Unlike the gate or the data guard, a wait for a turn refuses actions but not the run.
+        let waits = last.result != Known(Outcome::Refused)
             && last.waits.iter().any(|wait| wait.reason == Known(Reason::Refused));
         last.error.is_some_and(|error| Cause::from_key(&error.reason) == Cause::LeaseTaken)
             || waits && scope.now() - last.since >= TURN_MAX
@@ -113,8 +113,8 @@ pub fn concerns_fleet(plan: &Plan, record: &Record, action: &Action) -> bool {
     needs_slot(plan, record, action) || Comparison::new(plan, record).is_change(action)
 }
 
-/// Returns true if an action stops a container or changes a version. That holds even if the compose
-/// service is down, because the new version may have failed on another host.
+/// Returns true if an action stops a container or begins a rollback. Also if it gives a new version to a
+/// recorded compose service that is down, because that version may have failed on another host.
 fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     stops(action, &plan.observation)

@@ -25,7 +25,7 @@ pub fn choose(
         stopping: &plan.snapshot.stopping,
     };
     let orders = check.orders(actions)?;
-    // A rollback may just give the old containers their names back, so nothing is said of its sequence.
+    // No start order is reported for a rollback, which may only rename the old containers.
     for (key, order) in orders.iter().filter(|(key, _)| !plan.target.restores(key)) {
         let name = &key.service;
         match order {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::plan::{Action, Reason, ServiceKey, Wait};
 use crate::problem::Problem;
+use crate::reconcile::report::Outcome;
 use crate::reconcile::run::admit::lease::{journal_key, refusal, slot};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
@@ -27,7 +28,12 @@ enum Progress {
 
 /// Gives the slot back, unless a change made under it is open or has failed. Also finds the slot of
 /// a run that was killed. Asks no server if the journal is empty, or if it has just refused.
-pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<(), Problem> {
+pub fn settle(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    end: &Result<Outcome, Problem>,
+) -> Result<(), Problem> {
     let journal = leases::load(&scope.cx.state, scope.name())?;
     if journal.is_empty() || refusal(plan).is_some() {
         return Ok(());
@@ -38,6 +44,8 @@ pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<(),
     // The stored record has the results of this run and of its rollback.
     let record = scope.cx.state.record(scope.name())?;
     match progress(scope, plan, &record, applied, &journal) {
+        // A run that is stopped during its checks has not tried the fix that the other hosts wait for.
+        Progress::Done if end.is_err() && journal.kept.is_some() => Ok(()),
         Progress::Done => slot(scope).release(),
         Progress::Failed(key) if journal.kept.is_none() || is_new_try(plan, applied, &key) => {
             let commit = short(&scope.cx.target.id);

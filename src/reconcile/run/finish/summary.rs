@@ -93,7 +93,7 @@ pub fn finish(
         }
         // Only the run that builds can tell if the change under a slot has ended.
         if !scope.is_beside_build()
-            && let Err(problem) = slot_return::settle(scope, plan, applied)
+            && let Err(problem) = slot_return::settle(scope, plan, applied, result)
         {
             report.notes.push(format!("the lease slot may still be held: {problem}"));
         }

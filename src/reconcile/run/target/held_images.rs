@@ -28,8 +28,7 @@ pub fn find(
                 continue;
             }
             if waits.get(&key).is_none() {
-                // If its migration has failed, it never got the new image, and has no claim to the
-                // name.
+                // If `migrate` has failed, `web` never got their new image, so the tag may go back.
                 let is_stopped_by = |other: &ServiceKey| {
                     let ids = [other, &key].map(|it| record.service(it).map(|past| &past.image_id));
                     waits.get(other).is_some_and(Wait::follows_failure) && ids[0] == ids[1]

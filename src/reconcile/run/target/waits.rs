@@ -48,7 +48,7 @@ pub fn from_record(
         let failed = failed_targets(scope, record, stacks);
         waits = quarantine::waits(&failed, desired, images, scope.now());
     }
-    // Containers that a restore has removed come back exactly as recorded, even under `recreate_on`.
+    // What a restore has removed comes back as recorded: git may hold changes that `recreate_on` ignores.
     for key in record.data.removed.iter().filter(|key| record.service(key).is_some()) {
         waits
             .entry(key.clone())

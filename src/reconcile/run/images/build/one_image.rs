@@ -62,8 +62,7 @@ impl Phase {
             }
             *self = match self {
                 Phase::NotBegun => {
-                    // A contained service must not build a forbidden image, even for an allowed
-                    // neighbour.
+                    // A build that lacks a privilege is refused, even if an allowed neighbour uses the image.
                     let desired = &job.plan.target.desired;
                     not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
                     job.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
