@@ -105,6 +105,22 @@ fn a_braked_host_heals_with_the_good_version_and_a_revert_frees_the_slot() {
 }
 
 #[test]
+fn a_fix_that_is_stopped_in_its_checks_lifts_no_brake() {
+    let Some((hosts, etcd)) = with_lease(json!({ "pre_script": "pre.sh" })) else { return };
+    hosts.commit("pre.sh", "#!/bin/sh\n");
+    hosts.sandbox.publish("web:bad");
+    hosts.push("bad", 0);
+    hosts.renew("a", &["sync"]).expect(2);
+    hosts.commit("pre.sh", "#!/bin/sh\necho >SHARED/asked\nsleep 600\n");
+    hosts.push("1", 1);
+    let fix = hosts.start("a", &["sync"]);
+    wait_for("the script", 240, || hosts.shared("asked").exists().then_some(()));
+    fix.terminate();
+    fix.finish().expect(143);
+    assert_eq!(etcd.holders("app").len(), 1);
+}
+
+#[test]
 fn a_damaged_journal_lifts_no_brake() {
     let Some((hosts, etcd)) = with_bad_image() else { return };
     hosts.renew("a", &["sync"]).expect(2);
