@@ -150,7 +150,9 @@ fn foreseen_code(plan: &Value) -> u8 {
 /// `reached` it by then, and ends its change.
 fn lease_refusal(plan: &Value, reached: &[&Value]) -> Option<StoredProblem> {
     let outlook = |service: &Value| SlotOutlook::deserialize(&service["lease"]).ok();
-    let waits = |action: &Value| text(&action["reason"]).parse().is_ok_and(Reason::puts_off);
+    // A fix frees the slot even if it then waits for a window.
+    let keeps_slot = |reason: Reason| reason.puts_off() && reason != Reason::Deferred;
+    let waits = |action: &Value| text(&action["reason"]).parse().is_ok_and(keeps_slot);
     let services = reached.iter().flat_map(|plan| items(&plan["services"]));
     let ending = services.filter(|service| !items(&service["actions"]).iter().any(waits));
     let freed = Vec::from_iter(ending.filter_map(outlook));
@@ -262,17 +264,17 @@ fn notes(row: &Row<'_>, origin: &Origin<'_>) -> Vec<String> {
                 own.push(format!("{subject}: {member} stays ({reason}) {detail}"));
             }
         }
-        own.extend(explain(&subject, &service["error"]));
         let lease = &service["lease"];
-        if row.error.is_some() {
-            own.extend(explain(&subject, &lease["refusal"]));
-        } else if lease["needed"] == true && lease["held_by"].is_null() {
+        let errors =
+            [&service["error"], if row.error.is_some() { &lease["refusal"] } else { &Value::Null }];
+        own.extend(errors.iter().flat_map(|error| explain(&subject, error)));
+        if lease["refusal"].is_null() && lease["needed"] == true && lease["held_by"].is_null() {
             own.push(format!("{subject}: needs a slot; FleetLock does not tell if one is free"));
         }
         lines.extend(own.iter().map(|line| origin.translate(line, Some(name))));
         let evidence = Vec::<ContainerEvidence>::deserialize(&service["evidence"]);
         lines.extend(last_output::lines(&evidence.unwrap_or_default(), "  "));
-        if Cause::from_key(text(&service["error"]["reason"])) == Cause::LeaseTaken {
+        if errors.iter().any(|error| Cause::from_key(text(&error["reason"])) == Cause::LeaseTaken) {
             lines.push("  -> if this push is the fix, push it to the holder first: `renew fleet status` shows it with lease_kept".to_owned());
         }
         if has_result(service, Outcome::Refused) && is_run {
@@ -308,4 +310,35 @@ fn items(list: &Value) -> &[Value] {
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_holder_stops_the_push_unless_that_ends_its_change_first() {
+        let plan = |reason, lease| json!({ "services": [{ "actions": [{ "reason": reason }], "lease": lease }] });
+        let refusal = json!({ "reason": "lease_taken", "message": "", "resolution": "" });
+        let waiting = plan(
+            "image",
+            json!({ "group": "g", "id": "b", "needed": true, "held_by": ["a"], "refusal": refusal }),
+        );
+        for (reason, group, id, stops) in [
+            ("image", "g", "a", false),
+            ("settled", "g", "a", false),
+            ("deferred", "g", "a", false),
+            ("paused", "g", "a", true),
+            ("quarantined", "g", "a", true),
+            ("settled", "other", "a", true),
+            ("image", "g", "c", true),
+        ] {
+            let earlier = plan(reason, json!({ "group": group, "id": id, "needed": false }));
+            assert_eq!(
+                lease_refusal(&waiting, &[&earlier, &waiting]).is_some(),
+                stops,
+                "{earlier}"
+            );
+        }
+    }
 }
