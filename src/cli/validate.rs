@@ -82,8 +82,7 @@ pub struct ValidatedService {
     pub schedule: String,
     /// Its next fire times, RFC 3339 with the local UTC offset.
     pub next: Vec<String>,
-    /// The privileges its stacks ask for, spelled as in `contained.allow`; `None` without
-    /// `contained`.
+    /// The privileges its stacks ask for, spelled as in `contained.allow`; only with `contained`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub asks: Option<Vec<String>>,
     /// The compose project of each stack, as far as the files show it. Text output only.

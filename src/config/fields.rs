@@ -57,7 +57,7 @@ pub static FIELDS: LazyLock<Vec<ConfigField>> = LazyLock::new(|| {
     let mut fields = TABLE.to_vec();
     for row in TABLE.iter().filter(|row| row.overridable) {
         let path = row.path.replacen("[].", "[].per_service.*.", 1).leak();
-        let doc = "the same for one compose service";
+        let doc = "overrides the field of this name for one compose service";
         fields.push(field(path, row.kind, Described("of the service"), doc));
     }
     fields
@@ -185,7 +185,7 @@ static TABLE: &[ConfigField] = &[
     field("services[].name", FieldType::Name, Described("required without `discover`"),
         "unique; letters, digits, `.`, `_`, `-`; also the key in the state"),
     field("services[].compose_files", FieldType::ComposeFiles, Described("required without `discover`"),
-        "compose files or their folders, relative to `repo.dir`, see below"),
+        "compose files or their folders, relative to `repo.dir`"),
     field("services[].discover", FieldType::RepoPath, Nothing,
         "in place of `name` and `compose_files`: a pattern of folders such as `apps/*`, each of which is a service"),
     field("services[].exclude", FieldType::List(&FieldType::RepoPath), NONE_YET,

@@ -44,7 +44,8 @@ fn fields() -> String {
         |path: &str| BLOCKS.into_iter().find(|it| path.split(['.', '[']).next() == Some(it));
     let mut page =
         "# Fields of renew.json\n\n`[]` stands for an item of a list, and `*` for any key. \
-        [Configuration](../configuration.md) explains the rules.\n"
+        The fields of a service can also stand in\n\
+        [`defaults`](../configuration.md#defaults-for-all-services). [Configuration](../configuration.md) explains the rules.\n"
             .to_owned();
     for block in [None].into_iter().chain(BLOCKS.map(Some)) {
         let rows = FIELDS.iter().filter(|field| block_of(field.path) == block).map(|field| {

@@ -7,7 +7,7 @@ causes! {
     (Owner::Stack, Blame::Change, Retry::Later) {
         /// The container exited, or keeps restarting.
         Exited = "exited", Restarting = "restarting" in Failed: "Read its output and push a fix.";
-        /// Its health check fails.
+        /// The health check of a container fails.
         Unhealthy = "unhealthy" in Failed: "Fix the service. For a slow start, push a longer `start_period`; or raise `verify.timeout`, and then `renew retry NAME`.";
         /// `health.local_url` answered before the change, but not after it.
         LocalUrl = "local_url" in Failed: "Push a fix, or raise `verify.timeout` and then `renew retry NAME`.";
@@ -83,11 +83,11 @@ causes! {
         BuildFailed = "build_failed" in Image: "Read its last lines and push a fix, or raise `timeouts.build`.";
     }
     (Owner::Commit, Blame::None, Retry::Later) {
-        /// It has a path such as `..` or `.git`, a duplicate, or a name that is not UTF-8.
+        /// The commit has a path such as `..` or `.git`, a duplicate, or a name that is not UTF-8.
         GitTreeMalformed = "git_tree_malformed" in Commit: "Find out who pushed it, and remove the path.";
-        /// It has over 300,000 paths, 50,000 copies of one file or 1 GiB of copies; or its stacks name over 50,000 files or 256 MB.
+        /// The commit has over 300,000 paths, 50,000 copies of one file or 1 GiB of copies; or its stacks name over 50,000 files or 256 MB.
         GitTreeTooLarge = "git_tree_too_large" in Commit: "Keep only what the stacks need.";
-        /// It has files in the state directory.
+        /// The commit has files in the state directory.
         StateInCommit = "state_in_commit" in Commit: "Remove them with `git rm -r --cached`.";
         /// A partial clone could not fetch the files of the target.
         GitPartialClone = "git_partial_clone" in Resolve: "Make the remote reachable.";
@@ -169,7 +169,7 @@ causes! {
         CertificateUnknown = "certificate_unknown" in Push: "Correct the address, or enrol again.";
         /// The certificate is no longer valid.
         CertificateExpired = "certificate_expired", CertificateRevoked = "certificate_revoked" in Push: "Add the host or operator again.";
-        /// It expires soon.
+        /// A certificate expires soon.
         CertificateDue = "certificate_due" in Push: "`renew fleet check` on the machine with `ca.key`";
         /// A clock is unset, or the two differ.
         ClockWrong = "clock_wrong" in Push: "`timedatectl set-ntp true`";
@@ -271,7 +271,7 @@ causes! {
         NotFound = "not_found", Method = "method", BadRequest = "bad_request" in Request: "See [the routes](daemon.md#the-control-socket).";
         /// The daemon is shutting down.
         Stopping = "stopping" in Request: "Try again after its restart.";
-        /// renew or docker was stopped during the run.
+        /// renew was stopped during the run.
         Interrupted = "interrupted" in Failed: "None: the next run continues.";
     }
     (Owner::Registry, Blame::None, Retry::OnAnswer) {
@@ -283,7 +283,7 @@ causes! {
     (Owner::Registry, Blame::None, Retry::Later) {
         /// The image does not exist, or `pull_policy` forbids the pull.
         ImageNotFound = "image_not_found" in Image: "Correct the name, or push the image.";
-        /// It is not built for this architecture, or for its `platform:`.
+        /// The image is not built for this architecture, or for its `platform:`.
         ImagePlatform = "image_platform" in Image: "Publish it for that one too.";
         /// The registry denies access.
         PullDenied = "pull_denied" in Image: "Check the name; `docker login` as renew's user.";
@@ -303,7 +303,7 @@ causes! {
         EngineTooOld = "engine_too_old" in Host: "Install a supported version of docker.";
         /// The engine rejected a request, or gave no usable answer.
         EngineRefused = "engine_refused", Engine = "engine" in Host: "Read `journalctl -u docker`.";
-        /// renew or docker was stopped during the run.
+        /// Docker was stopped during the run.
         EngineInterrupted = "engine_interrupted" in Failed: "None: the next run continues.";
     }
     (Owner::Host, Blame::Disturbed, Retry::Later) {
@@ -313,7 +313,7 @@ causes! {
         Vanished = "vanished" in Failed: "Turn off other updaters; the next run continues.";
     }
     (Owner::Host, Blame::None, Retry::NextRun) {
-        /// Less than `disk_floor` would remain after a pull or a snapshot, or the disk of docker, the state or the clone is full.
+        /// Less than `disk_floor` would remain after a pull or a snapshot.
         DiskLow = "disk_low" in Image: "Free space; see `docker system df` and `df -h`.";
     }
     (Owner::Host, Blame::None, Retry::Later) {
@@ -323,7 +323,7 @@ causes! {
         SnapshotFailed = "snapshot_failed" in Blocked: "Remove the cause that `cp` names; a later run tries again.";
         /// The data cannot go back: a foreign container can write it, a copy is gone, or the disk fails. Once a restore has begun, no container is created.
         RestoreFailed = "restore_failed" in Rollback: "Remove that cause. `renew discard NAME` gives up a copy that is gone.";
-        /// That release has no [snapshot](snapshots.md), or its copy was deleted.
+        /// The release has no [snapshot](snapshots.md), or its copy was deleted.
         NoSnapshot = "no_snapshot" in Rollback: "`renew status NAME` lists the others. Without `--with-data` the data stays.";
         /// A container or an unfinished restore uses the copy that `renew discard` was to delete.
         CopyInUse = "copy_in_use" in Rollback: "Restart the named container, or let the restore finish.";
@@ -349,7 +349,7 @@ causes! {
         DockerConfigOpen = "docker_config_open" in Host: "Let root own it, or set `docker.config_dir`.";
         /// `env_file` or the destination of its link is missing, unreadable, not a regular file, or over 1 MiB.
         EnvFileMissing = "env_file_missing", EnvFileUnreadable = "env_file_unreadable" in Resolve: "Restore it.";
-        /// It is being written continuously.
+        /// The env file is being written continuously.
         EnvFileChanging = "env_file_changing" in Resolve: "Write a new file and rename it over the old one.";
         /// A line is invalid, or sets a `COMPOSE_` variable.
         EnvFileCompose = "env_file_compose", EnvFileSyntax = "env_file_syntax" in Resolve: "Correct or remove the line that the message names.";
@@ -365,11 +365,11 @@ causes! {
         SubnetTaken = "subnet_taken" in Blocked: "Choose another, or remove unused networks.";
         /// Something else created a network of that name, and compose before 5.4 refuses it.
         NetworkForeign = "network_foreign" in Blocked: "Declare it `external`, or use another name.";
-        /// An external network or volume does not exist.
+        /// An external volume does not exist.
         VolumeMissing = "volume_missing" in Blocked: "Create it, or start the stack that does.";
         /// Docker's credentials cannot be read.
         Credentials = "credentials" in Image: "Repair its `config.json` or the credential helper.";
-        /// Less than `disk_floor` would remain after a pull or a snapshot, or the disk of docker, the state or the clone is full.
+        /// The disk of docker, of the state or of the clone is full.
         DiskFull = "disk_full" in Image: "Free space; see `docker system df` and `df -h`.";
         /// https to the peers cannot be set up.
         HealthTls = "health_tls" in Refused: "Install `ca-certificates`.";
@@ -407,7 +407,7 @@ causes! {
         LeaseTaken = "lease_taken" in Refused: "Wait, or see [the brake](fleet.md#the-brake).";
         /// The lease server does not answer.
         LeaseUnreachable = "lease_unreachable" in Refused: "Repair it, or remove `lease`.";
-        /// Its address, group or certificate is wrong.
+        /// The address, group or certificate of the lease is wrong.
         LeaseMisconfigured = "lease_misconfigured" in Refused: "Correct `lease`.";
         /// The [command](cookbook.md#when-a-command-fails) did not decrypt the file that the message names.
         DecryptCommand = "decrypt_command" in Resolve: "Run it by hand, and check its key.";
@@ -419,7 +419,7 @@ causes! {
         PortTaken = "port_taken" in Blocked: "Find it with `ss -lntup`, or publish another port.";
         /// A fixed address is in use, or outside the subnet.
         AddressTaken = "address_taken", AddressOutside = "address_outside" in Blocked: "Choose a free address of that network.";
-        /// An external network or volume does not exist.
+        /// An external network does not exist.
         NetworkMissing = "network_missing" in Blocked: "Create it, or start the stack that does.";
         /// A container named by `container:NAME` is missing or stopped.
         ContainerMissing = "container_missing" in Blocked: "Start it.";

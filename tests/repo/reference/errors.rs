@@ -11,7 +11,8 @@ headings. The message itself names the file, port or container concerned, and `-
 the reason. [troubleshooting.md](troubleshooting.md) explains the rules behind rollbacks and refusals.
 
 After most fixes the next run continues by itself. `renew sync` starts one now. If there is no error at all, see
-[nothing happens](troubleshooting.md#nothing-happens).
+[nothing happens](troubleshooting.md#nothing-happens). The keys of [refusals](troubleshooting.md#refused-changes), such as
+`mount_moved`, and of [lease slots](fleet.md#failures), such as `lease_kept`, are explained with their rules.
 ";
 
 /// The sections: the name in the table, the heading, and where the user meets such an error.

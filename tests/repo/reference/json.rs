@@ -27,7 +27,8 @@ const DOCUMENTS: &[(&str, &str, &str)] = &[
 const INTRODUCTION: &str = "# Keys of the JSON output
 
 Each table is one object in the output of a command with `--json`, or in the stream of events. A key that is
-*optional* is left out if it would be empty. [The reference](../reference.md#the-json-document) has examples.
+*optional* is left out if it would be empty. A command that cannot begin may print only `errors`.
+[The reference](../reference.md#the-json-document) has examples.
 ";
 
 /// The file and the name of a struct.
@@ -120,7 +121,7 @@ impl Page {
             let list = "list of ".repeat(rust.matches("Vec<").count() + rust.matches('[').count());
             let absence = match field.attributes.contains("skip_serializing_if") {
                 true => ", optional",
-                false if rust.starts_with("Option<") => " or null",
+                false if rust.starts_with("Option<") || rust.contains("Value") => " or null",
                 false => "",
             };
             rows.push(vec![format!("`{key}`"), format!("{list}{kind}{absence}"), field.meaning()]);
