@@ -9,6 +9,7 @@
 //! - `run`: one run of one service, step by step.
 //! - `handover`, `takeover`: ports and names that change service; containers that others created.
 //! - `data`: snapshots of users' data, and their restore.
+//! - `scripts`: runs `pre_script` and `clean_script`.
 //! - `apply`: carries out a plan; the only module that changes containers.
 //! - `preflight`: the checks before anything stops.
 //! - `images`, `record`: pulling, keeping and pruning images; the record and history of a run.
@@ -41,6 +42,7 @@ mod record;
 mod report;
 mod resolve;
 mod run;
+mod scripts;
 mod source;
 mod stack;
 mod takeover;

@@ -10,7 +10,6 @@ pub mod lease;
 pub mod pre_script;
 pub mod preflight;
 pub mod running_hooks;
-pub mod scripts;
 pub mod way_back;
 
 use super::applied::Applied;

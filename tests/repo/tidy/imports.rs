@@ -119,7 +119,7 @@ const RECONCILE_ROWS: &[&[&str]] = &[
     &["engine_events"],
     &["pass"],
     &["run"],
-    &["handover", "takeover", "data"],
+    &["handover", "takeover", "data", "scripts"],
     &["apply"],
     &["preflight"],
     &["images", "record"],

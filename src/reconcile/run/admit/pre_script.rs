@@ -1,7 +1,6 @@
 //! Asks `pre_script` about a plan. Its objection is a veto on all stops.
 
 use super::blocked;
-use super::scripts::Scripts;
 use crate::decide::plan::Action;
 use crate::problem::Problem;
 use crate::reconcile::preflight::quorum_gate::stops;
@@ -10,6 +9,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::scripts::Scripts;
 
 /// Asks if a running container would stop in order to follow git, or for a snapshot.
 pub fn ask(scope: RunScope<'_>, plan: &mut Plan, applied: &mut Applied) -> Result<(), Problem> {
