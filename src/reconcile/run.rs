@@ -79,9 +79,8 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         plan.ask_gate(scope)?;
         data_record::review(scope, &plan, record)?;
         old_images::secure(scope, &mut plan, record);
-        let stage = Stage::first(scope, &plan, record)?;
         let applied = Applied { withheld, ..Applied::new(&plan.observation, record) };
-        *run = Some(Progress { stage, plan, applied, report });
+        *run = Some(Progress { stage: Stage::first(scope, &plan, record)?, plan, applied, report });
         return Ok(());
     };
     *stage = match stage {
