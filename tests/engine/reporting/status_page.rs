@@ -73,10 +73,20 @@ fn the_page_puts_problems_first_escapes_markup_and_hides_secrets() {
     assert_eq!(sandbox.metric("renew_pushed"), 1.0);
 
     let counter = Front::tcp(&address.to_string(), |_, _| Turn::Pass);
-    let shown = browse(&sandbox, &counter.address, &["--virtual-time-budget=25000", "--dump-dom"]);
+    // Chromium gives up a request when an interface comes or goes, as those of other tests do.
+    let (n_earlier, shown) = crate::support::wait_for("an undisturbed visit", 300, || {
+        let n_earlier = counter.asked().len();
+        let shown =
+            browse(&sandbox, &counter.address, &["--virtual-time-budget=25000", "--dump-dom"]);
+        (!shown.stderr.contains("ERR_NETWORK_CHANGED")).then(|| (n_earlier, shown.expect(0)))
+    });
     assert!(!shown.stderr.contains("CONSOLE"), "the policy or the script complains: {shown}");
     assert!(shown.stdout.contains(r#"role="alert" hidden"#), "the refresh failed: {shown}");
-    assert_eq!(counter.asked(), ["GET /"; 3], "it refreshes itself, and loads nothing else");
+    assert_eq!(
+        counter.asked()[n_earlier..],
+        ["GET /"; 3],
+        "it refreshes itself, and loads nothing else"
+    );
     if let Ok(folder) = std::env::var("SCREENSHOTS") {
         save_screenshots(&sandbox, &counter.address, &folder);
     }
@@ -86,7 +96,7 @@ fn browse(sandbox: &Sandbox, address: &str, args: &[&str]) -> Output {
     let mut browser = Command::new("chromium-headless-shell");
     browser.args(["--headless", "--no-sandbox", "--no-proxy-server", "--enable-logging=stderr"]);
     browser.args(args).arg(format!("http://{address}/")).env("HOME", sandbox.root());
-    run(browser).expect(0)
+    run(browser)
 }
 
 fn save_screenshots(sandbox: &Sandbox, address: &str, folder: &str) {
@@ -96,7 +106,7 @@ fn save_screenshots(sandbox: &Sandbox, address: &str, folder: &str) {
             let size = format!("--window-size={width},1100");
             let colours = format!("--blink-settings=preferredColorScheme={scheme}");
             let file = format!("--screenshot={folder}/{width}-{name}.png");
-            browse(sandbox, address, &[&size, &colours, &file]);
+            browse(sandbox, address, &[&size, &colours, &file]).expect(0);
         }
     }
 }
