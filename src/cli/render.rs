@@ -454,11 +454,15 @@ mod tests {
                 image: ImagePair::default(),
                 containers: Vec::new(),
             };
+            let blocked = |key: &str, why| Action {
+                gist: crate::decide::plan::Gist::Obstacle(key.to_owned()),
+                ..action("web", Step::Nothing, Reason::Blocked, &format!("{key}: {why}"))
+            };
             let mut report = ServiceReport::new(&name);
             report.actions.push(action("db", Step::Nothing, Reason::Settled, ""));
             report.actions.push(match n {
-                0..20 => action("web", Step::Nothing, Reason::Blocked, "network_missing: no lan"),
-                20 => action("web", Step::Nothing, Reason::Blocked, "port_taken: 80"),
+                0..20 => blocked("network_missing", "no lan"),
+                20 => blocked("port_taken", "80"),
                 21..40 => action("web", Step::Nothing, Reason::Unknown, "cannot ask"),
                 59 => action("web", Step::Recreate, Reason::Image, "another image"),
                 _ => action("web", Step::Nothing, Reason::Completed, "exited with code 0"),
