@@ -187,6 +187,12 @@ impl Vetoes {
         self.0.keys().any(|(_, on)| on == extent)
     }
 
+    /// The first veto on all stops, with its source. It also holds for those of a snapshot.
+    pub fn on_stops(&self) -> Option<(Source, &Problem)> {
+        let ((source, _), problem) = self.0.iter().find(|((_, on), _)| *on == Extent::Stops)?;
+        Some((*source, problem.as_ref()?))
+    }
+
     /// The error that the user sees.
     pub fn error(&self) -> Option<&Problem> {
         self.find(|_, _, _| true)

@@ -125,3 +125,11 @@ fn the_objection_of_a_script_is_shown_before_what_follows_from_it() {
     vetoes.add(Script, Extent::ComposeService(ServiceKey::new("p", "a")), problem(Snapshot));
     assert_eq!(vetoes.error(), Some(&problem(Script)));
 }
+
+#[test]
+fn any_source_can_veto_all_stops() {
+    let mut vetoes = of(&[Script]);
+    assert_eq!(vetoes.on_stops(), None);
+    vetoes.add(Lease, Extent::Stops, problem(Lease));
+    assert_eq!(vetoes.on_stops(), Some((Lease, &problem(Lease))));
+}

@@ -58,7 +58,7 @@ pub fn check(
     // Only an order asks the script. Other restores end a change to which it has just agreed.
     if let (None, Some(clearing), Some(_)) = (&obstacle, &clearing, order) {
         pre_script::ask_about(scope, plan, &clearing.actions(plan, record), applied)?;
-        obstacle = plan.vetoes.of(Source::Script).cloned();
+        obstacle = plan.vetoes.on_stops().map(|(_, problem)| problem.clone());
     }
     let Some(mut why) = obstacle else { return Ok(WayBack::Clear(clearing.map(Box::new))) };
     if let Some(order) = order {

@@ -65,8 +65,7 @@ impl Snapshotting {
             report.warn(without_snapshot(problem));
             return Ok(());
         }
-        let source =
-            if plan.vetoes.has(Source::Script) { Source::Script } else { Source::Snapshot };
+        let source = plan.vetoes.on_stops().map_or(Source::Snapshot, |(source, _)| source);
         let changes = self.changes.iter().map(|key| (key.clone(), problem.clone()));
         plan.vetoes.add_services(source, changes.collect());
         Ok(())
@@ -93,7 +92,7 @@ impl Snapshotting {
                 let why = format!("the job {} has just begun", job.name);
                 return Err(impossible(why, "the next run waits for it").into());
             }
-            plan.vetoes.of(Source::Script).cloned().map_or(Ok(()), Err)?;
+            plan.vetoes.on_stops().map_or(Ok(()), |(_, problem)| Err(problem.clone()))?;
             let copying = prepare(scope, plan, &snapshot, record, report)?;
             stop(scope, plan, (&snapshot, actions), record, applied, report)?;
             self.copying = Some((snapshot, copying, scope.now()));
