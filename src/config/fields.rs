@@ -260,6 +260,8 @@ static TABLE: &[ConfigField] = &[
         "how long nothing may restart; a restart begins it anew"),
     field("services[].verify.probation", FieldType::duration(0), Is("10m"),
         "restarts within this time still count against the change"),
+    field("services[].verify.ports", FieldType::Bool, Is("false"),
+        "a new container must listen on the published or routed ports on which the old one did"),
     field("services[].on_failure", FieldType::Choice(choice::OnFailure::WORDS), Is("auto"),
         "`auto` rolls back unless that could harm data; `rollback` also takes back what may have migrated data; `keep` rolls forward only").overridable(),
     field("services[].update_order", FieldType::Choice(choice::UpdateOrder::WORDS), Is("together"),

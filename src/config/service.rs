@@ -74,7 +74,7 @@ pub struct Service {
     pub health: Health,
     /// The lock shared with other hosts.
     pub lease: Option<Lease>,
-    /// Time limits for verifying a change.
+    /// The verification of a change.
     pub verify: Verify,
     /// The data that goes back with a rollback.
     pub snapshot: Snapshot,
@@ -109,7 +109,7 @@ pub struct Health {
     pub timeout: Duration,
 }
 
-/// Time limits for verifying a change.
+/// The verification of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Verify {
     /// Time in which the containers must become healthy.
@@ -118,6 +118,8 @@ pub struct Verify {
     pub soak: Duration,
     /// Time for which restarts still count against the change.
     pub probation: Duration,
+    /// True if a new container must listen where the old one did.
+    pub ports: bool,
 }
 
 /// Deadlines of single steps.
@@ -288,6 +290,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
             timeout: reader.duration("verify.timeout"),
             soak: reader.duration("verify.soak"),
             probation: reader.duration("verify.probation"),
+            ports: reader.flag_or_preset("verify.ports"),
         },
         snapshot: snapshot::read(reader),
         pre_script: None,

@@ -33,6 +33,8 @@ pub(crate) enum Sign {
     Starting,
     /// Its health check fails, and has not passed since its start.
     NotYetHealthy,
+    /// It does not listen on this port, as the old version did.
+    NotListening(u16),
     /// Its health check has passed, and now fails.
     TurnedUnhealthy,
     /// It has crashed since the last look, and its restart policy took over.
@@ -81,7 +83,7 @@ impl Sign {
     pub(crate) fn may_be_excused(self, time: Time) -> bool {
         match self {
             Sign::Well | Sign::Unsettled | Sign::Starting | Sign::Stopped => false,
-            Sign::NotYetHealthy | Sign::BackingOff => time == Time::Up,
+            Sign::NotYetHealthy | Sign::NotListening(_) | Sign::BackingOff => time == Time::Up,
             Sign::TurnedUnhealthy | Sign::Restarted { .. } | Sign::Exited => true,
         }
     }
@@ -102,14 +104,18 @@ pub(crate) fn judge(period: Period, sign: Sign, excuse: Option<Excuse>, time: Ti
         (Sign::Exited, Some(Excuse::Unready), _) if period == Period::Probation => Ruling::Leave,
         (Sign::Exited, ..) => Ruling::Fail,
 
-        (Sign::Starting | Sign::NotYetHealthy | Sign::BackingOff, _, Left) => Ruling::Wait,
+        (
+            Sign::Starting | Sign::NotYetHealthy | Sign::NotListening(_) | Sign::BackingOff,
+            _,
+            Left,
+        ) => Ruling::Wait,
         (Sign::TurnedUnhealthy, Some(_), Left) => Ruling::Wait,
         (Sign::Restarted { .. }, Some(_), Left) => Ruling::Forgive,
 
         // A backup may take longer than any timeout, and the old version needs the database too.
         (_, Some(Excuse::NeededAndStopped), Up) | (Sign::Starting, _, Up) => Ruling::Leave,
         (Sign::BackingOff, _, Up) => Ruling::LastTry,
-        (Sign::NotYetHealthy | Sign::TurnedUnhealthy, ..) => Ruling::Fail,
+        (Sign::NotYetHealthy | Sign::NotListening(_) | Sign::TurnedUnhealthy, ..) => Ruling::Fail,
         (Sign::Restarted { unexcused: RESTARTS_MAX.., .. }, ..) => Ruling::Fail,
         (Sign::Restarted { times: 2.., .. }, _, Up) => Ruling::Fail,
         (Sign::Restarted { .. }, ..) => Ruling::Wait,

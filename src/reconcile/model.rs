@@ -14,6 +14,7 @@ pub mod ports;
 pub mod private_paths;
 pub mod privileges;
 pub mod providers;
+pub mod routes;
 pub mod values;
 pub mod variables;
 

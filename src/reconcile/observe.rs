@@ -126,15 +126,14 @@ pub fn observe(
     let models = cx.state.models();
     let mut joins = Joins::new(clients, desired, cx.replaced());
     // An attempt whose goal git no longer declares needs no check: it is replaced anyway.
-    let is_foreign = |container: &Container, goal: &ServiceRecord| {
-        let declared = desired.service(&container.key());
-        declared.is_some_and(|declared| declared.definition == goal.definition_sha256)
-            && joins
-                .for_container(container)
-                .is_ok_and(|joins| made_from(cx, stacks, container, &joins) == Definition::Foreign)
+    let origin = |container: &Container, goal: &ServiceRecord| {
+        let declared =
+            desired.service(&container.key()).filter(|it| it.definition == goal.definition_sha256);
+        let joins = declared.and_then(|_| joins.for_container(container).ok());
+        joins.map_or(Definition::Known, |joins| made_from(cx, stacks, container, &joins))
     };
     let (mut record, mut unproven) =
-        interrupted::apply_attempts(record, &containers, &models, &files, is_foreign);
+        interrupted::apply_attempts(record, &containers, &models, &files, origin);
     unproven
         .extend(outgoing.iter().filter(|it| !outgoing::returns(it, &record)).map(Container::key));
     topology::forget(clients, desired, &containers, &mut record)?;
@@ -185,7 +184,7 @@ pub fn observe(
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
     let begun = begun_changes(&record, &facts, &outgoing, &unproven);
-    let observed = Observed { containers: facts, images, unhealthy, begun };
+    let observed = Observed { containers: facts, images, unhealthy, begun, ..Observed::default() };
     Ok(Observation { observed, containers, outgoing, record, unproven })
 }
 

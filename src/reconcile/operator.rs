@@ -96,6 +96,7 @@ fn reopen_attempts(record: &mut Record) {
             let known = record.projects.get(project).and_then(|past| past.services.get(name));
             let before = known.map(|known| known.containers.clone()).unwrap_or_default();
             let attempt = Attempt {
+                ports: [].into(),
                 goal: last.target.clone(),
                 before,
                 cut_off: 0,

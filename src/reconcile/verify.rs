@@ -2,11 +2,14 @@
 
 pub mod meter;
 pub mod neighbours;
+pub mod ports;
 pub mod subject;
 mod track;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+use chrono::{DateTime, Utc};
 
 use crate::config::value::duration::show;
 use crate::decide::plan::ServiceKey;
@@ -111,6 +114,11 @@ impl Watch {
         } else {
             Err(look_again(clients, left.min(PAUSE_MAX)))
         }
+    }
+
+    /// Lets only those health checks count that begin after this time.
+    pub fn distrust_checks_before(&mut self, time: DateTime<Utc>) {
+        self.subjects.iter_mut().for_each(|(subject, _)| subject.alone_since = Some(time));
     }
 
     /// Takes the containers that have to be started at once, for their last try.
@@ -238,6 +246,14 @@ fn failure(name: &str, seen: &Inspected, sign: Sign, timeout: Duration) -> Probl
             format!(
                 "{name} runs and its health check fails, still after {}; if it needs longer, raise \
                  verify.timeout or the start_period of the check",
+                show(timeout)
+            ),
+        ),
+        Sign::NotListening(port) => (
+            Cause::NotListening,
+            format!(
+                "{name} runs and does not listen on port {port} as the old version did, still after {}; \
+                 if it needs longer, raise verify.timeout",
                 show(timeout)
             ),
         ),

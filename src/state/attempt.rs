@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::file::is_zero;
 use super::projects::ServiceRecord;
+use crate::sys::ports::InnerPorts;
 
 /// One change of one compose service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -32,6 +33,9 @@ pub struct Attempt {
     /// The start of the container that ran well until then, if one did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub well_since: Option<DateTime<Utc>>,
+    /// The ports on which the old version listened, if `verify.ports` is on.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub ports: InnerPorts,
     /// The reason why the change was left in place without being good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_because: Option<String>,

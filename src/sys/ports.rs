@@ -3,13 +3,17 @@
 
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
+
 /// The transport protocol of a port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Protocol {
     /// TCP.
     Tcp,
@@ -111,9 +115,7 @@ impl Holder {
     /// Returns true if the process's control group (cgroups(7)) belongs to the container with this
     /// id, or if the process is unknown.
     pub fn is_in(&self, container: &str) -> bool {
-        let Some((id, _)) = &self.process else { return true };
-        let groups = fs::read_to_string(format!("/proc/{id}/cgroup"));
-        groups.is_ok_and(|groups| groups.contains(container))
+        self.process.as_ref().is_none_or(|(id, _)| is_in(*id, container))
     }
 }
 
@@ -132,14 +134,40 @@ pub fn holder(port: &Port) -> Option<Holder> {
     Some(Holder { process: suspects.iter().find_map(|entry| process_of(entry.inode)) })
 }
 
-/// Returns true if a TCP port that others can reach is open in the network of a container. False too
-/// if renew cannot see its first process, which has this `pid`.
+/// Ports inside a container.
+pub(crate) type InnerPorts = BTreeSet<(u16, Protocol)>;
+
+/// The sockets of a network namespace that count for a container.
+#[derive(Clone, Copy)]
+pub(crate) enum Sockets {
+    All,
+    /// Those that its own processes hold. Only root sees them.
+    Own,
+}
+
+/// The ports that others can reach in the network of a container. `None` if renew cannot see its first
+/// process, which has this `pid`.
+pub(crate) fn listening(container: &str, pid: i32, sockets: Sockets) -> Option<InnerPorts> {
+    let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
+    read("cgroup").filter(|groups| groups.contains(container))?;
+    let mut open = Vec::new();
+    for protocol in [Protocol::Tcp, Protocol::Udp] {
+        let [ipv4, ipv6] = protocol.tables().map(|table| read(&format!("net/{table}")));
+        open.extend(entries(&(ipv4? + &ipv6.unwrap_or_default()), protocol));
+    }
+    open.retain(|entry| entry.port.address.is_none_or(|it| !it.to_canonical().is_loopback()));
+    if let Sockets::Own = sockets {
+        let held: BTreeSet<u64> =
+            processes().filter(|id| is_in(*id, container)).flat_map(sockets_of).collect();
+        open.retain(|entry| held.contains(&entry.inode));
+    }
+    Some(open.iter().map(|entry| (entry.port.number, entry.port.protocol)).collect())
+}
+
+/// Returns true if a container is seen to listen on any TCP port.
 pub(crate) fn listens(container: &str, pid: i32) -> bool {
-    let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
-    let tables = Protocol::Tcp.tables().map(|table| read(&format!("net/{table}")));
-    let mut open = tables.iter().flat_map(|table| entries(table, Protocol::Tcp));
-    read("cgroup").contains(container)
-        && open.any(|entry| entry.port.address.is_none_or(|it| !it.to_canonical().is_loopback()))
+    listening(container, pid, Sockets::All)
+        .is_some_and(|open| open.iter().any(|(_, it)| *it == Protocol::Tcp))
 }
 
 fn is_in_use(port: &Port) -> bool {
@@ -191,16 +219,28 @@ fn address_of(hex: &str) -> Option<IpAddr> {
 
 /// Finds the process that has a socket open. Only root sees the sockets of other users.
 fn process_of(inode: u64) -> Option<(u32, String)> {
-    let wanted = format!("socket:[{inode}]");
-    let processes = fs::read_dir("/proc").ok()?.flatten();
-    let mut ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let id = ids.find(|id| {
-        let open = fs::read_dir(format!("/proc/{id}/fd")).into_iter().flatten().flatten();
-        open.filter_map(|entry| fs::read_link(entry.path()).ok())
-            .any(|target| target.as_os_str() == wanted.as_str())
-    })?;
+    let id = processes().find(|id| sockets_of(*id).any(|held| held == inode))?;
     let name = fs::read_to_string(format!("/proc/{id}/comm")).ok()?;
     Some((id, name.trim().to_owned()))
+}
+
+fn processes() -> impl Iterator<Item = u32> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+}
+
+/// The inodes of the sockets that a process has open.
+fn sockets_of(process: u32) -> impl Iterator<Item = u64> {
+    let open = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+    open.filter_map(|entry| {
+        let target = fs::read_link(entry.path()).ok()?;
+        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    })
+}
+
+fn is_in(process: u32, container: &str) -> bool {
+    fs::read_to_string(format!("/proc/{process}/cgroup"))
+        .is_ok_and(|groups| groups.contains(container))
 }
 
 #[cfg(test)]

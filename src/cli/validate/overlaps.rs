@@ -16,31 +16,14 @@ pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {
     let (config, clock, mut warnings) = (&loaded.config, SystemClock::default(), Vec::new());
     for (index, service) in config.services.iter().enumerate().filter(|(_, it)| it.starts_first()) {
         let clients = clients(&clock, config, Stop::default());
-        for (name, why) in obstacles_to_overlap(&clients, config, service).unwrap_or_default() {
+        for problem in obstacles_to_overlap(&clients, config, service).unwrap_or_default() {
+            let finding = ValueError::new(&problem.message, &problem.resolution);
             let mut places = loaded.places.iter().filter(|place| place.service == index);
             let place = places.find(|place| place.subject == PlaceKind::UpdateOrder);
-            let warning =
-                place.map(|place| Diagnostic::of_place(file, place, explain(&name, &why)));
-            warnings.extend(
-                warning.map(|it| it.about(service.name.as_str()).because(&Cause::StopsFirst)),
-            );
+            let warning = place.map(|place| Diagnostic::of_place(file, place, finding));
+            warnings
+                .extend(warning.map(|it| it.about(service.name.as_str()).because(&problem.cause)));
         }
     }
     warnings
-}
-
-fn explain(name: &str, why: &StopsFirst) -> ValueError {
-    let message = match why {
-        StopsFirst::NoHealthCheck => format!("{name} stops first: {why} in its compose file"),
-        _ => format!("{name} stops first: {why}"),
-    };
-    let hint = match why {
-        StopsFirst::NoHealthCheck => "add a healthcheck, unless its image has one",
-        StopsFirst::Port(_) => "let a proxy publish the port",
-        StopsFirst::WritableMount(_) => {
-            "mount it read-only, or set share_data under per_service if two versions can share it"
-        }
-        _ => "remove that, or give it \"update_order\": \"together\" under per_service",
-    };
-    ValueError::new(message, hint)
 }

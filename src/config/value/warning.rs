@@ -9,7 +9,8 @@ use crate::text::suggest::nearest;
 pub(crate) const KEYS: &[&str] = &[
     "ambiguous_schedule", "config_in_repository", "env_file_open", "exposes_repository",
     "lease_taken", "no_effect", "override_unlisted", "peer_down", "privileges_unknown",
-    "quorum_unreachable", "shared_project", "snapshot_with_peers", "state_mounted", "stops_first",
+    "quorum_unreachable", "restarts_proxy", "sealed_file",
+    "shared_project", "snapshot_with_peers", "state_mounted", "stops_first",
     "unset_variable", "unused_privilege", "window_missed",
     "certificate_due", "clock_behind", "clock_unsynchronized", "clock_wrong", "clone_behind",
     "disk_unknown", "engine_podman", "engine_rootless", "engine_snap", "listen", "new_stack",
@@ -26,7 +27,7 @@ const OF_SERVICES: &[Cause] = &[
     Cause::ExposesRepository, Cause::LeaseTaken, Cause::NoEffect, Cause::OverrideUnlisted,
     Cause::PeerDown, Cause::PrivilegesUnknown, Cause::QuorumUnreachable, Cause::SharedProject,
     Cause::StateMounted, Cause::StopsFirst, Cause::UnsetVariable, Cause::UnusedPrivilege,
-    Cause::WindowMissed, Cause::SnapshotWithPeers,
+    Cause::WindowMissed, Cause::SnapshotWithPeers, Cause::RestartsProxy, Cause::SealedFile,
 ];
 
 /// Returns true if the list of one service silences this warning for that service only.

@@ -84,7 +84,7 @@ impl Propagation<'_> {
             let Some(of_parent) = all.get(parent) else { return false };
             let recreated = of_parent.step == Step::Recreate;
             if *shared == Shared::Restarts {
-                running && recreated
+                running && recreated && !self.observed.never_stopped.contains(parent)
             } else {
                 recreated || makes_first(of_parent)
             }

@@ -242,6 +242,8 @@ pub struct Observed {
     pub unhealthy: BTreeSet<String>,
     /// Compose services with a change that renew began and has not verified.
     pub begun: BTreeSet<ServiceKey>,
+    /// Compose services that go back to old containers which have served throughout.
+    pub never_stopped: BTreeSet<ServiceKey>,
 }
 
 impl Observed {

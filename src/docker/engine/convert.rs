@@ -187,6 +187,7 @@ impl Healthcheck {
             timeout: duration_or_secs(self.timeout, 30),
             retries: if self.retries == 0 { 3 } else { self.retries },
             start_period: Duration::from_nanos(self.start_period),
+            command: self.test,
         })
     }
 }

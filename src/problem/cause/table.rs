@@ -9,6 +9,8 @@ causes! {
         Exited = "exited", Restarting = "restarting" in Failed: "Read its output and push a fix.";
         /// The health check of a container fails.
         Unhealthy = "unhealthy" in Failed: "Fix the service. For a slow start, push a longer `start_period`; or raise `verify.timeout`, and then `renew retry NAME`.";
+        /// With [`verify.ports`](reconcile.md#ports), a new container does not listen where the old one did.
+        NotListening = "not_listening" in Failed: "Push a fix, or take the port out of the compose file. For a slow start, raise `verify.timeout` and then `renew retry NAME`.";
         /// `health.local_url` answered before the change, but not after it.
         LocalUrl = "local_url" in Failed: "Push a fix, or raise `verify.timeout` and then `renew retry NAME`.";
         /// The change was interrupted three times.
@@ -205,6 +207,10 @@ causes! {
         PrivilegesUnknown = "privileges_unknown" in Warning: "Follow the hint.";
         /// A commit could change `contained`.
         ConfigInRepository = "config_in_repository" in Warning: "Move `renew.json` out of the repository.";
+        /// A dependent with `restart: true` [is recreated after an overlap](start-first.md#a-proxy-that-restarts).
+        RestartsProxy = "restarts_proxy" in Warning: "If it is the proxy, remove `restart: true`.";
+        /// A container gets a [file of sops](cookbook.md#sealed-files) as ciphertext.
+        SealedFile = "sealed_file" in Warning: "Set `decrypt_files`, unless the program decrypts the file itself.";
         /// A compose service with `start_first` [cannot run twice](start-first.md#when-a-change-stops-first).
         StopsFirst = "stops_first" in Warning: "Remove the obstacle, or give it the order `together`.";
         /// A service with `snapshot` has peers or a lease, so its data may be replicated.

@@ -35,6 +35,8 @@ enum Phase {
     Drain(Draining),
     /// A thread for each container, since a stop lasts as long as its program likes.
     Remove(Vec<JoinHandle<Result<(), EngineError>>>),
+    /// Waits for a health check that no old container can have answered.
+    Alone,
 }
 
 impl Overlap {
@@ -91,9 +93,19 @@ impl Overlap {
                     }
                 }
                 Phase::Remove(threads) if threads.iter().all(JoinHandle::is_finished) => {
-                    let error = threads.drain(..).find_map(|thread| thread.join().ok()?.err());
-                    let why = error.map(|error| format!("its old container is not gone: {error}"));
-                    return Ok(why.map_or(Verdict::Good, Verdict::Undecided));
+                    if let Some(error) =
+                        threads.drain(..).find_map(|thread| thread.join().ok()?.err())
+                    {
+                        return Ok(Verdict::Undecided(format!(
+                            "its old container is not gone: {error}"
+                        )));
+                    }
+                    watch.distrust_checks_before(clients.clock.now());
+                    Phase::Alone
+                }
+                Phase::Alone => {
+                    watching(clients, watch, |it| it.soak(clients, Duration::ZERO))?;
+                    return Ok(verdict_of(watch));
                 }
                 Phase::Remove(_) => return Err(look_again(clients, POLL_INTERVAL)),
             };

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::config::Service;
+use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{Action, Desired, DesiredService, Sequence, ServiceKey, Step, Ties};
 use crate::decide::waves::{Condition, Dependencies};
 use crate::docker::compose::Scope;
@@ -187,6 +188,9 @@ pub(super) fn subject(
         Some(_) | None => Watched::ThisRun,
     };
     let timeout = work.apply.service.verify.timeout;
+    // A run that was killed may have ended an overlap just before.
+    let may_have_overlapped = origin == Watched::EarlierRun
+        && work.apply.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
     Some(Subject {
         setting: work.apply.outset.setting(&key, timeout),
         origin,
@@ -194,6 +198,8 @@ pub(super) fn subject(
         lifetime: work.services.get(name)?.lifetime,
         is_none: work.services.get(name)?.replicas == 0,
         must_end: work.is_awaited(name),
+        ports: work.apply.outset.ports_of(&key),
+        alone_since: may_have_overlapped.then(|| work.apply.clients.clock.now()),
         containers: containers.iter().map(|container| container.id.clone()).collect(),
         ran_before: ran_before.map(|container| container.id.clone()).collect(),
     })

@@ -24,3 +24,59 @@ pub fn aliases(definition: &Value) -> impl Iterator<Item = &str> {
     let aliases = networks.flat_map(|network| network["aliases"].as_array().into_iter().flatten());
     aliases.chain([&definition["hostname"]]).filter_map(Value::as_str)
 }
+
+/// Returns true if a shell command has a name where a host stands. A program, a user or a database is
+/// often named after its compose service too.
+pub fn connects_to(command: &str, host: &str) -> bool {
+    const CLIENTS: [&str; 9] =
+        ["curl", "wget", "nc", "ncat", "netcat", "ping", "telnet", "socat", "httpget"];
+    const LEADS: [&str; 8] = ["//", "@", "/tcp/", "-h ", "host ", "host=", "host:", "host: "];
+    let (command, host) = (command.replace(['"', '\''], "").to_lowercase(), host.to_lowercase());
+    let is_of_name = |c: char| c.is_alphanumeric() || "-_".contains(c);
+    command.split(['|', ';', '&', '\n']).any(|step| {
+        let has_client = step.split([' ', '/', '(']).any(|word| CLIENTS.contains(&word));
+        step.match_indices(&host).any(|(at, _)| {
+            let (before, after) = (&step[..at], &step[at + host.len()..]);
+            let has_port = after
+                .strip_prefix([':', ','])
+                .is_some_and(|it| it.trim_start().starts_with(|c: char| c.is_ascii_digit()));
+            let is_header = has_client && before.trim_end().ends_with("host:");
+            let is_host = has_port
+                || has_client && before.ends_with(' ')
+                || LEADS.iter().any(|it| before.ends_with(it));
+            is_host && !is_header && !before.ends_with(is_of_name) && !after.starts_with(is_of_name)
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_counts_only_where_a_host_stands() {
+        for command in [
+            "curl -fs http://web:8080/",
+            "wget -qO- WEB/up",
+            "nc -z web 80",
+            "pg_isready -h web",
+            "node -e fetch('http://web/')",
+            "exec 3<>/dev/tcp/web/80",
+            "python -c s.connect(('web', 80))",
+            "probe -addr=web:50051",
+        ] {
+            assert!(connects_to(command, "web"), "{command}");
+        }
+        for command in [
+            "pidof web",
+            "pg_isready -U web -d web",
+            "curl localhost/web | grep web",
+            "web health",
+            "node web.js",
+            "curl http://web-cache/",
+            "curl -H 'Host: web' localhost",
+        ] {
+            assert!(!connects_to(command, "web"), "{command}");
+        }
+    }
+}

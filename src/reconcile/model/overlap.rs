@@ -8,10 +8,11 @@ use serde_json::Value;
 
 use super::mounts::clean;
 use super::variables::plain;
-use super::{Model, addresses, sharing};
+use super::{Model, addresses, hosts, sharing};
 use crate::config::DataSharing;
 use crate::decide::plan::{Parent, Shared};
 use crate::docker::engine::Image;
+use crate::problem::{Cause, Problem};
 
 /// The keys that can give a container a namespace of the host.
 const NAMESPACES: [&str; 5] = ["network_mode", "pid", "ipc", "uts", "cgroup"];
@@ -25,6 +26,7 @@ pub(crate) enum StopsFirst {
     SharedNamespace,
     Device,
     NoHealthCheck,
+    CheckByName(String),
     AnonymousVolume(String),
     WritableMount(String),
     TraefikLabel(String),
@@ -46,6 +48,9 @@ impl fmt::Display for StopsFirst {
             }
             StopsFirst::Device => f.write_str("it has a device of the host"),
             StopsFirst::NoHealthCheck => f.write_str("it has no health check"),
+            StopsFirst::CheckByName(host) => {
+                write!(f, "its health check calls {host}, which the old container would answer")
+            }
             StopsFirst::AnonymousVolume(path) => write!(f, "it has an anonymous volume at {path}"),
             StopsFirst::WritableMount(path) => {
                 write!(f, "it has a writable mount at {path}, and share_data is not set")
@@ -77,6 +82,7 @@ pub(crate) fn obstacle(
         .or_else(|| anonymous_volume(model, declared, image))
         .or_else(|| writable_mount(declared).filter(|_| sharing == DataSharing::Exclusive))
         .or_else(|| (!has_health_check(declared, image)).then_some(StopsFirst::NoHealthCheck))
+        .or_else(|| check_by_name(name, declared, image))
 }
 
 /// Finds a label of Traefik that the new containers will not have as the `old` ones do.
@@ -126,6 +132,7 @@ fn has_device(declared: &Value) -> bool {
     // `/dev/null` is the usual way to blank a file of the image.
     let is_device = |path: &str| Path::new(path).starts_with("/dev") && path != "/dev/null";
     declared["privileged"] == true
+        || declared["runtime"].as_str().is_some_and(|it| it.contains("nvidia") || it == "amd")
         || lists.iter().any(|list| entries(list).next().is_some())
         || entries(&declared["volumes"]).any(|it| it["source"].as_str().is_some_and(is_device))
 }
@@ -162,6 +169,46 @@ fn has_health_check(declared: &Value, image: Option<&Image>) -> bool {
         Some(kind) => kind != "NONE",
         None => image.is_some_and(|image| image.healthcheck.is_some()),
     }
+}
+
+/// Finds a name in the health check that both versions have.
+fn check_by_name(name: &str, declared: &Value, image: Option<&Image>) -> Option<StopsFirst> {
+    let mut words: Vec<&str> =
+        entries(&declared["healthcheck"]["test"]).filter_map(Value::as_str).collect();
+    if let Some(check) = image.and_then(|it| it.healthcheck.as_ref()).filter(|_| words.is_empty()) {
+        words.extend(check.command.iter().map(String::as_str));
+    }
+    let mut command = plain(&words.get(1..)?.join(" "));
+    // In reverse, so that `$HOST_URL` is replaced before `$HOST`.
+    for (variable, value) in declared["environment"].as_object().into_iter().flatten().rev() {
+        let value = value.as_str().filter(|it| !it.contains('$')).unwrap_or_default();
+        command = command
+            .replace(&format!("${{{variable}}}"), value)
+            .replace(&format!("${variable}"), value);
+    }
+    // Its `hostname` leads to the container itself.
+    let aliases = hosts::aliases(declared).filter(|alias| declared["hostname"] != *alias);
+    let mut shared = [name].into_iter().chain(declared["container_name"].as_str()).chain(aliases);
+    shared
+        .find(|host| hosts::connects_to(&command, host))
+        .map(|host| StopsFirst::CheckByName(host.to_owned()))
+}
+
+/// Warns of the compose services that are recreated with one that starts first.
+pub(crate) fn restarted_with(model: Model<'_>, name: &str) -> Vec<Problem> {
+    let restarted = model.services().filter(|(_, it)| it["depends_on"][name]["restart"] == true);
+    let warnings = restarted.map(|(other, _)| {
+        let message = format!(
+            "{other} has `restart: true` for {name}, and is recreated after each overlap; \
+             requests through it fail meanwhile"
+        );
+        Problem::setup(
+            Cause::RestartsProxy,
+            message,
+            format!("if {other} is the proxy, remove that and let it look {name} up again"),
+        )
+    });
+    warnings.collect()
 }
 
 #[cfg(test)]

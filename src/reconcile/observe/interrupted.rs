@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::decide::plan::ServiceKey;
+use crate::decide::plan::{Definition, ServiceKey};
 use crate::docker::engine::Container;
 use crate::docker::temporary_name::is_temporary;
 use crate::state::{Record, ServiceRecord};
@@ -13,13 +13,13 @@ use crate::state::{Record, ServiceRecord};
 /// An attempt took effect if the service has containers, all of them new, and their labels name a
 /// file below `models` or the repository's `files`. A manual `docker compose up` names those files
 /// too, so for an attempt of an earlier run the config hash must match. If the attempt has no hash
-/// yet, `is_foreign` decides.
+/// yet, `made_from` decides.
 pub fn apply_attempts(
     record: &Record,
     containers: &[Container],
     models: &Path,
     files: &BTreeSet<String>,
-    mut is_foreign: impl FnMut(&Container, &ServiceRecord) -> bool,
+    mut made_from: impl FnMut(&Container, &ServiceRecord) -> Definition,
 ) -> (Record, BTreeSet<ServiceKey>) {
     let mut settled = record.clone();
     let mut unproven = BTreeSet::new();
@@ -36,10 +36,16 @@ pub fn apply_attempts(
                 match &container.config_hash {
                     _ if attempt.before.contains(&container.id.0) => false,
                     _ if Path::new(from).starts_with(models) => true,
-                    _ if !files.contains(from) => false,
-                    _ if attempt.begun_now => true,
-                    Some(hash) if !labels.is_empty() => labels.contains(hash),
-                    _ => !is_foreign(container, &attempt.goal),
+                    _ if files.contains(from) && attempt.begun_now => true,
+                    Some(hash) if files.contains(from) && labels.contains(hash) => true,
+                    _ if files.contains(from) && labels.is_empty() => {
+                        made_from(container, &attempt.goal) != Definition::Foreign
+                    }
+                    // Compose by hand has created the same version anew.
+                    _ => {
+                        !attempt.ended
+                            && made_from(container, &attempt.goal) == Definition::Declared
+                    }
                 }
             });
             if now.is_empty() || !all_from_attempt {

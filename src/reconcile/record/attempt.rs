@@ -46,6 +46,7 @@ pub fn begin(
             excused: false,
             began: Some(began),
             well_since,
+            ports: outset.ports_of(&action.key()).before,
             left_because: None,
             begun_now: true,
         };

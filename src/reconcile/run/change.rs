@@ -124,9 +124,7 @@ impl Applying {
             if applied.stopped.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())
             {
-                let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
-                applied.outset =
-                    Outset::observe(scope.cx.clients, observation, actions, dependencies)?;
+                applied.outset = plan.outset(scope, actions)?;
             }
             let (outgoing, stored) =
                 store_attempt(scope, plan, record, &self.todo, &applied.outset);

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use super::check::Check;
 use super::scope::RunScope;
 use super::target::Target;
+use super::ties::all_dependencies;
 use crate::config::Mode;
 use crate::decide::data::{DataTies, Keys};
 use crate::decide::plan::{
@@ -18,6 +19,7 @@ use crate::problem::Problem;
 use crate::reconcile::data::members::Members;
 use crate::reconcile::data::survey::{Listed, Survey};
 use crate::reconcile::data::unattended::new_containers;
+use crate::reconcile::model::routes::Routes;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::obstacles::replanned;
@@ -27,6 +29,8 @@ use crate::reconcile::preflight::{Blocked, values};
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::stack::declared;
+use crate::reconcile::verify::ports::OwedPorts;
+use crate::reconcile::verify::subject::Outset;
 use crate::state::Record;
 
 /// The actions of a run, with the facts that they were decided from.
@@ -255,6 +259,31 @@ impl Plan {
     pub fn bad_values(&self, scope: RunScope<'_>, actions: &[Action]) -> Result<Blocked, Problem> {
         let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
         values::blocked(scope.cx.clients, stacks, desired, &self.observation, actions)
+    }
+
+    /// Notes the state of the service right before `actions` change it.
+    pub fn outset(&self, scope: RunScope<'_>, actions: &[Action]) -> Result<Outset, Problem> {
+        let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
+        let dependencies = all_dependencies(&target.stacks.depends_on());
+        let mut outset = Outset::observe(clients, observation, actions, dependencies)?;
+        let made = actions.iter().filter(|action| action.makes()).map(Action::key);
+        for key in
+            made.chain(observation.unproven.iter().cloned()).filter(|_| scope.service.verify.ports)
+        {
+            // An earlier version need not listen where a later one did.
+            if let Some((stack, service)) =
+                declared(&target.stacks.list, &key).filter(|_| !target.restores(&key))
+            {
+                let owed = OwedPorts::observe(
+                    clients,
+                    observation,
+                    &key,
+                    Routes::of(stack.model(), service),
+                )?;
+                outset.ports.insert(key, owed);
+            }
+        }
+        Ok(outset)
     }
 
     /// Returns true if a container of the compose service was running at the latest observation.

@@ -48,7 +48,9 @@ pub fn quarantine(
             Some(Verdict::Bad(own)) if own.cause == Cause::Restarting => {
                 plan.observation.facts_of(key).any(|fact| !fact.mounts.is_empty())
             }
-            Some(Verdict::Bad(own)) => matches!(own.cause, Cause::Unhealthy | Cause::LocalUrl),
+            Some(Verdict::Bad(own)) => {
+                matches!(own.cause, Cause::Unhealthy | Cause::LocalUrl | Cause::NotListening)
+            }
             _ => applied.verified.contains(key),
         };
         let message = hide(&problem.message);

@@ -168,6 +168,9 @@ impl Target {
             // The images of the fallback are not observed yet.
             return self.observe(scope, record, unpulled);
         }
+        let old = observation.outgoing.iter().map(|container| container.key());
+        observation.observed.never_stopped =
+            old.filter(|key| self.restores(key) && observation.is_still_served(key)).collect();
         Ok(observation)
     }
 

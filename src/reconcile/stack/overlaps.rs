@@ -7,12 +7,12 @@ use super::working_tree::in_working_tree;
 use crate::config::value::choice::UpdateOrder;
 use crate::config::{Config, Service};
 use crate::decide::plan::Lifetime;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
-use crate::reconcile::model::overlap::{StopsFirst, obstacle};
+use crate::reconcile::model::overlap::{StopsFirst, obstacle, restarted_with};
 
-/// Lists the obstacles that the compose files show, by compose service.
+/// Warns of the obstacles that the compose files show.
 ///
 /// # Errors
 /// Fails if compose is missing or cannot resolve a stack.
@@ -20,8 +20,8 @@ pub(crate) fn obstacles_to_overlap(
     clients: &Clients<'_>,
     config: &Config,
     service: &Service,
-) -> Result<BTreeMap<String, StopsFirst>, Problem> {
-    let mut found = BTreeMap::new();
+) -> Result<Vec<Problem>, Problem> {
+    let mut found = Vec::new();
     for stack in in_working_tree(clients, config, service)? {
         let model = Model::new(&stack.model);
         for (name, declared) in model.services() {
@@ -29,11 +29,29 @@ pub(crate) fn obstacles_to_overlap(
             if policy.update_order == UpdateOrder::StartFirst
                 && model.lifetime(name, declared) == Lifetime::Lasting
             {
-                found.extend(
-                    obstacle(model, name, None, policy.data).map(|why| (name.clone(), why)),
-                );
+                match obstacle(model, name, None, policy.data) {
+                    Some(why) => found.push(explain(name, &why)),
+                    None => found.extend(restarted_with(model, name)),
+                }
             }
         }
     }
     Ok(found)
+}
+
+fn explain(name: &str, why: &StopsFirst) -> Problem {
+    let message = match why {
+        StopsFirst::NoHealthCheck => format!("{name} stops first: {why} in its compose file"),
+        _ => format!("{name} stops first: {why}"),
+    };
+    let hint = match why {
+        StopsFirst::NoHealthCheck => "add a healthcheck, unless its image has one",
+        StopsFirst::CheckByName(_) => "let the health check call 127.0.0.1",
+        StopsFirst::Port(_) => "let a proxy publish the port",
+        StopsFirst::WritableMount(_) => {
+            "mount it read-only, or set share_data under per_service if two versions can share it"
+        }
+        _ => "remove that, or give it \"update_order\": \"together\" under per_service",
+    };
+    Problem::setup(Cause::StopsFirst, message, hint)
 }

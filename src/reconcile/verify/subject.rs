@@ -6,6 +6,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::neighbours::Setting;
+use super::ports::OwedPorts;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::verdict::excuse::ChangeTimes;
 use crate::docker::engine::{ContainerId, HealthStatus, State};
@@ -35,6 +36,10 @@ pub struct Subject {
     pub containers: Vec<ContainerId>,
     /// The containers that this change did not start. Their earlier restarts do not count.
     pub ran_before: BTreeSet<ContainerId>,
+    /// The ports on which they must listen.
+    pub ports: OwedPorts,
+    /// The time before which a health check proves nothing, since an old container may have answered it.
+    pub alone_since: Option<DateTime<Utc>>,
 }
 
 /// The reasons for watching a compose service.
@@ -63,6 +68,8 @@ pub struct Outset {
     earlier: BTreeMap<ServiceKey, DateTime<Utc>>,
     /// The direct and indirect dependencies of each compose service.
     pub dependencies: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
+    /// The ports that the new containers owe.
+    pub ports: BTreeMap<ServiceKey, OwedPorts>,
 }
 
 impl Outset {
@@ -98,7 +105,15 @@ impl Outset {
             earlier.extend(attempt.began.map(|began| (key.clone(), began)));
             well_since.extend(attempt.well_since.map(|since| (key.clone(), since)));
         }
-        Ok(Outset { at, changing, steady, well_since, earlier, dependencies })
+        Ok(Outset {
+            at,
+            changing,
+            steady,
+            well_since,
+            earlier,
+            dependencies,
+            ports: BTreeMap::new(),
+        })
     }
 
     /// Returns true if a compose service that is about to change runs, and not between two crashes.
@@ -109,6 +124,11 @@ impl Outset {
     /// The time of the change of a compose service, and the start of the version that ran well.
     pub fn times(&self, key: &ServiceKey) -> (DateTime<Utc>, Option<DateTime<Utc>>) {
         (self.earlier.get(key).copied().unwrap_or(self.at), self.well_since.get(key).copied())
+    }
+
+    /// The ports that the new containers of a compose service owe.
+    pub fn ports_of(&self, key: &ServiceKey) -> OwedPorts {
+        self.ports.get(key).cloned().unwrap_or_default()
     }
 
     /// The setting of a compose service.

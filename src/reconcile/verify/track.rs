@@ -17,6 +17,9 @@ use crate::reconcile::observe::condition::was_stopped;
 /// still `running` for an instant.
 pub(super) const STEADY: Duration = Duration::from_secs(1);
 
+/// The longest wait for one more health check of a healthy container.
+const NEXT_CHECK_MAX: Duration = Duration::from_secs(300);
+
 /// The memory of the earlier looks at a container. Its durations are monotonic times.
 pub(super) struct Track {
     /// The time that the container had before this watch, from an earlier run.
@@ -94,7 +97,12 @@ impl Track {
         if std::mem::replace(&mut self.started_at, seen.started_at) != seen.started_at {
             (self.steady_from, self.was_well) = (now + STEADY, false);
         }
-        let sign = self.sign(clients, subject, seen)?;
+        let sign = match self.sign(clients, subject, seen)? {
+            Sign::Well if seen.has_process() => {
+                subject.ports.first_missing(seen).map_or(Sign::Well, Sign::NotListening)
+            }
+            other => other,
+        };
         if sign == Sign::Well {
             self.was_well = true;
             return Ok((sign, Time::Left));
@@ -102,6 +110,7 @@ impl Track {
         let waited = now - *self.unwell_since.get_or_insert(now);
         let is_up = if sign == Sign::Starting {
             let to_fail = seen.healthcheck.as_ref().map(time_to_fail).unwrap_or_default();
+            let to_fail = if seen.is_healthy() { to_fail.min(NEXT_CHECK_MAX) } else { to_fail };
             waited >= subject.timeout.max(to_fail)
         } else {
             waited + self.head_start >= subject.timeout
@@ -149,7 +158,12 @@ impl Track {
                 },
             },
             (State::Restarting, _) => Sign::BackingOff,
-            (_, Some(HealthStatus::Healthy)) => Sign::Well,
+            (_, Some(HealthStatus::Healthy)) => match subject.alone_since {
+                Some(since) if has_passed_since(seen, since) => Sign::Well,
+                Some(_) if seen.failed_probes > 0 => Sign::NotYetHealthy,
+                Some(_) => Sign::Starting,
+                None => Sign::Well,
+            },
             (_, Some(HealthStatus::Starting | HealthStatus::Unknown(_))) => Sign::Starting,
             (_, Some(HealthStatus::Unhealthy)) if self.was_well => Sign::TurnedUnhealthy,
             (_, Some(HealthStatus::Unhealthy)) => Sign::NotYetHealthy,
@@ -164,4 +178,8 @@ impl Track {
 fn time_to_fail(check: &Healthcheck) -> Duration {
     let once = check.interval.saturating_add(check.timeout);
     check.start_period.saturating_add(once.saturating_mul(check.retries.max(1)))
+}
+
+fn has_passed_since(seen: &Inspected, since: DateTime<Utc>) -> bool {
+    seen.probes.iter().any(|probe| probe.start > since && seen.passes.contains(&probe.end))
 }

@@ -26,4 +26,6 @@ pub struct Healthcheck {
     pub retries: u32,
     /// Failures this soon after the start do not count.
     pub start_period: Duration,
+    /// The words of its command. Like variables, they may hold secrets.
+    pub command: Vec<String>,
 }

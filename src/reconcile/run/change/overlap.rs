@@ -1,12 +1,14 @@
 //! Chooses and reports the order of the changes that are meant to start first. Changes nothing.
 
 use crate::decide::plan::Action;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::model::overlap::restarted_with;
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::overlap::{OverlapCheck, Overlaps};
 use crate::reconcile::report::{Order, ServiceReport};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::declared;
 
 /// Decides the orders of `actions`, and enters them into the report.
 pub fn choose(
@@ -36,6 +38,14 @@ pub fn choose(
                     .push(format!("{name} starts first: the old container serves meanwhile"));
             }
             Order::StartFirst => {}
+        }
+        if let Some((stack, _)) =
+            declared(&plan.target.stacks.list, key).filter(|_| *order == Order::StartFirst)
+            && !scope.cx.config.acknowledges(Some(scope.service), &Cause::RestartsProxy)
+        {
+            restarted_with(stack.model(), name)
+                .into_iter()
+                .for_each(|warning| report.warn(warning));
         }
         report.orders.insert(key.clone(), order.clone());
     }

@@ -174,8 +174,7 @@ fn stop(
     evidence::collect_from_leaving(scope, plan, &actions, applied);
     applied.remember_addresses(&plan.observation, &actions);
     restarts(&mut actions, stopping);
-    let dependencies = ties::all_dependencies(&plan.target.stacks.depends_on());
-    applied.outset = Outset::observe(clients, &plan.observation, &actions, dependencies)?;
+    applied.outset = plan.outset(scope, &actions)?;
     applied.stopped.clone_from(stopping);
     applied.vacated = Some((ties.clone(), stopping.clone()));
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());

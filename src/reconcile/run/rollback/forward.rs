@@ -43,7 +43,7 @@ pub fn find(
         let is_recent = record.attempt(&key).is_some() || scope.now() - entry.since < probation;
         let is_worse = match problem.cause {
             Cause::Exited | Cause::Restarting => true,
-            Cause::Unhealthy => entry.with.is_some(),
+            Cause::Unhealthy | Cause::NotListening => entry.with.is_some(),
             _ => false,
         };
         // If the rollback was blocked, the failing containers are still those of the new version.

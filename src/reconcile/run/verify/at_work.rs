@@ -52,7 +52,7 @@ impl WorkCheck {
         let (mut meters, mut overdue, mut window) = (Vec::new(), Vec::new(), WINDOW_MIN);
         for (key, verdict) in &applied.verdicts {
             let is_late = matches!(verdict, Verdict::Bad(problem) if problem.cause == Cause::LocalUrl
-                || problem.cause == Cause::Unhealthy && !applied.verified.contains(key));
+                || [Cause::Unhealthy, Cause::NotListening].contains(&problem.cause) && !applied.verified.contains(key));
             let goes_along = failure.is_some_and(|failure| failure.companions.contains(key))
                 && applied.verified.contains(key)
                 && !demands_rollback(scope, key);
@@ -104,7 +104,7 @@ impl WorkCheck {
             let seen = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;
             let Some(seen) = seen else { continue };
             is_over &= self.has_fresh_health(&seen, elapsed);
-            if seen.is_healthy()
+            if has_come_up(applied, &container.key(), &seen)
                 || is_over
                     && is_blamed_for_url(applied, &container.key())
                     && plan.gate(scope).answers()?
@@ -141,6 +141,13 @@ impl WorkCheck {
         seen.probes.iter().any(|probe| probe.start > self.began.1)
             || elapsed > check.interval.saturating_add(check.timeout.saturating_mul(2))
     }
+}
+
+/// Returns true if a container that was late now passes its health check, and listens.
+fn has_come_up(applied: &Applied, key: &ServiceKey, seen: &Inspected) -> bool {
+    let was_deaf = matches!(applied.verdicts.get(key), Some(Verdict::Bad(it)) if it.cause == Cause::NotListening);
+    let is_well = seen.is_healthy() && seen.failed_probes == 0 || was_deaf && seen.health.is_none();
+    is_well && seen.has_process() && applied.outset.ports_of(key).first_missing(seen).is_none()
 }
 
 fn is_blamed_for_url(applied: &Applied, key: &ServiceKey) -> bool {

@@ -57,10 +57,11 @@ pub fn find(
     applied: &Applied,
 ) -> Result<Consequences, Problem> {
     let mut failed = against_change(plan, record, applied);
-    if applied.undecided().next().is_none() && (failed.is_empty() || scope.is_rollback()) {
+    let undecided = undecided(scope, plan, record, applied);
+    if undecided.is_empty() && (failed.is_empty() || scope.is_rollback()) {
         return Ok(Consequences::default());
     }
-    let mut run = verdicts(scope, plan, record, applied, &failed);
+    let mut run = Verdicts { undecided, ..verdicts(scope, plan, record, applied, &failed) };
     let (changed, faulty): (Keys, Keys) =
         (run.changed.keys().cloned().collect(), run.faults.keys().cloned().collect());
     let mut blamed = &faulty & &changed;
@@ -77,6 +78,21 @@ pub fn find(
     let failure =
         (!failed.is_empty()).then_some(Failure { culprits: failed, companions, with_data, data });
     Ok(Consequences { failure, withheld, open, other_writer })
+}
+
+/// The compose services without a verdict. That includes a change whose containers somebody else has
+/// replaced, as compose by hand may: the next run judges those.
+fn undecided(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Withheld {
+    let mut all: Withheld =
+        applied.undecided().map(|(key, why)| (key.clone(), why.clone())).collect();
+    for (key, problem) in applied.failed().into_iter().filter(|_| !scope.is_rollback()) {
+        if problem.cause.blame() == Blame::Disturbed
+            && Comparison::new(plan, record).changed(applied).contains_key(&key)
+        {
+            all.insert(key, "the next run judges what runs now".to_owned());
+        }
+    }
+    all
 }
 
 /// The facts about a run in which some compose services have `failed`, but for those about data.
@@ -117,7 +133,7 @@ fn verdicts(
             &failed.keys().cloned().collect(),
         ),
         faults,
-        undecided: applied.undecided().map(|(key, why)| (key.clone(), why.clone())).collect(),
+
         verified: applied.verified.clone(),
         acted_on: applied.tried.iter().map(Action::key).collect(),
         unproven: observation.unproven.clone(),
@@ -133,7 +149,7 @@ fn verdicts(
         still_served: select(&|key| observation.is_still_served(key)),
         renamed: select(&|key| target.stacks.renamed.iter().any(|it| key.project == it.to)),
         in_rename: select(&|key| target.stacks.had_another_name(&key.project)),
-        restorable: Keys::new(),
+        ..Verdicts::default()
     }
 }
 

@@ -163,6 +163,8 @@ fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey
         lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
         is_none: declared.is_some_and(|declared| declared.replicas == 0),
         must_end: false,
+        ports: applied.outset.ports_of(key),
+        alone_since: None,
         containers: plan
             .observation
             .containers_of(key)
