@@ -4,6 +4,7 @@
 mod build;
 mod options;
 mod plugin;
+mod ssh_keys;
 mod temp_file;
 mod unresolved;
 mod up;
@@ -20,7 +21,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::key_text::KeyText;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, foreign};
 use crate::sys;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::fs::Stamp;
@@ -108,7 +109,12 @@ impl<'a> Compose<'a> {
     /// of env files: see `secrets`.
     pub fn config(&self, scope: &Scope, deadline: Duration) -> Result<(Vec<u8>, String), Problem> {
         let job = self.scoped(scope, deadline).args(["config", "--format", "json"]);
-        let done = self.run_config(&job, scope)?;
+        let done = match self.run_config(&job, scope) {
+            Err(problem) if foreign::compose::cannot_print_ssh_key(&problem.message) => {
+                self.config_with_ssh_keys(scope, deadline)?
+            }
+            done => done?,
+        };
         let warnings = done.complaint();
         Ok((done.stdout, warnings))
     }

@@ -14,9 +14,11 @@ type Arguments = BTreeMap<String, Option<String>>;
 pub(crate) struct Dockerfile<'t> {
     text: &'t str,
     stages: Vec<Stage>,
+    /// The names of the stages, in lower case.
+    names: BTreeSet<String>,
 }
 
-/// A `FROM` instruction, with the stages that the instructions after it need.
+/// A `FROM` instruction, with the sources that the instructions after it take files from.
 struct Stage {
     from: Instruction,
     /// The position of the image among the words of `from`.
@@ -26,8 +28,16 @@ struct Stage {
     /// True if the parent is an earlier stage.
     continues: bool,
     name: Option<String>,
-    /// Names and numbers of stages, in lower case.
-    needs: Vec<String>,
+    sources: Vec<FileSource>,
+}
+
+/// The value of `--from`, or of `from` in a `--mount`: a stage or an image.
+struct FileSource {
+    written: String,
+    /// With its variables replaced; `None` if that is not possible.
+    name: Option<String>,
+    /// Its place in the text, unless a line ends within it.
+    place: Option<Range<usize>>,
 }
 
 /// One instruction, which may span several lines.
@@ -51,17 +61,12 @@ impl<'t> Dockerfile<'t> {
                 }
                 (Some("ARG"), None) => declare(&instruction.words[1..], given, &mut arguments),
                 (Some("COPY" | "RUN"), Some(stage)) => {
-                    let flags = instruction.words[1..].iter().take_while(|it| it.starts_with("--"));
-                    for option in flags.flat_map(|flag| flag.split(',')) {
-                        let source = option.split_once("from=").map(|(_, source)| source);
-                        let source = source.and_then(|source| expand(source, &arguments));
-                        stage.needs.extend(source.map(|source| source.to_lowercase()));
-                    }
+                    stage.sources.extend(FileSource::all(text, &instruction, &arguments));
                 }
                 _ => {}
             }
         }
-        Dockerfile { text, stages }
+        Dockerfile { text, stages, names }
     }
 
     /// The base images that the stage `target`, or else the last one, needs. An error is an image
@@ -76,7 +81,13 @@ impl<'t> Dockerfile<'t> {
             if !is_needed {
                 continue;
             }
-            needed.extend(stage.needs.iter().cloned());
+            for source in &stage.sources {
+                match source.name.as_deref() {
+                    Some(name) if self.is_image(name) => bases.push(Ok(name)),
+                    Some(name) => drop(needed.insert(name.to_lowercase())),
+                    None => bases.push(Err(source.written.as_str())),
+                }
+            }
             match stage.parent.as_deref() {
                 Some(parent) if stage.continues => drop(needed.insert(parent.to_lowercase())),
                 Some("scratch") => {}
@@ -90,8 +101,22 @@ impl<'t> Dockerfile<'t> {
     /// The text with some base images replaced by `others`.
     pub fn with_bases(&self, others: &BTreeMap<String, String>) -> String {
         let mut text = self.text.to_owned();
-        for stage in self.stages.iter().rev().filter(|stage| !stage.continues) {
-            let Some(other) = stage.parent.as_ref().and_then(|image| others.get(image)) else {
+        for stage in self.stages.iter().rev() {
+            for FileSource { name, place, .. } in stage.sources.iter().rev() {
+                let other = name
+                    .as_ref()
+                    .filter(|name| self.is_image(name))
+                    .and_then(|name| others.get(name));
+                if let (Some(place), Some(other)) = (place, other) {
+                    text.replace_range(place.clone(), other);
+                }
+            }
+            let Some(other) = stage
+                .parent
+                .as_ref()
+                .filter(|_| !stage.continues)
+                .and_then(|image| others.get(image))
+            else {
                 continue;
             };
             let mut words = stage.from.words.clone();
@@ -99,6 +124,37 @@ impl<'t> Dockerfile<'t> {
             text.replace_range(stage.from.place.clone(), &(words.join(" ") + "\n"));
         }
         text
+    }
+
+    fn is_image(&self, source: &str) -> bool {
+        source != "scratch"
+            && source.parse::<usize>().is_err()
+            && !self.names.contains(&source.to_lowercase())
+    }
+}
+
+impl FileSource {
+    /// Reads the flags of a `COPY` or `RUN` in a `text`.
+    fn all(text: &str, instruction: &Instruction, arguments: &Arguments) -> Vec<FileSource> {
+        let (mut all, mut rest) = (Vec::new(), instruction.place.clone());
+        let flags = instruction.words[1..].iter().take_while(|it| it.starts_with("--"));
+        for (_, value) in
+            flags.flat_map(|flag| flag.split(',')).filter_map(|it| it.split_once("from="))
+        {
+            let end = text[rest.clone()]
+                .find(&format!("from={value}"))
+                .map(|at| rest.start + at + "from=".len() + value.len());
+            rest.start = end.unwrap_or(rest.end);
+            let written = value.trim_matches(['"', '\'']).to_owned();
+            let start = end.map(|end| end - value.trim_start_matches(['"', '\'']).len());
+            let name = expand(value, arguments).filter(|name| !name.is_empty());
+            all.push(FileSource {
+                name,
+                place: start.map(|start| start..start + written.len()),
+                written,
+            });
+        }
+        all
     }
 }
 
@@ -109,7 +165,7 @@ impl Stage {
         let parent = expand(&from.words[image_at], arguments).filter(|image| !image.is_empty());
         let continues = parent.as_ref().is_some_and(|it| earlier.contains(&it.to_lowercase()));
         let name = from.words.get(image_at + 2).map(|name| name.to_lowercase());
-        Some(Stage { from, image_at, parent, continues, name, needs: Vec::new() })
+        Some(Stage { from, image_at, parent, continues, name, sources: Vec::new() })
     }
 }
 
@@ -118,6 +174,7 @@ fn instructions(text: &str) -> Vec<Instruction> {
     let escape = escape_character(text);
     let (mut all, mut joined, mut open_documents) = (Vec::new(), String::new(), Vec::new());
     let (mut start, mut end) = (0, 0);
+    let lines: BTreeSet<&str> = text.lines().map(str::trim).collect();
     for whole in text.split_inclusive('\n') {
         start = if joined.is_empty() { end } else { start };
         end += whole.len();
@@ -134,7 +191,10 @@ fn instructions(text: &str) -> Vec<Instruction> {
         joined += line.strip_suffix(escape).unwrap_or(line);
         if !line.ends_with(escape) {
             let words: Vec<String> = joined.split_whitespace().map(str::to_owned).collect();
-            open_documents = words.iter().rev().filter_map(|word| document_mark(word)).collect();
+            open_documents =
+                (0..words.len()).rev().filter_map(|at| document_mark(&words[at..])).collect();
+            // Without its end it is none, as in `$((1 << bits))`.
+            open_documents.retain(|mark| lines.contains(mark.as_str()));
             all.push(Instruction { words, place: start..end });
             joined.clear();
         }
@@ -151,10 +211,15 @@ fn escape_character(text: &str) -> char {
     if is_changed { '`' } else { '\\' }
 }
 
-/// The line that ends the here-document which a word like `<<-"END"` opens.
-fn document_mark(word: &str) -> Option<String> {
-    let mark = word.strip_prefix("<<")?.trim_start_matches('-').trim_matches(['"', '\'']);
-    mark.starts_with(|c: char| c.is_alphabetic() || c == '_').then(|| mark.to_owned())
+/// The line that ends the here-document with which some words begin, as in `<<-"END"` and `<< END`.
+fn document_mark(words: &[String]) -> Option<String> {
+    let rest = words
+        .first()?
+        .trim_start_matches(|c: char| c.is_ascii_digit())
+        .strip_prefix("<<")?
+        .trim_start_matches('-');
+    let mark = if rest.is_empty() { words.get(1)? } else { rest };
+    Some(mark.replace(['"', '\'', '\\'], "")).filter(|mark| !mark.is_empty() && !mark.contains('<'))
 }
 
 /// Adds the arguments of an `ARG` before the first stage.
@@ -264,5 +329,30 @@ mod tests {
             Dockerfile::read(text, &BTreeMap::new()).with_bases(&others),
             "ARG B=base\nFROM private AS base\nRUN a\nFROM base\nFROM other"
         );
+    }
+
+    #[test]
+    fn sources_of_files_are_bases_unless_they_are_stages() {
+        let text = "FROM a AS One\nFROM b\nCOPY --from=one x y\nCOPY --from=0 x y\nCOPY --from=\"assets:V1\" x y\n\
+             RUN --mount=type=bind,from=tools,dst=/t \\\n --mount=\"dst=/a,from=assets:V1\" make\n";
+        let file = Dockerfile::read(text, &BTreeMap::new());
+        assert_eq!(file.bases(None), ["assets:V1", "tools", "assets:V1", "b", "a"].map(Ok));
+        let others =
+            [("assets:V1", "own"), ("one", "wrong")].map(|(a, b)| (a.to_owned(), b.to_owned()));
+        assert_eq!(file.with_bases(&others.into()), text.replace("assets:V1", "own"));
+    }
+
+    #[test]
+    fn a_here_document_may_have_a_blank_and_needs_an_end() {
+        for opening in ["<< EOF", "<<- 'EOF'", "3<<EOF", "<<\\EOF"] {
+            let text = format!(
+                "FROM a\nRUN python {opening}\nfrom os import path\nEOF\nRUN echo $((1 << n ))\nCOPY --from=b x y\n"
+            );
+            assert_eq!(
+                Dockerfile::read(&text, &BTreeMap::new()).bases(None),
+                ["b", "a"].map(Ok),
+                "{opening}"
+            );
+        }
     }
 }

@@ -267,3 +267,8 @@ pub(crate) fn listed(reference: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests;
+
+/// Returns true if two references are spellings of one name.
+pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
+    one == other || listed(one).is_some_and(|name| Some(name) == listed(other))
+}

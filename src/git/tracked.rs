@@ -74,6 +74,27 @@ pub(super) fn in_submodule(git: &Git<'_>, path: &OsStr) -> Result<Vec<PathBuf>, 
     Ok(all.map(|below| Path::new(path).join(below)).collect())
 }
 
+/// Lists the untracked files in a folder, ignored ones too. A folder of nothing else stands for its files.
+pub(crate) fn untracked(git: &Git<'_>, folder: &str) -> Result<Vec<PathBuf>, Problem> {
+    let folder = if folder.is_empty() { "." } else { folder };
+    let text = git
+        .check(&[
+            "ls-files",
+            "-z",
+            "--others",
+            "--directory",
+            "--no-empty-directory",
+            "--",
+            folder,
+        ])?
+        .stdout;
+    Ok(text
+        .split(|byte| *byte == 0)
+        .filter(|path| !path.is_empty())
+        .map(|path| OsStr::from_bytes(path).into())
+        .collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::Tracked;

@@ -67,6 +67,8 @@ pub struct ServiceReport {
     pub baseline: Baseline,
     /// Actions that were carried out or tried.
     pub tried: Vec<Action>,
+    /// Actions whose image this run has failed to build.
+    pub failed_builds: Vec<Action>,
     /// Changed compose services that are not good and are left as they are, with the explanation.
     pub undecided: BTreeMap<ServiceKey, String>,
     /// Compose services whose image a person has to build, although their action has another reason.
@@ -235,6 +237,7 @@ impl ServiceReport {
             obstacles: self.obstacles.into_iter().map(Problem::without_secrets).collect(),
             baseline: Baseline { from, commit, used, untracked, edited, images, grown },
             tried: self.tried.into_iter().map(action_without_secrets).collect(),
+            failed_builds: self.failed_builds.into_iter().map(action_without_secrets).collect(),
             undecided: self.undecided.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
             unbuilt: self.unbuilt.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
             orders: self.orders.into_iter().map(|(key, it)| (key, it.without_secrets())).collect(),

@@ -7,6 +7,7 @@ pub mod encrypted;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
+mod failure;
 mod footprint;
 pub(crate) mod inputs;
 pub mod plain_files;
@@ -55,7 +56,7 @@ use unset_uses::UnsetSearch;
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 9;
+const FORMAT: u32 = 10;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;
@@ -118,6 +119,19 @@ impl<'a> Resolver<'a> {
     ) -> Resolver<'a> {
         let memory = ResolverMemory::default();
         Resolver { git, repository, revision, compose, temp, state_dir, memory }
+    }
+
+    /// A resolver for another commit.
+    pub(crate) fn of_commit<'c>(&'c self, commit: &'c Commit) -> Resolver<'c> {
+        let revision = Revision { commit, listing: None, services: self.revision.services };
+        Resolver::new(
+            self.git,
+            self.repository,
+            revision,
+            self.compose,
+            self.temp.clone(),
+            self.state_dir.clone(),
+        )
     }
 
     /// The repository.
@@ -223,7 +237,7 @@ impl<'a> Resolver<'a> {
         export.provide(self.git, &Vec::from_iter(named.iter().cloned()))?;
         let texts = self.env_texts(export, spec, env, &opened, &named);
         let (text, warnings) = output.map_err(|problem| {
-            explain_failure(problem, export, env, copy.as_ref(), &opened, &texts)
+            failure::explain(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
         let (model, more) = self.read_model(export, &detour, &detour.scope, &text)?;
         let view = Model::new(&model);
@@ -472,29 +486,4 @@ fn hides_label_files(text: &str, model: Model<'_>) -> bool {
     let mut lines = text.lines().filter_map(|line| line.split('#').next());
     lines.any(|line| line.contains("label_file"))
         && model.services().all(|(_, service)| service["label_file"].is_null())
-}
-
-/// Rewrites an error of compose to name the real files, and hides the values of the env `texts`.
-fn explain_failure(
-    problem: Problem,
-    export: &Export,
-    env: &Env,
-    copy: Option<&TempFile>,
-    opened: &Opened,
-    texts: &[(PathBuf, String)],
-) -> Problem {
-    if let Some(unsupported) = export.unsupported_in(&problem.message) {
-        return export.explain(&unsupported);
-    }
-    // Ciphertext is no port and no path.
-    let files = encrypted::origins(&problem.message, texts);
-    if !files.is_empty() {
-        return encrypted::encrypted_values("the stack", &files);
-    }
-    let message = export.surroundings().to_host(&problem.message);
-    let resolution = export.surroundings().to_host(&problem.resolution);
-    let problem =
-        env.attribute_to_original(copy, problem.with_message(message).with_resolution(resolution));
-    let hidden = secrets::hide_in_error(&problem.message, texts, &export.compose_text(opened));
-    problem.with_message(hidden)
 }

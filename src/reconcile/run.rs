@@ -95,7 +95,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
                 let healed = advance(scope.beside_build(), record, inner);
                 meanwhile.conclude(scope, healed, record)?;
             }
-            building.advance(scope, plan, record, applied)?;
+            building.advance(scope, plan, record, (applied, report))?;
             handover::yield_to_provider(scope, plan)?;
             Stage::pull(scope, plan, record)?
         }

@@ -42,12 +42,35 @@ pub struct BuiltImage {
     pub bases: BaseImages,
     /// The time at which renew built it, or first saw it.
     pub at: DateTime<Utc>,
+    /// A commit that has its sources; empty if none is known.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub commit: String,
+    /// The hash of its sources and those of its own base images; empty if they are unknown.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub lineage: String,
 }
 
 impl Recipe {
     /// The record of an image that has this recipe.
     pub(crate) fn built(&self, id: String, bases: BaseImages, at: DateTime<Utc>) -> BuiltImage {
-        BuiltImage { id, parts: self.parts.clone(), tags: self.tags.clone(), bases, at }
+        let (commit, lineage) = Default::default();
+        BuiltImage {
+            id,
+            parts: self.parts.clone(),
+            tags: self.tags.clone(),
+            bases,
+            at,
+            commit,
+            lineage,
+        }
+    }
+
+    /// The parts that decide about the files and settings of the image.
+    pub(crate) fn content(&self) -> BuildParts {
+        const PROCEDURE: [&str; 5] = ["tags", "pull", "no_cache", "cache_from", "cache_to"];
+        let mut parts = self.parts.clone();
+        parts.retain(|part, _| !PROCEDURE.contains(&part.as_str()));
+        parts
     }
 
     /// Names the parts that differ from those of an earlier build, by their paths if they have any.

@@ -42,6 +42,7 @@ pub(crate) mod receivers;
 mod record;
 pub mod releases;
 pub mod reported;
+pub(crate) mod running_build;
 mod secrets;
 mod seen_tags;
 mod service_key;

@@ -152,3 +152,15 @@ impl ServiceRecord {
         }
     }
 }
+
+/// Gives the compose services of the image `old` the image `new`, which no registry has.
+pub(crate) fn replace_image(projects: &mut Projects, old: &str, new: &str) {
+    for past in projects
+        .values_mut()
+        .flat_map(|it| it.services.values_mut())
+        .filter(|past| past.image_id == old)
+    {
+        new.clone_into(&mut past.image_id);
+        past.image_digests.clear();
+    }
+}

@@ -181,6 +181,17 @@ impl Record {
             .filter_map(|(name, past)| Some((name.as_str(), past.unlike.as_ref()?.how.as_str())))
     }
 
+    /// Lets an image stand for one of the same sources that is gone.
+    pub(crate) fn replace_image(&mut self, old: &str, new: &str) {
+        super::projects::replace_image(&mut self.projects, old, new);
+        for copy in &mut self.data.copies {
+            let writers = std::mem::take(&mut copy.writers).into_iter();
+            copy.writers = writers
+                .map(|(key, id)| (key, if id == old { new.to_owned() } else { id }))
+                .collect();
+        }
+    }
+
     /// Quarantines a target of a compose service.
     pub fn quarantine(&mut self, key: &ServiceKey, failed: Quarantine) {
         let services = self.quarantine.entry(key.project.clone()).or_default();

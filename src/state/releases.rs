@@ -100,6 +100,18 @@ pub fn trim(state: &StateDir, lock: &ServiceLock, n_kept: usize) -> Result<(), P
     save(state, lock, releases, n_kept)
 }
 
+/// Lets an image stand for one of the same sources that is gone.
+pub(crate) fn replace_image(
+    state: &StateDir,
+    lock: &ServiceLock,
+    old: &str,
+    new: &str,
+) -> Result<(), Problem> {
+    let mut releases = load(state, lock.service());
+    releases.iter_mut().for_each(|it| super::projects::replace_image(&mut it.projects, old, new));
+    save(state, lock, releases, usize::MAX)
+}
+
 fn save(
     state: &StateDir,
     lock: &ServiceLock,

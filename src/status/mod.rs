@@ -2,7 +2,7 @@
 //! from stored state and the free space: no request, no lock, no write.
 
 mod data;
-mod dockerignore;
+
 pub mod leases;
 mod left_down;
 mod live;

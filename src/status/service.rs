@@ -13,6 +13,7 @@ use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
 use crate::state::last_run::{self, LastRun};
+use crate::state::running_build::RunningBuild;
 use crate::state::{History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, pause};
 
 /// The stored status of one service.
@@ -33,6 +34,8 @@ pub struct ServiceStatus {
     pub last_run: Option<LastRun>,
     /// Its last run by each runner.
     pub(super) last_runs: Vec<LastRun>,
+    /// The build that is running for it.
+    pub(crate) building: Option<RunningBuild>,
 }
 
 /// A service in the document.
@@ -57,6 +60,8 @@ pub struct ServicePart<'s> {
     /// Containers that [a tool has stopped](reconcile.md#backups-and-sablier), and one-shots that failed
     /// for somebody else.
     left_down: &'s [LeftDown],
+    /// The [build](build.md) that is running for it.
+    building: Option<&'s RunningBuild>,
     /// The number of the current release; 0 before the first.
     release: u64,
     /// The commit of that release.
@@ -180,6 +185,7 @@ impl ServiceStatus {
         Ok(ServiceStatus {
             history: History::read(state, &name)?,
             record: state.record(&name)?,
+            building: RunningBuild::of(state, &name),
             paused: pause::active(state, &name, now)?,
             schedule: service.schedule_text.clone(),
             is_outside_windows: window::opening(&service.windows, now, &Local) != Opening::Open,
@@ -279,6 +285,7 @@ impl ServiceStatus {
             unasked: &self.history.unasked,
             inactive: inactive.collect(),
             left_down: &self.record.left_down,
+            building: self.building.as_ref(),
             release: self.record.release,
             commit: Some(self.record.commit.as_str()).filter(|commit| !commit.is_empty()),
             images: self.images(),

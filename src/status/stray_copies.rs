@@ -1,7 +1,7 @@
 //! Warns of copies of data that have no service, or that a build would take in.
 
 use super::Attention;
-use super::dockerignore::excludes;
+use crate::docker::dockerignore::excludes;
 use crate::problem::Cause;
 use crate::state::{DataCopy, DataRecord};
 use crate::sys::fs::text_or_empty;

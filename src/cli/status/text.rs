@@ -11,6 +11,7 @@ use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::StoredKey::Known;
+use crate::state::running_build::RunningBuild;
 use crate::state::{DataCopy, SavedWorkEntry};
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus, UpdateStatus};
@@ -176,6 +177,12 @@ fn pending(status: &HostStatus) -> Vec<String> {
         if let Some(pause) = &service.paused {
             lines.push(format!("  {name}: paused {}", pause_in_words(pause)));
             continue;
+        }
+        if let Some(RunningBuild { compose_service, since }) = &service.building {
+            lines.push(format!(
+                "  {name}/{compose_service} (building): the build began {}",
+                ago(*since, status.at)
+            ));
         }
         let waits = history.last.as_ref().map_or(&[][..], |last| &last.waits);
         for wait in waits {

@@ -6,8 +6,7 @@ use std::path::Path;
 use crate::cli::clients::clients;
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Loaded, PlaceKind};
-use crate::problem::Cause;
-use crate::reconcile::{StopsFirst, obstacles_to_overlap};
+use crate::reconcile::obstacles_to_overlap;
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 

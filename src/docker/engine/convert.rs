@@ -260,7 +260,9 @@ impl From<Network> for types::NetworkInspected {
 impl From<Image> for types::Image {
     fn from(mut raw: Image) -> types::Image {
         // The containerd store makes a digest of every tag.
-        raw.repo_digests.retain(|name| name.split('@').next() != Some(types::SECOND_TAGS));
+        raw.repo_digests.retain(|name| {
+            !matches!(name.split('@').next(), Some(types::SECOND_TAGS | types::BUILD_MARKS))
+        });
         types::Image {
             id: ImageId(raw.id),
             repo_tags: without_placeholders(raw.repo_tags),

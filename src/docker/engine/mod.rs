@@ -37,12 +37,12 @@ pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub(crate) use resources::ImageOrigin;
 pub(crate) use stats::usage;
 pub use subscription::{EngineSubscription, LiveEvent};
-pub(crate) use types::SECOND_TAGS;
 pub use types::{
     AddressPool, BoundVolume, Container, ContainerId, ContainerMount, Environment, HealthStatus,
     Healthcheck, Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected,
     Platform, RestartPolicy, State,
 };
+pub(crate) use types::{BUILD_MARKS, SECOND_TAGS};
 pub use view::EngineView;
 pub(crate) use view::ViewRules;
 

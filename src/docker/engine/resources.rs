@@ -93,6 +93,25 @@ impl Engine {
         Ok(here.filter_map(|manifest| Digest::parse(&manifest.descriptor.digest)).collect())
     }
 
+    /// Returns true if two images have the same layers and settings. Their ids may differ by an attestation,
+    /// a media type, or the version of the compose that built them.
+    pub(crate) fn have_same_content(
+        &self,
+        one: &ImageId,
+        other: &ImageId,
+    ) -> Result<bool, EngineError> {
+        let content = |id: &ImageId| {
+            self.image_document(id.as_str()).map(|mut image| {
+                if let Some(Value::Object(labels)) = image.pointer_mut("/Config/Labels") {
+                    labels.retain(|name, _| !name.starts_with("com.docker.compose."));
+                }
+                ["RootFS", "Config", "Architecture", "Variant"].map(|key| image[key].clone())
+            })
+        };
+        let first = content(one)?;
+        Ok(first[0]["Layers"].is_array() && first == content(other)?)
+    }
+
     /// Lists the platforms for which an image is on this host.
     ///
     /// # Errors

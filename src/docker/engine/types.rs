@@ -419,3 +419,6 @@ impl Image {
 
 /// The repository of the tags by which renew keeps images. No registry has it.
 pub(crate) const SECOND_TAGS: &str = "renew-kept";
+
+/// The repository of the tags that say what an image was built from. No registry has it.
+pub(crate) const BUILD_MARKS: &str = "renew-source";

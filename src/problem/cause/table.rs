@@ -23,6 +23,8 @@ causes! {
         CannotStart = "cannot_start" in Failed: "Correct its command, user or image.";
     }
     (Owner::Stack, Blame::None, Retry::NextRun) {
+        /// Two `build:` sections with different sources have [one `image:`](build.md#one-name-for-one-image).
+        ImageNameTaken = "image_name_taken" in Image: "Give one of them another name, or none.";
         /// `image:` is not a valid name.
         ImageReference = "image_reference" in Image: "Correct it, or set the variable in it.";
     }

@@ -76,3 +76,8 @@ pub fn recreated(dry_run: &str) -> Vec<String> {
     let lines = dry_run.lines().filter_map(|line| line.trim_end().strip_suffix(" Recreate"));
     lines.filter_map(|line| Some(line.split_whitespace().last()?.to_owned())).collect()
 }
+
+/// Returns true if compose has failed to print a key of `build.ssh` as JSON (compose-go `types/ssh.go`).
+pub(crate) fn cannot_print_ssh_key(output: &str) -> bool {
+    output.contains("MarshalJSON") && output.contains("SSHKey")
+}

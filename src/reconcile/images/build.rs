@@ -9,14 +9,18 @@ pub use super::build_model::OwnBases;
 use super::build_model::{Workspace, root_in, unwritable};
 use super::disk_space::check_floor;
 use crate::config::Service;
-use crate::docker::engine::ContainerId;
+use crate::docker::engine::{ContainerId, ImageId};
 use crate::problem::foreign::build::{last_container, last_lines};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
+use crate::reconcile::observe::local_image::local_id;
 use crate::reconcile::report::PROGRESS_LOG;
+use crate::reconcile::resolve::Resolver;
 use crate::reconcile::stack::builds::Source;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
 use crate::secrets::hide;
+use crate::state::running_build::BuildNotice;
 use crate::sys::child_record::ChildRecord;
 use crate::sys::exec::ExecError;
 use crate::sys::exec::background::Background;
@@ -33,6 +37,7 @@ const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Build {
     compose: Background,
     folder: TempDir,
+    _notice: BuildNotice,
     _builder: Lock,
     /// The compose service.
     name: String,
@@ -63,7 +68,7 @@ impl Build {
     pub fn start(
         cx: &Context<'_>,
         service: &Service,
-        source: &Source<'_>,
+        (source, resolver): (&Source<'_>, &Resolver<'_>),
         (private, bases): (&str, &OwnBases),
         builder: Lock,
     ) -> Result<Build, Problem> {
@@ -72,7 +77,8 @@ impl Build {
         log::info!("{}: building {name}", service.name);
         let (began, began_at) = (clock.monotonic(), clock.now());
         let folder = TempDir::create_in(&temp).map_err(|cause| unwritable(&temp, &cause))?;
-        let scope = Workspace { cx, source, bases, folder: folder.path() }.prepare(private)?;
+        let scope = Workspace { service, resolver, source, bases, folder: folder.path() }
+            .prepare(private)?;
         let mut job =
             cx.clients.compose()?.build(&scope, name, folder.path(), service.timeouts.build);
         job.record = Some(cx.state.running_build());
@@ -80,7 +86,16 @@ impl Build {
             let message = format!("cannot attend the build of {name}: {cause}");
             Problem::setup(Cause::Threads, message, "see the limits of renew's unit")
         })?;
-        Ok(Build { compose, folder, _builder: builder, name: name.clone(), began, began_at })
+        let notice = BuildNotice::post(&cx.state, service.name.as_str(), name, began_at);
+        Ok(Build {
+            compose,
+            folder,
+            _notice: notice,
+            _builder: builder,
+            name: name.clone(),
+            began,
+            began_at,
+        })
     }
 
     /// Shows the progress, and waits for the end.
@@ -140,4 +155,12 @@ impl Build {
             log::debug!("cannot remove the container of a failed build: {error}");
         }
     }
+}
+
+/// The id of the image that the build of `name` has left under its `private` name.
+pub fn built_id(clients: &Clients<'_>, private: &str, name: &str) -> Result<ImageId, Problem> {
+    local_id(clients, private)?.ok_or_else(|| {
+        let message = format!("the build of {name} left no image in the engine");
+        Problem::engine(Cause::BuildFailed, message, "the next run builds it again")
+    })
 }

@@ -6,18 +6,18 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
+use crate::config::Service;
 use crate::docker::compose::Scope;
 use crate::docker::dockerfile::Dockerfile;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
 use crate::reconcile::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
 };
 use crate::reconcile::model::{referred, variables};
-use crate::reconcile::resolve::clean_copy;
 use crate::reconcile::resolve::export::selection::FILE_BYTES_MAX;
 use crate::reconcile::resolve::inputs::mounted::in_tree;
 use crate::reconcile::resolve::recipe::in_commit;
+use crate::reconcile::resolve::{Resolver, clean_copy};
 use crate::reconcile::stack::builds::Source;
 use crate::reconcile::stack::secrets::of_stack;
 use crate::secrets;
@@ -29,7 +29,9 @@ pub type OwnBases = BTreeMap<String, String>;
 
 /// One build in its folder.
 pub(super) struct Workspace<'a> {
-    pub cx: &'a Context<'a>,
+    pub service: &'a Service,
+    /// The resolver of the commit with the sources.
+    pub resolver: &'a Resolver<'a>,
     pub source: &'a Source<'a>,
     pub bases: &'a OwnBases,
     /// The empty folder.
@@ -52,8 +54,8 @@ impl Workspace<'_> {
         let mut paths: BTreeSet<String> = recipe.paths.values().cloned().collect();
         let mut build = self.section()?;
         let secrets = self.secrets(&mut paths)?;
-        clean_copy::write(&self.cx.resolver, &paths, &root_in(self.folder))?;
-        secrets::know(of_stack(stack, self.cx.git.top(), &root_in(self.folder)));
+        clean_copy::write(self.resolver, &paths, &root_in(self.folder))?;
+        secrets::know(of_stack(stack, self.resolver.git().top(), &root_in(self.folder)));
         self.copy_dockerfile(&mut build)?;
         let mut service = json!({ "image": private, "build": build });
         if let Some(platform) =
@@ -80,6 +82,12 @@ impl Workspace<'_> {
         let mut build = section.0.as_object().cloned().unwrap_or_default();
         // They are public, and so move with the name of the image.
         build.remove("tags");
+        // The builder would take a base image that is too young, or look for a private name in a registry.
+        let min_age =
+            self.service.for_compose_service(&self.source.key.service).planner.image_min_age;
+        if !min_age.is_zero() || !self.bases.is_empty() {
+            build.remove("pull");
+        }
         let mut build = Value::Object(build);
         if let BuildContext::Folder(folder) = section.context() {
             build[CONTEXT] = self.place(CONTEXT, &folder)?;
@@ -107,14 +115,14 @@ impl Workspace<'_> {
 
     /// The path that the builder gets for a part. A path beside the repository stays as it is.
     fn place(&self, part: &str, declared: &Path) -> Result<Value, Problem> {
-        let top = self.cx.git.top();
+        let top = self.resolver.git().top();
         if let Some(path) = self.source.recipe.paths.get(part) {
             return Ok(self.in_root(path));
         }
         let (name, shown) = (&self.source.key.service, declared.display());
         let message = match in_tree(declared, top) {
             Some(path) => {
-                self.cx.resolver.export()?.refuse_submodule(Path::new(&path))?;
+                self.resolver.export()?.refuse_submodule(Path::new(&path))?;
                 format!("{name} is built from {path}, which is not in the commit")
             }
             None if top.starts_with(real(declared)) => {
@@ -130,11 +138,12 @@ impl Workspace<'_> {
 
     /// The secrets of the build. Those in git come from the commit, and are added to its `paths`.
     fn secrets(&self, paths: &mut BTreeSet<String>) -> Result<Map<String, Value>, Problem> {
-        let (export, mut all) = (self.cx.resolver.export()?, Map::new());
+        let (export, mut all) = (self.resolver.export()?, Map::new());
         for name in referred(&self.source.section.0["secrets"]) {
             let mut secret = self.source.stack.model().top("secrets", &name).clone();
             let file = secret["file"].as_str().map(variables::plain);
-            if let Some((path, _)) = file.and_then(|it| in_commit(self.cx.git, export, it.as_ref()))
+            if let Some((path, _)) =
+                file.and_then(|it| in_commit(self.resolver.git(), export, it.as_ref()))
             {
                 secret["file"] = self.in_root(&path);
                 paths.insert(path);

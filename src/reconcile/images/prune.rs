@@ -8,7 +8,7 @@ use super::second_tags::SecondTags;
 use super::{UnavailableImages, images_to_pull};
 use crate::config::Service;
 use crate::decide::plan::Action;
-use crate::docker::engine::{Engine, EngineError, Image, ImageId};
+use crate::docker::engine::{BUILD_MARKS, Engine, EngineError, Image, ImageId};
 use crate::docker::reference::{Reference, listed};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -120,7 +120,7 @@ impl Needed {
             Some((name, _)) if pulled_as.iter().any(|it| it.starts_with(&format!("{name}:"))) => {
                 true
             }
-            _ => pulled_as.contains(tag),
+            _ => pulled_as.contains(tag) || tag.split(':').next() == Some(BUILD_MARKS),
         };
         !self.in_use.contains(&image.id)
             && !self.ids.contains(image.id.as_str())

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use super::build::take_builder;
-use crate::config::Service;
+use crate::config::{Mode, Service};
 use crate::decide::plan::{Action, ContainerState, Desired, Lifetime};
-use crate::docker::engine::EngineError;
-use crate::docker::reference::{Named, Reference};
+use crate::docker::engine::{BUILD_MARKS, EngineError};
+use crate::docker::reference::{Named, Reference, listed};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -57,9 +57,81 @@ pub fn name_publicly(
     reference: &str,
     id: &str,
 ) -> Result<(), Problem> {
-    let tags = images.build_of(reference, id).into_iter().flat_map(|built| &built.tags);
+    let built = images.build_of(reference, id);
+    mark(clients, reference, id, built.map_or("", |built| &built.lineage))?;
+    let tags = built.into_iter().flat_map(|built| &built.tags);
     // The reference comes last, since the next run goes by it.
     tags.map(String::as_str).chain([reference]).try_for_each(|name| tag(clients, id, name))
+}
+
+/// The lineage of an image whose sources are those of no known target.
+const OUTDATED: &str = "outdated";
+
+/// The beginning of the mark of a reference: a tag that goes with the public name, and ends in the lineage
+/// of the image. It outlives the state. A label would make the image differ from one built by hand.
+fn mark_prefix(reference: &str) -> String {
+    format!("{BUILD_MARKS}:{:.12}-", sha256(&listed(reference).unwrap_or_default()))
+}
+
+/// The lineage with which renew has given an image a reference, if it has.
+pub fn marked_lineage(
+    clients: &Clients<'_>,
+    reference: &str,
+    id: &str,
+) -> Result<Option<String>, Problem> {
+    let (prefix, image) = (mark_prefix(reference), clients.engine()?.image(&parse(id)?)?);
+    let mut tags = image.iter().flat_map(|image| &image.repo_tags);
+    Ok(tags.find_map(|tag| Some(tag.strip_prefix(&prefix)?.to_owned())))
+}
+
+/// Moves the mark of a reference to an image.
+fn mark(clients: &Clients<'_>, reference: &str, id: &str, lineage: &str) -> Result<(), Problem> {
+    let wanted = mark_prefix(reference) + if lineage.is_empty() { OUTDATED } else { lineage };
+    tag(clients, id, &wanted)?;
+    remove_marks(clients, reference, id, Some(&wanted))
+}
+
+/// Removes the marks of a reference, but for one to `keep`. The engine deletes an image with its last tag,
+/// so each moves to the image `by_way_of` first.
+pub fn remove_marks(
+    clients: &Clients<'_>,
+    reference: &str,
+    by_way_of: &str,
+    keep: Option<&String>,
+) -> Result<(), Problem> {
+    let prefix = mark_prefix(reference);
+    let marked = clients.engine()?.images_matching(&[format!("{prefix}*")].into())?;
+    let mut old = marked
+        .iter()
+        .flat_map(|image| &image.repo_tags)
+        .filter(|it| it.starts_with(&prefix) && Some(*it) != keep);
+    old.try_for_each(|name| tag(clients, by_way_of, name).and_then(|()| untag(clients, name)))
+}
+
+/// Marks the images that have their names from somebody else, or from an earlier renew.
+pub fn mark_adopted(
+    clients: &Clients<'_>,
+    service: &Service,
+    sources: &Sources<'_>,
+    record: &mut Record,
+    after: &Observation,
+) {
+    for (reference, source) in sources.own() {
+        let Some(image) = after.observed.images.get(reference).filter(|it| !it.is_untagged) else {
+            continue;
+        };
+        let mut all = record.images.built.get_mut(reference).into_iter().flatten();
+        let unmarked = all
+            .find(|built| Some(&built.id) == image.local_id.as_ref() && built.lineage.is_empty());
+        let may_act = service.for_compose_service(&source.key.service).mode == Mode::Apply;
+        let Some(built) = unmarked.filter(|_| may_act) else { continue };
+        let is_current = image.build.as_ref().is_some_and(|build| build.image_id == image.local_id);
+        let lineage = if is_current { sources.lineage(reference) } else { OUTDATED.to_owned() };
+        match mark(clients, reference, &built.id, &lineage) {
+            Ok(()) => built.lineage = lineage,
+            Err(problem) => log::debug!("{problem}"),
+        }
+    }
 }
 
 /// Moves the public names of those built images that the `actions` create containers from, or that

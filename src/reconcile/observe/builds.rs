@@ -131,7 +131,8 @@ fn built_by_renew(
 ) -> Result<BuildFact, Problem> {
     let mut all = record.images.built.get(reference).into_iter().flatten();
     let found = all.rfind(|built| changes(source.recipe, bases, built).is_empty());
-    let image_id = found.map(|built| built.id.clone());
+    // Of two recipes for one name, one is always due.
+    let image_id = found.filter(|_| source.rival.is_none()).map(|built| built.id.clone());
     let is_here = match image_id.as_deref().map(Reference::parse) {
         Some(Ok(id)) => image_id == image.local_id || clients.observed_image(&id)?.is_some(),
         Some(Err(_)) | None => false,

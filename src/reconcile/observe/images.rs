@@ -144,9 +144,14 @@ fn aliases<'c>(
     if others.is_empty() {
         return Ok(BTreeSet::new());
     }
-    let manifests = clients.engine()?.manifests(&image.id)?;
-    let same = others.into_iter().filter(|(_, digest)| manifests.contains(digest));
-    Ok(same.map(|(container, _)| container.image_id.0.clone()).collect())
+    let (engine, mut same) = (clients.engine()?, BTreeSet::new());
+    let manifests = engine.manifests(&image.id)?;
+    for (container, digest) in others {
+        if manifests.contains(digest) || engine.have_same_content(&image.id, &container.image_id)? {
+            same.insert(container.image_id.0.clone());
+        }
+    }
+    Ok(same)
 }
 
 /// Enters into `fact` how a moving tag compares with its registry, and the digest that it has

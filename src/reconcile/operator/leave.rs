@@ -16,6 +16,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::images::retain;
 use crate::reconcile::images::second_tags::SecondTags;
+use crate::reconcile::images::tags::remove_marks;
 use crate::reconcile::model::Model;
 use crate::reconcile::pass::removed_services;
 use crate::reconcile::resolve::env_file::BYTES_MAX;
@@ -114,6 +115,11 @@ fn forget(
         retain::remove(clients, retainer)?;
     }
     SecondTags::of(clients, state, lock.service()).remove_all();
+    for reference in record.images.built.keys() {
+        if let Err(problem) = remove_marks(clients, reference, reference, None) {
+            log::debug!("{problem}");
+        }
+    }
     for path in (0..STACKS_MAX).map(|index| state.model(lock.service(), index)) {
         if path.exists() && all.iter().all(|stack| stack.model.as_ref() != Some(&path)) {
             Files::OWN.remove(&path).map_err(|cause| {

@@ -45,7 +45,8 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         since: cx.clients.clock.now(),
         until: None,
     };
-    let change = (!report.tried.is_empty()).then(|| entry(cx, report, &status, result, began));
+    let has_worked = !report.tried.is_empty() || !report.failed_builds.is_empty();
+    let change = has_worked.then(|| entry(cx, report, &status, result, began));
     let has_adopted = report.actions.iter().any(|action| action.reason == Reason::Adopted);
     let remarks = report.remarks.as_ref();
     // Healing takes old answers, which say nothing about the registries.
@@ -177,7 +178,8 @@ fn entry(
     began: DateTime<Utc>,
 ) -> HistoryEntry {
     let baseline = &report.baseline;
-    let (by_commit, causes) = causes(&report.tried, baseline, moved(cx, baseline));
+    let wanted = [&report.tried[..], &report.failed_builds].concat();
+    let (by_commit, causes) = causes(&wanted, baseline, moved(cx, baseline));
     let caused_by = by_commit.then(|| earlier_cause(cx, baseline)).flatten();
     let about = cx.git.author_and_subject(caused_by.as_ref().unwrap_or(&baseline.commit));
     let about = about.inspect_err(|problem| log::debug!("{problem}")).ok();

@@ -10,6 +10,7 @@ use super::export::Export;
 use super::export::selection::FILE_BYTES_MAX;
 use super::inputs::mounted::in_tree;
 use crate::docker::dockerfile::Dockerfile;
+use crate::docker::reference::is_same_name;
 use crate::git::Git;
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
@@ -141,7 +142,8 @@ impl Draft<'_> {
         for base in dockerfile.bases(section.target().as_deref()) {
             match base {
                 // A context of that name takes the place of the image.
-                Ok(image) if section.more_contexts().any(|(name, _)| name == image) => {}
+                Ok(image) if section.more_contexts().any(|(name, _)| is_same_name(name, image)) => {
+                }
                 Ok(image) => drop(self.recipe.bases.insert(image.to_owned())),
                 Err(written) => self.recipe.unfollowed.push(format!("the base image {written}")),
             }

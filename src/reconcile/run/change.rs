@@ -20,7 +20,6 @@ use super::comparison::Comparison;
 use super::images::old_images;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use super::ties;
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::apply::outgoing::restore_names;

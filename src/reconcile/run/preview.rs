@@ -1,14 +1,11 @@
 //! The dry run behind `renew plan`: the steps of a run up to the admit step. Changes nothing.
 
-use std::collections::BTreeSet;
-use std::path::Path;
-
 use super::admit::{Admission, Course, blocked, way_back};
 use super::applied::Applied;
 use super::change::{ordered, overlap};
 use super::copies::snapshot_need;
 use super::finish::summary;
-use super::images::{old_images, pull, skipped_updates};
+use super::images::{build, old_images, pull, skipped_updates};
 use super::pause;
 use super::plan::Plan;
 use super::rollback::probation;
@@ -21,12 +18,9 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::PredictedRun;
 use crate::reconcile::images::images_to_pull;
-use crate::reconcile::model::build::CONTEXT;
-use crate::reconcile::model::inside;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::Stack;
-use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::stack::secrets::of_service;
 use crate::reconcile::wait::Halt;
 use crate::secrets;
@@ -79,6 +73,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     let observation = target.observe(scope, &record, &[].into())?;
     let mut plan = Plan::draft(scope, target, observation, &record);
     plan.ask_gate(scope)?;
+    report.notes.extend(build::foresee(scope, &mut plan));
     pull::foresee(scope, &mut plan, &record)?;
     let (mut applied, notes) = (Applied::new(&plan.observation, &record), &mut report.notes);
     let mut checks = Admission::default();
@@ -153,33 +148,8 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
         ));
     }
     notes.extend(overlap::ignored_orders(plan));
-    notes.extend(left_out_of_builds(scope, plan));
+
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));
     let moving = if plan.vetoes.files_may_move() { &plan.moving } else { &Moving::Nothing };
     notes.extend(worktree.local_work_notes(scope.service, &stacks.used_paths(scope.top()), moving));
-}
-
-/// Notes on the untracked files that compose reads and that a build by hand would have seen too.
-fn left_out_of_builds(scope: RunScope<'_>, plan: &Plan) -> BTreeSet<String> {
-    let (sources, mut notes) = (Sources::of(&plan.target.stacks, scope.service), BTreeSet::new());
-    for action in plan.actions.iter().filter(|action| action.builds()) {
-        let source = action.image.declared.as_ref().and_then(|image| sources.get_own(image));
-        let Some((source, context)) =
-            source.and_then(|it| Some((it, it.recipe.paths.get(CONTEXT)?)))
-        else {
-            continue;
-        };
-        let resolved = &source.stack.resolved;
-        for (file, _) in resolved.untracked.iter().filter(|(file, _)| file.is_file()) {
-            let path = inside(&file.to_string_lossy(), scope.top());
-            let path = path.filter(|it| {
-                Path::new(it).starts_with(context) && !resolved.tracked.contains_key(it)
-            });
-            let name = &source.key.service;
-            notes.extend(
-                path.map(|it| format!("{name} is built without {it}, which is not in git")),
-            );
-        }
-    }
-    notes
 }

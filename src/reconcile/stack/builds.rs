@@ -10,9 +10,11 @@ use crate::config::Service;
 use crate::config::value::choice::Whole;
 use crate::config::value::privilege::Ask;
 use crate::decide::plan::{Builder, ServiceKey};
-use crate::docker::reference::listed;
+use crate::docker::reference::is_same_name;
+use crate::key_text::KeyText;
 use crate::reconcile::model::build::Section;
-use crate::state::Recipe;
+use crate::state::{BuildParts, Recipe};
+use crate::sys::sha256::sha256;
 
 /// The compose service whose `build:` section makes an image.
 pub struct Source<'s> {
@@ -26,6 +28,8 @@ pub struct Source<'s> {
     pub recipe: &'s Recipe,
     /// The one who builds the image.
     pub builder: Builder,
+    /// A compose service that has another recipe for the same name.
+    pub rival: Option<ServiceKey>,
 }
 
 /// The source of each image, by its reference.
@@ -49,7 +53,8 @@ impl<'s> Sources<'s> {
                 if first.is_none_or(|first| (first, builder) == (Builder::Operator, Builder::Renew))
                 {
                     let key = ServiceKey::new(stack.project(), name);
-                    all.insert(image, Source { key, stack, section, recipe, builder });
+                    let rival = rival(stacks, &image, recipe);
+                    all.insert(image, Source { key, stack, section, recipe, builder, rival });
                 }
             }
         }
@@ -75,9 +80,17 @@ impl<'s> Sources<'s> {
     /// An image that is built on its own name is left out: it would never be up to date.
     pub fn bases_of(&self, reference: &str) -> Vec<(&'s String, Option<&String>)> {
         let bases = self.0.get(reference).into_iter().flat_map(|source| &source.recipe.bases);
-        let others = bases.filter(|base| !is_same(base, reference));
-        let own = |base: &str| self.own().map(|(own, _)| own).find(|own| is_same(own, base));
+        let others = bases.filter(|base| !is_same_name(base, reference));
+        let own = |base: &str| self.own().map(|(own, _)| own).find(|own| is_same_name(own, base));
         others.map(|base| (base, own(base))).collect()
+    }
+
+    /// A hash of the sources of an image, and of those of the base images that renew builds for it.
+    pub fn lineage(&self, reference: &str) -> String {
+        let all = self.in_order(self.0.keys().filter(|it| is_same_name(it, reference)).take(1));
+        let parts: Vec<BuildParts> =
+            all.iter().filter_map(|it| Some(self.0.get(*it)?.recipe.content())).collect();
+        format!("{:.16}", sha256(&parts.key_text()))
     }
 
     /// Lists the `wanted` images, each after the base images that renew builds for it.
@@ -110,7 +123,15 @@ pub fn asked(service: &Service, name: &str, declared: &Value) -> Option<Ask> {
     Section::of(declared).filter(|_| builder == Builder::Renew).map(|_| Ask::All(Whole::Build))
 }
 
-/// Returns true if two references are spellings of one name.
-fn is_same(one: &str, other: &str) -> bool {
-    listed(one).is_some_and(|name| Some(name) == listed(other))
+/// Finds a compose service that builds an image from another recipe.
+fn rival(stacks: &Stacks, image: &str, recipe: &Recipe) -> Option<ServiceKey> {
+    stacks.list.iter().find_map(|stack| {
+        let model = stack.model();
+        let mut others =
+            stack.resolved.recipes.iter().filter(|(_, other)| other.content() != recipe.content());
+        let (name, _) = others.find(|(name, _)| {
+            model.service(name).is_some_and(|it| is_same_name(&model.image(name, it), image))
+        })?;
+        Some(ServiceKey::new(stack.project(), name))
+    })
 }

@@ -1,8 +1,6 @@
 //! Finds the compose services in the working tree that are meant to start first and cannot, for
 //! `renew validate`. Changes nothing.
 
-use std::collections::BTreeMap;
-
 use super::working_tree::in_working_tree;
 use crate::config::value::choice::UpdateOrder;
 use crate::config::{Config, Service};

@@ -1,5 +1,6 @@
 //! Records the sources of images that somebody else has built. Such an image counts as built from
-//! the commit that was checked out, so that a takeover builds nothing. Changes no image.
+//! the commit that was checked out, so that a takeover builds nothing. One that renew has marked
+//! goes by its mark, since the working tree may have moved on. Changes no image.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +12,12 @@ use crate::docker::reference::Reference;
 use crate::git::Commit;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
+use crate::reconcile::images::tags::marked_lineage;
 use crate::reconcile::model::Model;
 use crate::reconcile::source::target::may_deploy;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::{Source, Sources};
-use crate::state::{BaseImages, Recipe, Record, commits};
+use crate::state::{BaseImages, BuiltImage, Recipe, Record, commits};
 
 /// Adds the images that are new under a built reference to the record.
 ///
@@ -30,9 +32,25 @@ pub fn note(
     if stacks.fallen_back.is_some() {
         return Ok(());
     }
-    for (reference, source) in Sources::of(stacks, service).all() {
+    let sources = Sources::of(stacks, service);
+    for (reference, source) in sources.all() {
         let Ok(parsed) = Reference::parse(reference) else { continue };
         let Some(image) = cx.clients.observed_image(&parsed)? else { continue };
+        let (id, now) = (image.id.0.clone(), cx.clients.clock.now());
+        if record.images.build_of(reference, &id).is_none()
+            && let Some(lineage) = marked_lineage(cx.clients, reference, &id)?
+        {
+            let recipe = Some(source.recipe).filter(|_| lineage == sources.lineage(reference));
+            // Any other image is that of another service.
+            if recipe.is_some() || record.image_pairs().any(|(_, ran)| ran == id) {
+                let built = recipe.unwrap_or(&Recipe::default()).built(id, BaseImages::new(), now);
+                record.images.record_build(
+                    reference,
+                    BuiltImage { commit: cx.target.id.clone(), lineage, ..built },
+                );
+            }
+            continue;
+        }
         if !is_news(cx, source, record, (reference, &image))? {
             continue;
         }
@@ -42,7 +60,7 @@ pub fn note(
             found => found.inspect_err(|problem| log::debug!("{problem}")).ok().flatten(),
         };
         let recipe = recipe.as_ref().unwrap_or(source.recipe);
-        let built = recipe.built(image.id.0, BaseImages::new(), cx.clients.clock.now());
+        let built = BuiltImage { commit: commit.id, ..recipe.built(id, BaseImages::new(), now) };
         record.images.record_build(reference, built);
     }
     Ok(())

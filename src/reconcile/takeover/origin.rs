@@ -19,7 +19,6 @@ use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
 use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::spec::DEADLINE;
-use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::Resolved;
@@ -72,17 +71,14 @@ impl Unrecorded {
 ///
 /// # Errors
 /// Fails if the commit is missing, or compose cannot resolve the stack there.
-pub(super) fn resolve_at(
+pub fn resolve_at(
     cx: &Context<'_>,
     service: &Service,
     stack: &Stack,
     env: &Env,
     commit: &Commit,
 ) -> Result<Resolved, Problem> {
-    let compose = cx.clients.compose()?;
-    let (temp, skip) = (cx.resolver.temp().to_path_buf(), cx.config.state_dir.clone());
-    let revision = Revision { commit, listing: None, services: &cx.config.services };
-    let resolver = Resolver::new(cx.git, cx.worktree.repository, revision, &compose, temp, skip);
+    let resolver = cx.resolver.of_commit(commit);
     resolver.begin_stack(&stack.spec)?;
     resolver.reuse_version(&stack.resolved);
     let plain = PlainFiles::lay_out(service, &stack.spec, env, &resolver, cx.clients)?;

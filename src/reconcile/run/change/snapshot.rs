@@ -22,8 +22,6 @@ use crate::reconcile::run::copies::snapshot_need::{
 };
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::ties;
-use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::{CopyStage, DataCopy, Record};
 

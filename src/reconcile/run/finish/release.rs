@@ -74,7 +74,9 @@ pub fn store(
     }
     supersede(scope.cx, scope.service, (old, n_kept), &mut new, observation);
     if !scope.is_beside_build() {
-        tags::tidy(scope.cx, &Sources::of(&target.stacks, scope.service), &mut new, observation);
+        let sources = Sources::of(&target.stacks, scope.service);
+        tags::tidy(scope.cx, &sources, &mut new, observation);
+        tags::mark_adopted(scope.cx.clients, scope.service, &sources, &mut new, observation);
     }
 
     let mut stored = scope.cx.state.store(old.lock, &new);

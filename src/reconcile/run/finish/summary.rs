@@ -127,7 +127,11 @@ pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     for (name, image) in &plan.observation.observed.images {
         // In the containerd store the request for the image's own digest may be the one that failed.
         let mut asked = [name].into_iter().chain(&image.digests);
+        // A base that is not here may be a misreading of a Dockerfile, and else its build says so.
+        let is_used = image.local_id.is_some()
+            || plan.actions.iter().any(|it| it.image.declared.as_ref() == Some(name));
         if matches!(image.registry, Registry::Unknown(_))
+            && is_used
             && let Some(failure) = asked.find_map(|it| scope.cx.clients.lookup_failure(it))
         {
             remarks.unasked.push((name.clone(), failure));

@@ -2,14 +2,18 @@
 //! again. It moves no public name to another image, and stops no container.
 
 mod one_image;
+mod rebuild;
+mod rivals;
+mod untracked;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::prune::prune;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
@@ -19,12 +23,15 @@ use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::Record;
 use one_image::{BuildJob, Phase};
+use rebuild::Rebuild;
 
 /// The state of the build step.
 pub struct Building {
     /// The references that remain, beginning with the present one.
     queue: VecDeque<String>,
     present: Phase,
+    /// The lost images of the current release that remain to be built. They come first.
+    rebuilds: Vec<Rebuild>,
     /// The outcome of each build so far: the id of its image, or its problem.
     results: BTreeMap<String, Result<String, Problem>>,
     /// The images that are not built, because they failed before.
@@ -45,7 +52,7 @@ impl Building {
         let blocked = plan.bad_values(scope, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
         let references = wanted.iter().flat_map(|action| plan.builds_for(scope, action));
-        let in_backoff = backoff::skipped_images(scope, record, references.clone(), plan).all;
+        let mut in_backoff = backoff::skipped_images(scope, record, references.clone(), plan).all;
         let sources = Sources::of(&plan.target.stacks, scope.service);
         let ordered = sources.in_order(references.filter(|it| !in_backoff.contains_key(*it)));
         let is_due = |reference: &&String| {
@@ -55,7 +62,12 @@ impl Building {
         let queue: VecDeque<String> = ordered.into_iter().filter(is_due).cloned().collect();
         let is_waiting = !queue.is_empty() || !in_backoff.is_empty() && record.went_back;
         let (present, results) = (Phase::NotBegun, BTreeMap::new());
-        Ok(Building { queue, present, results, in_backoff, is_waiting })
+        let mut rebuilds = Rebuild::select(scope, plan, record)?;
+        in_backoff.extend(
+            backoff::skipped_images(scope, record, rebuilds.iter().map(|it| &it.lost.id), plan).all,
+        );
+        rebuilds.retain(|it| !in_backoff.contains_key(&it.lost.id));
+        Ok(Building { queue, present, rebuilds, results, in_backoff, is_waiting })
     }
 
     /// Continues the builds. A failure blocks only the compose services that need its image.
@@ -64,8 +76,20 @@ impl Building {
         scope: RunScope<'_>,
         plan: &mut Plan,
         record: &mut LockedRecord<'_>,
-        applied: &mut Applied,
+        (applied, report): (&mut Applied, &mut ServiceReport),
     ) -> Resumable<()> {
+        while let Some(rebuild) = self.rebuilds.last_mut() {
+            match outcome(rebuild.advance(scope, plan, record))? {
+                Ok(note) => {
+                    log::warn!("{}: {note}", scope.name());
+                    report.notes.push(note);
+                    plan.begin_anew(scope, record)?;
+                }
+                Err(problem) => drop(self.results.insert(rebuild.lost.id.clone(), Err(problem))),
+            }
+            self.rebuilds.pop();
+        }
+
         // A pause ends the builds, and so frees the service for other commands.
         let is_paused = self.is_waiting && pause::paused(scope.cx, scope.service)?.is_some();
         if is_paused {
@@ -75,12 +99,12 @@ impl Building {
         while let Some(reference) = self.queue.front() {
             let job =
                 BuildJob { scope, plan, sources: &sources, reference, earlier: &self.results };
-            let result = match self.present.advance(&job, record) {
-                Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
-                    Err(problem)
-                }
-                waiting_or_done => Ok(waiting_or_done?),
-            };
+            let result = outcome(self.present.advance(&job, record))?;
+            if matches!(self.present, Phase::Running(..)) {
+                report.notes.extend(
+                    sources.get_own(reference).and_then(|source| untracked::note(scope, source)),
+                );
+            }
             self.present = Phase::NotBegun;
             self.results.extend(self.queue.pop_front().map(|reference| (reference, result)));
         }
@@ -90,6 +114,11 @@ impl Building {
         plan.vetoes.add_images(Source::NotRequested, self.in_backoff.clone());
         plan.vetoes.add_images(Source::Image, self.in_backoff.clone());
         for (reference, result) in self.results.clone() {
+            if result.as_ref().is_err_and(|problem| problem.cause == Cause::BuildFailed) {
+                let users =
+                    plan.actions.iter().filter(|it| it.image.declared.as_ref() == Some(&reference));
+                report.failed_builds.extend(users.cloned());
+            }
             plan.vetoes.add(Source::Image, Extent::Image(reference), result.err());
         }
         Ok(())
@@ -123,4 +152,28 @@ pub fn veto_unbuilt(scope: RunScope<'_>, plan: &mut Plan) {
         let problem = Problem::engine(Cause::NotReached, message, "the next run builds it");
         plan.vetoes.add(Source::Image, Extent::Image(image), problem);
     }
+}
+
+/// Makes the failure of a build its result. A wait and an interruption concern the run.
+fn outcome(step: Resumable<String>) -> Resumable<Result<String, Problem>> {
+    match step {
+        Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => Ok(Err(problem)),
+        waiting_or_done => waiting_or_done.map(Ok),
+    }
+}
+
+/// Enters into a preview the builds that would be refused. Returns notes on the others.
+pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
+    let (sources, mut notes) = (Sources::of(&plan.target.stacks, scope.service), Vec::new());
+    let due: BTreeSet<String> =
+        plan.actions.iter().flat_map(|it| plan.builds_for(scope, it)).cloned().collect();
+    for reference in sources.in_order(due.iter()) {
+        plan.vetoes.add(
+            Source::Image,
+            Extent::Image(reference.clone()),
+            rivals::refuse(scope, &sources, reference).err(),
+        );
+        notes.extend(sources.get_own(reference).and_then(|source| untracked::note(scope, source)));
+    }
+    notes
 }

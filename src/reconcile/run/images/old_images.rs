@@ -46,14 +46,8 @@ fn replace_dropped(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) {
         if let Some(equal) = equal_image(plan, &id).cloned()
             && matches!(is_here(scope.cx.clients, &id), Ok(false))
         {
-            let both =
-                record.projects.values_mut().chain(plan.observation.record.projects.values_mut());
-            for past in
-                both.flat_map(|it| it.services.values_mut()).filter(|past| past.image_id == id)
-            {
-                past.image_id.clone_from(&equal);
-                past.image_digests.clear();
-            }
+            record.replace_image(&id, &equal);
+            plan.observation.record.replace_image(&id, &equal);
         }
     }
 }

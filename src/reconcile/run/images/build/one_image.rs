@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::rivals;
 use crate::decide::plan::{Fetch, ImageFact, Registry};
-use crate::docker::engine::ImageId;
 use crate::docker::reference::listed;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::build::{Build, OwnBases, take_builder};
+use crate::reconcile::images::build::{Build, OwnBases, built_id, take_builder};
 use crate::reconcile::images::prune::ImagesBeforePull;
 use crate::reconcile::images::pull::Pulls;
 use crate::reconcile::images::pull_job::{PullJob, PullJobs};
@@ -21,7 +21,7 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::stack::builds::{Source, Sources};
 use crate::reconcile::stack::containment::not_allowed;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
-use crate::state::BaseImages;
+use crate::state::{BaseImages, BuiltImage};
 
 /// The image to build.
 pub struct BuildJob<'a> {
@@ -38,8 +38,17 @@ pub enum Phase {
     NotBegun,
     Pulling(Pulls, ImagesBeforePull),
     /// Waits for the builder since this monotonic time.
-    Queued(BaseImages, Duration),
-    Running(BaseImages, Box<Build>),
+    Queued(Bases, Duration),
+    Running(Bases, Box<Build>),
+}
+
+/// The base images of a build.
+#[derive(Default)]
+pub struct Bases {
+    found: BaseImages,
+    /// The problem of one that is not here and cannot be pulled. renew may have misread the Dockerfile,
+    /// so it counts only if the builder fails too.
+    missing: Option<Problem>,
 }
 
 impl Phase {
@@ -81,13 +90,30 @@ impl Phase {
                             WaitReason::Build,
                         ));
                     };
-                    let (private, own_bases) = job.name_privately(bases, record)?;
-                    let build = Build::start(cx, service, source, (&private, &own_bases), builder)?;
+                    rivals::refuse(job.scope, job.sources, job.reference)?;
+                    let (private, own_bases) = job.name_privately(&bases.found, record)?;
+                    let build = Build::start(
+                        cx,
+                        service,
+                        (source, &cx.resolver),
+                        (&private, &own_bases),
+                        builder,
+                    )?;
                     Phase::Running(std::mem::take(bases), Box::new(build))
                 }
                 Phase::Running(bases, build) => {
-                    build.poll(cx, service)?;
-                    return Ok(job.record_result(source, std::mem::take(bases), record)?);
+                    return match (build.poll(cx, service), &bases.missing) {
+                        (Err(Halt::Failed(failed)), Some(base)) => Err(base
+                            .clone()
+                            .with_message(format!("{}\n{}", base.message, failed.message))
+                            .into()),
+                        (Err(halt), _) => Err(halt),
+                        (Ok(()), _) => Ok(job.record_result(
+                            source,
+                            std::mem::take(&mut bases.found),
+                            record,
+                        )?),
+                    };
                 }
             };
         }
@@ -129,8 +155,8 @@ impl BuildJob<'_> {
         failed: &UnavailableImages,
         before: &ImagesBeforePull,
         record: &mut LockedRecord<'_>,
-    ) -> Result<BaseImages, Problem> {
-        let (mut bases, pulled) = (BaseImages::new(), self.base_pulls());
+    ) -> Result<Bases, Problem> {
+        let (mut bases, pulled) = (Bases::default(), self.base_pulls());
         for (name, own) in self.sources.bases_of(self.reference) {
             let fact = self.fact(own.unwrap_or(name));
             let names = match (own.and_then(|own| self.earlier.get(own)), failed.get(name)) {
@@ -142,7 +168,14 @@ impl BuildJob<'_> {
                 (None, Some(problem)) => {
                     let message =
                         format!("{} needs its base image: {}", self.reference, problem.message);
-                    return Err(problem.clone().with_message(message));
+                    let problem = problem.clone().with_message(message);
+                    if fact.is_some_and(|it| it.local_id.is_some() || it.meant.is_some())
+                        || problem.cause.owner() == Owner::Host
+                    {
+                        return Err(problem);
+                    }
+                    bases.missing.get_or_insert(problem);
+                    continue;
                 }
                 (None, None) if pulled.iter().any(|job| job.reference == *name) => {
                     let image =
@@ -153,7 +186,7 @@ impl BuildJob<'_> {
                 }
                 (None, None) => fact.map(names_here).unwrap_or_default(),
             };
-            bases.extend((!names.is_empty()).then(|| (name.clone(), names)));
+            bases.found.extend((!names.is_empty()).then(|| (name.clone(), names)));
         }
         Ok(bases)
     }
@@ -187,16 +220,13 @@ impl BuildJob<'_> {
         record: &mut LockedRecord<'_>,
     ) -> Result<String, Problem> {
         let (RunScope { cx, service, .. }, name) = (self.scope, &source.key.service);
-        let Some(new) = local_id(cx.clients, &private_name(cx, service, self.reference))? else {
-            let message = format!("the build of {name} left no image in the engine");
-            return Err(Problem::engine(
-                Cause::BuildFailed,
-                message,
-                "the next run builds it again",
-            ));
-        };
+        let new = built_id(cx.clients, &private_name(cx, service, self.reference), name)?;
         let same = match local_id(cx.clients, self.reference)? {
-            Some(public) if self.is_same(&new, &public)? => Some(public),
+            Some(public)
+                if new == public || cx.clients.engine()?.have_same_content(&new, &public)? =>
+            {
+                Some(public)
+            }
             Some(_) | None => None,
         };
         let id = same.as_ref().unwrap_or(&new).as_str();
@@ -204,7 +234,11 @@ impl BuildJob<'_> {
             let names = self.public_names(source);
             record.images.pulled.entry(id.to_owned()).or_default().extend(names.filter_map(listed));
         }
-        let built = source.recipe.built(id.to_owned(), bases, self.scope.now());
+        let built = BuiltImage {
+            commit: cx.target.id.clone(),
+            lineage: self.sources.lineage(self.reference),
+            ..source.recipe.built(id.to_owned(), bases, self.scope.now())
+        };
         record.images.record_build(self.reference, built);
         if same.is_some() {
             log::info!("{}: the image of {name} is the same as before", service.name);
@@ -212,15 +246,5 @@ impl BuildJob<'_> {
             name_publicly(cx.clients, &record.images, self.reference, id)?;
         }
         record.store().map(|()| id.to_owned())
-    }
-
-    /// Returns true if two images are one. In the containerd store they may differ in their ids by
-    /// an attestation alone.
-    fn is_same(&self, one: &ImageId, other: &ImageId) -> Result<bool, Problem> {
-        let engine = self.scope.cx.clients.engine()?;
-        Ok(one == other || {
-            let manifests = engine.manifests(other)?;
-            engine.manifests(one)?.iter().any(|manifest| manifests.contains(manifest))
-        })
     }
 }

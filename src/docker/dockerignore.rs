@@ -4,7 +4,7 @@ use crate::config::value::glob::wildcard;
 
 /// Returns true if the `rules` keep a relative path out of a build context. The last one that matches
 /// the path or a folder above it decides.
-pub(super) fn excludes(rules: &str, path: &str) -> bool {
+pub(crate) fn excludes(rules: &str, path: &str) -> bool {
     let names =
         |text| str::split(text, '/').filter(|it| !["", "."].contains(it)).collect::<Vec<_>>();
     let lines = rules.trim_start_matches('\u{feff}').lines().filter(|line| !line.starts_with('#'));

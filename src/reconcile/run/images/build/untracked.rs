@@ -1,0 +1,50 @@
+//! Names the untracked files that a build by hand would have seen. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::docker::dockerignore;
+use crate::git;
+use crate::reconcile::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::builds::Source;
+
+/// The most files that a note names.
+const NAMED_MAX: usize = 8;
+
+/// The note for one image, if there are such files. A failure of git costs only the note.
+pub fn note(scope: RunScope<'_>, source: &Source<'_>) -> Option<String> {
+    let (cx, paths, mut found) = (scope.cx, &source.recipe.paths, BTreeSet::new());
+    for (part, context) in
+        paths.iter().filter(|(part, _)| *part == CONTEXT || part.starts_with(MORE_CONTEXTS))
+    {
+        let mut untracked = git::tracked::untracked(cx.git, context).ok()?;
+        untracked.retain(|path| !cx.state.root().starts_with(scope.top().join(path)));
+        if untracked.is_empty() {
+            continue;
+        }
+        let usual = Path::new(context).join(".dockerignore").to_string_lossy().into_owned();
+        let own = paths.get(OWN_IGNORE).or(paths.get("dockerignore")).filter(|_| part == CONTEXT);
+        let rules =
+            cx.git.content_at(&cx.target.id, own.unwrap_or(&usual)).ok()?.unwrap_or_default();
+        let is_hidden = |path: &PathBuf| {
+            let inside = path.strip_prefix(context).unwrap_or(path).to_string_lossy();
+            dockerignore::excludes(&String::from_utf8_lossy(&rules), &inside)
+        };
+        found.extend(
+            untracked.iter().filter(|path| !is_hidden(path)).map(|path| path.display().to_string()),
+        );
+    }
+    // An env file is the likeliest to be missed.
+    let mut found = Vec::from_iter(found);
+    found.sort_by_key(|path| !path.contains("env"));
+    let files = match found.len() {
+        0 => return None,
+        1 => format!("{}, which is", found[0]),
+        2..=NAMED_MAX => format!("{}, which are", found.join(", ")),
+        count => {
+            format!("{} and {} more, which are", found[..NAMED_MAX].join(", "), count - NAMED_MAX)
+        }
+    };
+    Some(format!("{} is built without {files} not in git", source.key.service))
+}
