@@ -208,6 +208,8 @@ static TABLE: &[ConfigField] = &[
         "program with arguments whose output is the env file instead, such as `sops` or `age`; runs in a copy of the commit being deployed"),
     field("services[].decrypt_command", FieldType::List(&FieldType::Text), Nothing,
         "program with arguments that prints an env file of the repository which sops has encrypted, such as `sops -d`; the path is appended"),
+    field("services[].decrypt_files", FieldType::Bool, Is("false"),
+        "containers get the plain text of the files of sops under `secrets:` and `configs:`, and of those mounted by themselves"),
     field("services[].encrypted_env", FieldType::Text, Nothing,
         "name of an encrypted file, such as `.env.sops`, that stands for the `.env` of each folder that has it"),
     field("services[].env_restart", FieldType::Choice(choice::EnvRestart::WORDS), Is("all"),

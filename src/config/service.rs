@@ -64,6 +64,8 @@ pub struct Service {
     pub decrypt_command: Vec<String>,
     /// The name of an encrypted file that stands for the `.env` of its folder.
     pub encrypted_env: Option<String>,
+    /// True if containers get the plain text of the sealed files that they mount.
+    pub decrypt_files: bool,
     /// Compose project; by default compose's own choice.
     pub compose_project_name: Option<String>,
     /// Time for which the daemon reuses a registry's answer about an image.
@@ -228,7 +230,7 @@ pub(super) fn read_settings(
     marks: &mut Vec<Mark>,
 ) -> Option<Service> {
     let policy = read_policy_only(reader, config_dir);
-    check_encrypted_env(reader);
+    check_decryption(reader, policy.as_ref().is_some_and(|it| it.decrypt_files));
     let pre_script = script(reader, "pre_script", index, marks);
     let clean_script = script(reader, "clean_script", index, marks);
     let order = match policy.as_ref().map(|service| service.policy.update_order) {
@@ -280,6 +282,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         env_file,
         env_command,
         decrypt_command: reader.command("decrypt_command").unwrap_or_default(),
+        decrypt_files: reader.flag_or_preset("decrypt_files"),
         encrypted_env: reader.optional("encrypted_env", path::file_name),
         compose_project_name: reader.optional("compose_project_name", parse_project),
         image_check_every: reader.duration("image_check_every"),
@@ -348,12 +351,17 @@ fn check_placeholders(reader: &mut Reader) {
     }
 }
 
-/// Reports an `encrypted_env` that nothing decrypts. Either field may come from `defaults`.
-fn check_encrypted_env(reader: &mut Reader) {
-    if let (Some(found), None) = (reader.find("encrypted_env"), reader.find("decrypt_command")) {
-        let hint = "add \"decrypt_command\": [\"sops\", \"-d\"] beside it";
-        let problem = ValueError::new("needs a decrypt_command", hint);
-        reader.sink.error(found.node.offset, found.path, problem);
+/// Reports the settings that need a `decrypt_command` and lack it. Each may come from `defaults`.
+fn check_decryption(reader: &mut Reader, opens_files: bool) {
+    for key in ["encrypted_env"].into_iter().chain(opens_files.then_some("decrypt_files")) {
+        if let (Some(found), None) = (reader.find(key), reader.find("decrypt_command")) {
+            let hint = "add \"decrypt_command\": [\"sops\", \"-d\"] beside it";
+            reader.sink.error(
+                found.node.offset,
+                found.path,
+                ValueError::new("needs a decrypt_command", hint),
+            );
+        }
     }
 }
 

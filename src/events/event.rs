@@ -9,7 +9,7 @@ use crate::decide::outcome::Outcome;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::state::ServiceLock;
-use crate::state::history::{HistoryEntry, RunStatus, Sighting, UncheckedImage};
+use crate::state::history::{HistoryEntry, RunStatus, Sighting, StoredProblem, UncheckedImage};
 
 /// Something that happened. Publish it every time: the stream drops repetitions.
 #[derive(Debug, Clone, Copy)]
@@ -118,6 +118,8 @@ pub struct RunDetails<'a> {
     pub remarks: Option<(&'a BTreeSet<ServiceKey>, &'a [String])>,
     /// The containers that the run left, if it had an error or no verdict.
     pub seen: Option<Sighting>,
+    /// The warnings about its stacks that hold from run to run.
+    pub warnings: Vec<StoredProblem>,
 }
 
 impl<'a> RunEvent<'a> {

@@ -40,6 +40,7 @@ impl<'a> HistoryUpdate<'a> {
             after.inactive.clone_from(inactive);
             after.exposures = exposures.to_vec();
             after.seen.clone_from(&details.seen);
+            after.warnings.clone_from(&details.warnings);
         }
         Some(HistoryUpdate { run, details, before, after })
     }

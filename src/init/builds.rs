@@ -11,13 +11,7 @@ use crate::sys::path::is_yaml;
 pub fn configure(tree: &Tree, draft: &mut Draft) {
     let mut names = Vec::new();
     for service in &draft.services {
-        let mut unread: Vec<PathBuf> = service.compose_files.concat();
-        let mut files = BTreeSet::new();
-        while let Some(file) = unread.pop() {
-            if files.insert(file.clone()) {
-                unread.extend(tree.named_by(&file).into_iter().filter(|it| is_yaml(it)));
-            }
-        }
+        let files = tree.with_named_yaml(service.compose_files.concat());
         if files.iter().any(|file| has_section(&tree.text(file))) {
             names.push(service.name.as_str());
         }

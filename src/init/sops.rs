@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use super::draft::Draft;
 use super::tree::{Tree, folder_of, is_called, listed, name_of};
 use crate::problem::Problem;
-use crate::problem::foreign::decrypt::{SopsFormat, sops_format};
-use crate::sys::path::is_yaml;
+use crate::problem::foreign::decrypt::{SopsFormat, sops_ending, sops_format};
+use crate::sys::path::{is_yaml, normal};
 
 const COMMAND: [&str; 2] = ["sops", "-d"];
 /// Words in the name of a file whose values are not for a server.
@@ -30,6 +30,12 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
         (named.contains(*file) || name_of(file).contains("env") && is_near(file))
             && is_sealed(tree, file)
     });
+    let secrets = sealed_secrets(tree, draft);
+    if !secrets.is_empty() {
+        draft.defaults.insert("decrypt_files", true.into());
+    }
+    sealed.retain(|file| !secrets.contains(*file));
+    sealed.extend(&secrets);
     if sealed.is_empty() {
         return;
     }
@@ -39,7 +45,9 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
          the key, for age in ~/.config/sops/age/keys.txt",
         some_of(&sealed)
     ));
-    sealed.retain(|file| !named.contains(*file) && name_of(file) != ".env");
+    sealed.retain(|file| {
+        !named.contains(*file) && !secrets.contains(*file) && name_of(file) != ".env"
+    });
     let unread = stand_in(tree, sealed, draft);
     if !unread.is_empty() {
         draft.notes.push(format!(
@@ -49,11 +57,29 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
     }
 }
 
+/// The files of sops that the stacks have under `secrets` or `configs`.
+fn sealed_secrets(tree: &Tree, draft: &Draft) -> BTreeSet<PathBuf> {
+    let mut found = BTreeSet::new();
+    for file in tree.with_named_yaml(draft.files().cloned().collect()) {
+        let yaml = tree.yaml(&file);
+        for section in ["secrets", "configs"] {
+            let paths = yaml
+                .keys(&[section])
+                .into_iter()
+                .filter_map(|name| yaml.value(&[section, name, "file"]));
+            found.extend(paths.map(|path| normal(&folder_of(&file).join(path))));
+        }
+    }
+    found.retain(|file| tree.files.contains(file) && sops_ending(&tree.text(file)).is_some());
+    found
+}
+
 /// Takes back a `decrypt_command` that has a `problem`, unless stacks need it to find their `.env`.
 /// Without it, running containers are taken over with the values that they have. Returns true if so.
 pub fn postpone(problem: &Problem, draft: &mut Draft) -> bool {
-    let is_needed = draft.defaults.contains_key("encrypted_env")
-        || draft.services.iter().any(|service| service.encrypted_env.is_some());
+    let is_needed =
+        ["encrypted_env", "decrypt_files"].iter().any(|key| draft.defaults.contains_key(key))
+            || draft.services.iter().any(|service| service.encrypted_env.is_some());
     if !is_needed && let Some(command) = draft.defaults.remove("decrypt_command") {
         draft.notes.push(format!(
             "decrypt_command is left out for now: {}. Containers with encrypted values are healed, \

@@ -88,6 +88,17 @@ impl Tree {
         paths.iter().map(|path| normal(&folder_of(file).join(path))).collect()
     }
 
+    /// Some files, and the YAML files that they name, directly or not.
+    pub fn with_named_yaml(&self, mut unread: Vec<PathBuf>) -> BTreeSet<PathBuf> {
+        let mut files = BTreeSet::new();
+        while let Some(file) = unread.pop() {
+            if files.insert(file.clone()) {
+                unread.extend(self.named_by(&file).into_iter().filter(|it| is_yaml(it)));
+            }
+        }
+        files
+    }
+
     /// The other tracked files that the words of a file may mean.
     pub fn named_by(&self, file: &Path) -> BTreeSet<PathBuf> {
         let mut named = BTreeSet::new();

@@ -21,6 +21,7 @@ pub mod sharing;
 pub mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use crate::config::Service;
 use crate::decide::plan::{
@@ -32,6 +33,7 @@ use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::context::Context;
+use crate::reconcile::model::opened;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::Sources;
 use crate::state::{Record, ServiceRecord};
@@ -242,7 +244,9 @@ fn begun_changes(
 fn mounts_of(cx: &Context<'_>, record: &Record, container: &Container) -> Vec<Mount> {
     let known = record.service(&container.key());
     let none = BTreeMap::new();
-    mounts::observed(&container.mounts, cx.git.top(), known.map_or(&none, |known| &known.files))
+    let mut own = container.mounts.clone();
+    own.retain(|mount| !Path::new(&mount.source).starts_with(cx.state.opened()));
+    mounts::observed(&own, cx.git.top(), known.map_or(&none, |known| &known.files))
 }
 
 /// The origin of a container's definition. Compose is asked for the expected hash only if the
@@ -258,7 +262,15 @@ fn definition_of(
         return Definition::Known;
     };
     let label = container.config_hash.as_deref().unwrap_or_default();
-    if known.containers.contains(&container.id.0) || known.labels.contains(label) {
+    if known.containers.contains(&container.id.0) {
+        return Definition::Known;
+    }
+    // Compose by hand mounts the sealed file of a secret, and its hash does not show that.
+    let opened = opened::of_definition(&known.definition);
+    if container.mounts.iter().any(|mount| opened.contains_key(&mount.source)) {
+        return Definition::Foreign;
+    }
+    if known.labels.contains(label) {
         return Definition::Known;
     }
     made_from(cx, stacks, container, joins)

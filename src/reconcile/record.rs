@@ -5,6 +5,7 @@ pub mod attempt;
 mod elsewhere;
 pub mod explanation;
 pub mod history;
+pub mod opened_files;
 pub mod publish;
 mod sighting;
 

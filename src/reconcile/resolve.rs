@@ -14,6 +14,7 @@ pub mod plain_files;
 pub mod profiles;
 pub mod recipe;
 pub mod reuse;
+pub mod sealed_mounts;
 pub mod secrets;
 pub mod spec;
 mod unset_uses;
@@ -267,8 +268,6 @@ impl<'a> Resolver<'a> {
             sources: export.mount_ids(&mounted.all),
             behind: Some(mounted.behind),
             named: Some(export.input_ids(spec, &named)),
-            reached: None,
-            host_inputs: BTreeMap::new(),
             linked: self.linked_paths(export, view),
             is_redirected: detour.is_taken(),
             hides_label_files: hides_label_files(&export.compose_text(&opened), view),
@@ -278,12 +277,11 @@ impl<'a> Resolver<'a> {
             unset: self.unset_uses(spec, &detour, view, &all_texts, &unset)?,
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
             encrypted: encrypted::by_service(view, &all_texts),
-            decrypted: BTreeSet::new(),
-            decryption: String::new(),
             env_sha256: env.sha256().map(str::to_owned),
             // Last, because the other fields look up paths.
             footprint: footprint::take(self.git, export, tree, spec, &whole),
             model,
+            ..Resolved::default()
         })
     }
 

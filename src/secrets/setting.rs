@@ -8,6 +8,9 @@ const SWITCHES: &[&str] =
 const SECRET_PARTS: &[&str] = &["PASSW", "PASSPHRASE", "SECRET", "TOKEN", "CREDENTIAL", "PRIVATE"];
 const SECRET_ENDS: &[&str] = &["PASS", "PWD", "KEY", "AUTH", "SALT", "CERT", "CRED"];
 const SECRET_WORDS: &[&str] = &["PIN", "PW", "PSK", "OTP", "SEED"];
+/// Words with such an ending that mean something else.
+const HARMLESS_WORDS: &[&str] = &["BYPASS", "COMPASS", "VALKEY"];
+
 /// Words in the name of a variable that holds the path of a secret.
 const PLACES: &[&str] = &["FILE", "DIR", "PATH", "SOCK"];
 /// Words in the name of a variable that identifies a build. Its value may contain commit ids.
@@ -50,19 +53,25 @@ pub(super) fn is_setting(name: &str, value: &str) -> bool {
     let (name, value) = (name.to_ascii_uppercase(), value.trim());
     let words: Vec<&str> = name.split(|c: char| !c.is_ascii_alphabetic()).collect();
     let is_place = value.starts_with('/') && has_any(&words, PLACES);
-    let is_option = words.last().is_some_and(|last| OPTIONS.contains(last));
-    let names_secret = !is_option && names_secret(&name, &words);
-    is_switch(value) || (!names_secret || is_place) && is_plain(value, has_any(&words, BUILDS))
+    is_switch(value)
+        || (!names_secret(&name) || is_place) && is_plain(value, has_any(&words, BUILDS))
 }
 
 fn has_any(words: &[&str], list: &[&str]) -> bool {
     words.iter().any(|word| list.contains(word))
 }
 
-fn names_secret(name: &str, words: &[&str]) -> bool {
-    has_any(words, SECRET_WORDS)
-        || SECRET_PARTS.iter().any(|part| name.contains(part))
-        || words.iter().any(|word| SECRET_ENDS.iter().any(|end| word.ends_with(end)))
+/// Returns true if the name of a variable or an option says that its value is secret.
+pub(crate) fn names_secret(name: &str) -> bool {
+    let name = name.to_ascii_uppercase();
+    let words: Vec<&str> = name.split(|c: char| !c.is_ascii_alphabetic()).collect();
+    let ends_so = |word: &&str| {
+        !HARMLESS_WORDS.contains(word) && SECRET_ENDS.iter().any(|end| word.ends_with(end))
+    };
+    !words.last().is_some_and(|last| OPTIONS.contains(last))
+        && (has_any(&words, SECRET_WORDS)
+            || SECRET_PARTS.iter().any(|part| name.contains(part))
+            || words.iter().any(ends_so))
 }
 
 /// Returns true for a word, a number, or several of them joined to a path, a host or a version.

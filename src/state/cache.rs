@@ -94,12 +94,27 @@ pub struct Resolved {
     /// The files of the repository whose plain text compose was given.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub decrypted: BTreeSet<String>,
+    /// The files of sops in the repository that each compose service gets as ciphertext.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sealed: BTreeMap<String, SealedFiles>,
+    /// The place of the plain text of each such file that containers get decrypted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub opened: BTreeMap<String, PathBuf>,
     /// SHA-256 of the settings for decrypting that it was made with; empty if there were none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub decryption: String,
     /// Values in the model that must not appear in output.
     #[serde(default)]
     pub secrets: BTreeSet<String>,
+}
+
+/// The files of sops that one compose service gets.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SealedFiles {
+    /// Those under `secrets` and `configs`.
+    pub secrets: BTreeSet<String>,
+    /// Those that it mounts, or that its build gets.
+    pub others: BTreeSet<String>,
 }
 
 /// A variable without a value or a default, as one compose service uses it.
@@ -123,6 +138,7 @@ impl Resolved {
         self.key == key
             && age >= TimeDelta::zero()
             && age < TimeDelta::hours(AGE_HOURS_MAX)
+            && self.opened.values().all(|path| path.is_file())
             && self.untracked.iter().all(|(path, stamp)| Stamp::of(path) == *stamp)
     }
 }

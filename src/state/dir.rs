@@ -130,6 +130,7 @@ impl StateDir {
                 false => Files::OWN.remove_all(&folder),
             };
         }
+        let _ = Files::OWN.remove_dir(&self.opened());
         for name in FILES {
             let _ = Files::OWN.remove(&self.root.join(name));
         }
@@ -167,6 +168,11 @@ impl StateDir {
     /// The folder of applied models. Containers created from them have its path in their labels.
     pub fn models(&self) -> PathBuf {
         self.root.join("models")
+    }
+
+    /// The folder of the decrypted files that containers mount.
+    pub(crate) fn opened(&self) -> PathBuf {
+        self.root.join("opened")
     }
 
     /// The folder for temporary files of runs.

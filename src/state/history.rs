@@ -50,6 +50,9 @@ pub struct History {
     /// A warning for each compose service and directory of renew that it mounts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposures: Vec<String>,
+    /// The other warnings about its stacks that hold from run to run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<StoredProblem>,
     /// The build time of each image of the current release that has one, by image id.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub built: BTreeMap<String, DateTime<Utc>>,

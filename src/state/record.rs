@@ -2,7 +2,7 @@
 //! newer renew is never overwritten, and a broken one never stops a run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
@@ -97,6 +97,9 @@ pub struct Record {
     /// Snapshots, and data that a restore has set aside.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub data: DataRecord,
+    /// The decrypted files in the state directory that a release or a target of it has had.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub opened: BTreeSet<PathBuf>,
     /// The values in this record that must not appear in output.
     #[serde(default, skip_serializing_if = "RecordSecrets::is_empty")]
     pub secrets: RecordSecrets,

@@ -158,6 +158,9 @@ impl HostStatus {
                     status.warnings.extend(stored.history.exposures.iter().map(|warning| {
                         Attention::new(Some(name), "exposes_repository", warning, risks::MOUNT_LESS)
                     }));
+                    status.warnings.extend(stored.history.warnings.iter().map(|it| {
+                        Attention::new(Some(name), &it.reason, &it.message, &it.resolution)
+                    }));
                     let seen = stored.last_run.map(|run| run.at).or(stored.since());
                     status.add_left_down(name, &stored.record.left_down, seen.unwrap_or(now));
                     status.services.push(stored);

@@ -125,6 +125,11 @@ impl Files {
         self.work(|| std::os::unix::fs::lchown(path, None, Some(fs::metadata(model)?.gid())))
     }
 
+    /// Sets the owner and the group.
+    pub(crate) fn set_owner(self, path: &Path, user: u32, group: u32) -> io::Result<()> {
+        self.work(|| std::os::unix::fs::lchown(path, Some(user), Some(group)))
+    }
+
     /// Renames a file or folder.
     pub fn rename(self, from: &Path, to: &Path) -> io::Result<()> {
         self.work(|| fs::rename(from, to))

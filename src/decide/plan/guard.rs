@@ -91,7 +91,8 @@ fn started_as_it_was(
 ) -> Option<Action> {
     let key = action.key();
     let healed = action_for(&key, at_rest(desired).service(&key)?, memory, observed);
-    (healed.starts_again() && action.step == Step::Recreate).then_some(healed)
+    (healed.starts_again() && (action.step == Step::Recreate || action.starts_again()))
+        .then_some(healed)
 }
 
 /// Returns true if the plan starts old containers in place of a refused change.

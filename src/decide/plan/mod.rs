@@ -46,7 +46,7 @@ pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
     Blanks, BuildFact, ContainerFact, ContainerState, Definition, Desired, DesiredService,
     DesiredStack, ImageFact, KeptImage, KeptUntil, Lifetime, Memory, Observed, Orphans,
-    ProjectMemory, Registry, Renamed, ServiceMemory,
+    ProjectMemory, Registry, Renamed, SealedSecret, ServiceMemory,
 };
 pub use waits::{HealingPlan, Wait, Waits, at_rest, is_change, put_off, resting};
 

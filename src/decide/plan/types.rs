@@ -118,6 +118,21 @@ pub struct DesiredStack {
     pub directory: String,
     /// The compose services in which an unset variable leaves a mount path or a password blank.
     pub blanks: BTreeMap<String, Blanks>,
+    /// The secrets that compose services would newly get as ciphertext.
+    pub sealed: Vec<SealedSecret>,
+}
+
+/// A file of sops that a compose service would newly get as a secret.
+#[derive(Debug, Clone)]
+pub struct SealedSecret {
+    /// The compose service.
+    pub(crate) service: String,
+    /// The path of the file in the repository.
+    pub(crate) file: String,
+    /// True if the present containers have plain text at that path.
+    pub(crate) replaces_plain: bool,
+    /// The new compose services that depend on it.
+    pub(crate) dependents: BTreeSet<String>,
 }
 
 /// The unset variables for which the first start of a compose service waits.

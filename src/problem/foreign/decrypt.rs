@@ -11,7 +11,9 @@ pub fn lacks_key(output: &str) -> bool {
 
 /// Returns true if the error output of sops says that the file lacks the format that it expected.
 pub(crate) fn expects_other_format(output: &str) -> bool {
-    output.contains("unmarshal") || output.contains("sops metadata not found")
+    ["unmarshal", "sops metadata not found", "no binary data found"]
+        .iter()
+        .any(|phrase| output.contains(phrase))
 }
 
 /// The beginning of a value as sops stores it.
@@ -54,6 +56,18 @@ pub(crate) fn sops_format(text: &str) -> Option<SopsFormat> {
 /// Returns true for the name of a variable in which sops keeps the metadata of an env file.
 pub(crate) fn is_metadata(name: &str) -> bool {
     name.starts_with("sops_")
+}
+
+/// The ending of a name under which sops reads a text, if that is a whole file of sops.
+pub(crate) fn sops_ending(text: &str) -> Option<&'static str> {
+    let has_mac =
+        text.lines().any(|line| line.contains("mac") && ciphertexts(line).next().is_some());
+    match sops_format(text) {
+        _ if !has_mac => None,
+        Some(SopsFormat::Dotenv) => Some("env"),
+        Some(SopsFormat::Document) => Some(if text.starts_with('{') { "json" } else { "yaml" }),
+        None => text.lines().any(|line| line == "[sops]").then_some("ini"),
+    }
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
 };
+use crate::reconcile::model::dollars::escaped;
 use crate::reconcile::model::{referred, variables};
 use crate::reconcile::resolve::export::selection::FILE_BYTES_MAX;
 use crate::reconcile::resolve::inputs::mounted::in_tree;
@@ -190,9 +191,4 @@ impl Workspace<'_> {
 pub(super) fn unwritable(folder: &Path, cause: &std::io::Error) -> Problem {
     let message = format!("cannot prepare a build below {}: {cause}", folder.display());
     Problem::setup(Cause::TempDir, message, "free space or make it writable")
-}
-
-/// A text as a model has it.
-fn escaped(text: &str) -> Value {
-    text.replace('$', "$$").into()
 }

@@ -12,17 +12,14 @@ use serde_json::{Map, Value, json};
 use crate::docker::compose::{Compose, Scope, TempFile};
 use crate::problem::Problem;
 
+pub use super::dollars::plain;
+
 /// Key of a variable's value in the model. Compose ignores `x-` keys everywhere.
 const VALUE: &str = "x-value";
 /// Top-level key under which compose prints the requested values.
 const ANSWERS: &str = "x-renew-values";
 /// Sections whose entries can come from variables.
 const SECTIONS: &[&str] = &["configs", "secrets"];
-
-/// Unescapes a string of a model, in which compose doubles every dollar sign.
-pub fn plain(text: &str) -> String {
-    text.replace("$$", "$")
-}
 
 /// Asks compose for the variables behind configs and secrets, and writes the values into the model.
 /// Returns compose's warnings about unset variables. Starts no process if there are no variables.
@@ -140,6 +137,7 @@ pub fn as_before(definition: &Value) -> [Value; 2] {
 /// values for one name. Dependencies on services of inactive profiles are removed.
 pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
     let mut model = model.clone();
+    super::opened::substitute(&mut model);
     let mut variables = BTreeMap::new();
     for entry in definitions_mut(&mut model) {
         if let Some(Value::String(value)) = entry.remove(VALUE) {

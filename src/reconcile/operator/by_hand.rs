@@ -105,9 +105,14 @@ impl ByHand {
             if plain.is_empty() {
                 continue;
             }
-            let resolve =
-                |spec: &StackSpec| plain.conclude(resolver.resolve(spec, env, clients.clock.now()));
-            let Resolved { mut model, services, .. } = resolve(&spec)?;
+            let resolve = |spec: &StackSpec| {
+                let resolved = plain.conclude(resolver.resolve(spec, env, clients.clock.now()))?;
+                plain.mounts().store(&resolved).map(|()| resolved)
+            };
+            let Resolved { mut model, services, decrypted, .. } = resolve(&spec)?;
+            if decrypted.is_empty() && !plain.has_env_files() {
+                continue;
+            }
             let profiles = Model::new(&model).profiles();
             // The arguments may name a compose service of an inactive profile.
             if services.len() > Model::new(&model).services().count() {

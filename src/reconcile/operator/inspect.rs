@@ -13,6 +13,7 @@ use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
+use crate::reconcile::resolve::decrypt::Use;
 use crate::reconcile::resolve::decrypt::decrypt;
 use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::providers::{made_by, taken_by};
@@ -102,7 +103,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     }
     // A cached model does not show that the key is still there.
     for file in stacks.list.iter().flat_map(|stack| &stack.resolved.decrypted) {
-        decrypt(service, file, &cx.resolver, cx.clients)?;
+        decrypt(service, (file, Use::Mount), &cx.resolver, cx.clients)?;
     }
     let facts = stacks.list.iter().map(|stack| StackFacts {
         project: stack.project().to_owned(),

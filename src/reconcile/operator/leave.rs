@@ -19,6 +19,7 @@ use crate::reconcile::images::second_tags::SecondTags;
 use crate::reconcile::images::tags::remove_marks;
 use crate::reconcile::model::Model;
 use crate::reconcile::pass::removed_services;
+use crate::reconcile::record::opened_files;
 use crate::reconcile::resolve::env_file::BYTES_MAX;
 use crate::reconcile::resolve::spec::DEADLINE;
 use crate::state::{Pause, Record, STACKS_MAX, ServiceLock, StateDir, known_services, pause};
@@ -128,6 +129,7 @@ fn forget(
             })?;
         }
     }
+    opened_files::delete(clients, state, lock.service(), record.opened.clone());
     known_services::forget(state, lock)
 }
 
@@ -139,7 +141,7 @@ fn hand_back(
     service: &Service,
 ) -> Vec<Handback> {
     // The printed commands decrypt no files, and a lost key must not keep anybody from leaving.
-    let plain = Service { decrypt_command: Vec::new(), ..service.clone() };
+    let plain = Service { decrypt_command: Vec::new(), decrypt_files: false, ..service.clone() };
     let by_hand = ByHand::new(clients, config, &plain).inspect_err(|why| log::warn!("{why}")).ok();
     let state = StateDir::at(&config.state_dir);
     let variable = Some(Path::new(ENV_VARIABLE)).filter(|_| !service.env_command.is_empty());

@@ -13,6 +13,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
 use crate::reconcile::images::retain;
 use crate::reconcile::images::second_tags::SecondTags;
+use crate::reconcile::record::opened_files;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::{FormerServices, Record, StateDir, known_services};
 
@@ -183,6 +184,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
         retain::remove(cx.clients, retainer)?;
     }
     SecondTags::of(cx.clients, &cx.state, name).remove_all();
+    opened_files::delete(cx.clients, &cx.state, name, record.opened);
     known_services::forget_all_but_copies(&cx.state, &lock)
 }
 

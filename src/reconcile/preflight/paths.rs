@@ -8,7 +8,7 @@ use super::drivers::device_sources;
 use super::lookup::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::variables::plain;
-use crate::reconcile::model::{inside, referred};
+use crate::reconcile::model::{inside, opened, referred};
 
 /// Reports the first missing device or path.
 pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<Problem> {
@@ -40,7 +40,7 @@ pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Opt
 fn missing_bind(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<String> {
     let volumes = candidate.declared["volumes"].as_array().into_iter().flatten();
     for bind in volumes.filter(|volume| volume["type"] == "bind") {
-        let Some(path) = bind["source"].as_str().map(plain) else { continue };
+        let Some(path) = opened::path_of(bind) else { continue };
         if !will_exist(candidate, preflight.top, &path)
             && !docker_creates(preflight, candidate, &bind["bind"])
         {
@@ -54,7 +54,7 @@ fn missing_bind(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<
 fn missing_file(candidate: &Candidate<'_>, top: &Path) -> Option<String> {
     for section in ["configs", "secrets"] {
         for name in referred(&candidate.declared[section]) {
-            if let Some(path) = candidate.model().top(section, &name)["file"].as_str().map(plain)
+            if let Some(path) = opened::path_of(candidate.model().top(section, &name))
                 && !will_exist(candidate, top, &path)
             {
                 return Some(path);
@@ -68,7 +68,9 @@ fn missing_file(candidate: &Candidate<'_>, top: &Path) -> Option<String> {
 fn will_exist(candidate: &Candidate<'_>, top: &Path, path: &str) -> bool {
     let comes =
         inside(path, top).is_some_and(|path| candidate.stack.resolved.sources.contains_key(&path));
-    comes || Path::new(path).exists()
+    // A plan decrypts a file without storing it.
+    let is_opened = candidate.stack.resolved.opened.values().any(|place| place == Path::new(path));
+    comes || is_opened || Path::new(path).exists()
 }
 
 /// Returns true if docker creates the missing source of a bind with these options. Compose omits

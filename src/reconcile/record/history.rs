@@ -11,7 +11,7 @@ use crate::docker::engine::{ContainerEvent, EventKind, project_events};
 use crate::docker::reference::Reference;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
 use crate::git::outgoing::WORKING_TREE_AUTHOR;
-use crate::problem::{Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Baseline, Order, Outcome, Remarks, ServiceReport};
@@ -54,7 +54,9 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let unchecked = asked.map(|remarks| unchecked_images(remarks, status.since));
     let is_open = report.error.is_some() || !report.undecided.is_empty();
     let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
+    let lasting_warnings = report.warnings.iter().filter(|it| it.cause == Cause::SealedFile);
     let details = RunDetails {
+        warnings: lasting_warnings.map(StoredProblem::from).collect(),
         seen: seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()),
         lock,
         status,

@@ -9,7 +9,9 @@ use super::secrets::of_env_file;
 use crate::config::Service;
 use crate::docker::compose::TempFile;
 use crate::key_text::KeyText;
-use crate::problem::foreign::decrypt::{SopsFormat, expects_other_format, sops_format};
+use crate::problem::foreign::decrypt::{
+    SopsFormat, expects_other_format, sops_ending, sops_format,
+};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::secrets;
@@ -23,7 +25,17 @@ pub fn settings_hash(service: &Service) -> String {
     }
     let (command, name) = (service.decrypt_command.key_text(), service.encrypted_env.key_text());
     let allowed = if service.may_run_scripts() { "allowed" } else { "refused" };
-    sha256(&format!("{command} {name} {allowed}"))
+    let files = if service.decrypt_files { " files" } else { "" };
+    sha256(&format!("{command} {name} {allowed}{files}"))
+}
+
+/// The reader of a decrypted file.
+#[derive(Clone, Copy)]
+pub enum Use {
+    /// Compose takes variables from it.
+    Variables,
+    /// A container mounts it.
+    Mount,
 }
 
 /// Returns the plain text of a `file` of the commit, and registers its secrets. The command runs
@@ -33,7 +45,7 @@ pub fn settings_hash(service: &Service) -> String {
 /// The command may not run, fails, or prints no variable.
 pub fn decrypt(
     service: &Service,
-    file: &str,
+    (file, usage): (&str, Use),
     resolver: &Resolver<'_>,
     clients: &Clients<'_>,
 ) -> Result<Vec<u8>, Problem> {
@@ -41,7 +53,15 @@ pub fn decrypt(
     let output = outputs
         .entry(format!("{} {file}", service.name))
         .or_insert_with(|| run(service, file, resolver, clients));
-    let plain = output.clone().map_err(|problem| {
+    let printer = EnvPrinter { field: Cause::DecryptCommand, words: &service.decrypt_command };
+    let plain = output.clone().and_then(|plain| match usage {
+        Use::Variables => printer.variables(plain),
+        Use::Mount if sops_ending(&String::from_utf8_lossy(&plain)).is_some() => {
+            Err(printer.still_encrypted())
+        }
+        Use::Mount => Ok(plain),
+    });
+    let plain = plain.map_err(|problem| {
         let message = format!("cannot decrypt {file}: {}", problem.message);
         problem.with_message(message)
     })?;
@@ -62,13 +82,14 @@ fn run(
     let mut result = run_on(&place);
     if result.as_ref().is_ok_and(|done| !done.ok() && expects_other_format(&done.complaint())) {
         let text = text_or_empty(&place, BYTES_MAX);
-        match sops_format(&text) {
+        match sops_ending(&text) {
             // sops takes the format from the ending of the name, and so misreads an `.env.sops`.
-            Some(SopsFormat::Dotenv) => {
-                let copy = TempFile::write(resolver.temp(), "sops.env", text.as_bytes())?;
+            Some(ending) if !file.ends_with(&format!(".{ending}")) => {
+                let copy =
+                    TempFile::write(resolver.temp(), &format!("sops.{ending}"), text.as_bytes())?;
                 result = run_on(&copy.path);
             }
-            Some(SopsFormat::Document) => {}
+            Some(_) => {}
             None => {
                 return Err(printer.failure(
                     "finds that the file is not encrypted with sops",
@@ -77,5 +98,5 @@ fn run(
             }
         }
     }
-    printer.variables(result)
+    printer.output(result)
 }

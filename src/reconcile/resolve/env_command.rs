@@ -20,6 +20,10 @@ const NOT_FOUND: i32 = 127;
 /// The resolution for that.
 const INSTALL: &str = "install it, or give its path";
 
+/// The resolution for most other failures.
+const BY_HAND: &str =
+    "run it in repo.dir as renew's user to see its messages, which may hold secrets";
+
 /// Returns the secret variables of a service, from its `env_file` or `env_command`. The command
 /// runs once per resolver.
 ///
@@ -35,9 +39,9 @@ pub fn env_of(
     }
     let printer = EnvPrinter { field: Cause::EnvCommand, words: &service.env_command };
     let mut outputs = resolver.memory.env_outputs.borrow_mut();
-    let output = outputs
-        .entry(service.name.to_string())
-        .or_insert_with(|| printer.variables(clients.exec.run(&printer.job(service, resolver)?)));
+    let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
+        printer.variables(printer.output(clients.exec.run(&printer.job(service, resolver)?))?)
+    });
     Env::from_command(output.clone()?)
 }
 
@@ -107,10 +111,30 @@ impl EnvPrinter<'_> {
         }
     }
 
-    /// Returns the output of the command if it can serve as an env file.
-    pub fn variables(&self, result: Result<Done, ExecError>) -> Result<Vec<u8>, Problem> {
-        let by_hand =
-            "run it in repo.dir as renew's user to see its messages, which may hold secrets";
+    /// Passes the `output` of the command on if it can serve as an env file.
+    pub fn variables(&self, output: Vec<u8>) -> Result<Vec<u8>, Problem> {
+        let text = String::from_utf8_lossy(&output);
+        let values: Vec<String> = assignments(&text).into_iter().map(|one| one.value).collect();
+        // A sealed file may hold only placeholders. A script whose lookups fail prints the same.
+        let are_placeholders =
+            self.field == Cause::DecryptCommand && !values.is_empty() && text.contains('=');
+        if values.iter().all(String::is_empty) && !are_placeholders {
+            // Compose would take a lone word, such as the `null` of jq, for a name.
+            return Err(self.failure("printed no variable as NAME=value", BY_HAND));
+        }
+        if values.iter().any(|value| is_encrypted(value)) {
+            return Err(self.still_encrypted());
+        }
+        Ok(output)
+    }
+
+    /// The failure of a command that has printed ciphertext.
+    pub fn still_encrypted(&self) -> Problem {
+        self.failure("printed values that are still encrypted", BY_HAND)
+    }
+
+    /// Returns the output of the command if it has succeeded.
+    pub fn output(&self, result: Result<Done, ExecError>) -> Result<Vec<u8>, Problem> {
         let done = result.map_err(|error| match error {
             ExecError::Cancelled => Problem::interrupted(),
             ExecError::NotFound(_) if self.real_program().contains(' ') => {
@@ -119,13 +143,11 @@ impl EnvPrinter<'_> {
             ExecError::NotFound(_) => self.failure("is not installed", INSTALL),
             ExecError::Deadline(_, limit, _) => {
                 let what = format!("did not finish within {} s (timeouts.script)", limit.as_secs());
-                self.failure(&what, by_hand)
+                self.failure(&what, BY_HAND)
             }
-            ExecError::Io(_, cause) => self.failure(&format!("cannot be run: {cause}"), by_hand),
-            ExecError::TooMuchOutput(_) => self.failure("printed more than 1 MiB", by_hand),
+            ExecError::Io(_, cause) => self.failure(&format!("cannot be run: {cause}"), BY_HAND),
+            ExecError::TooMuchOutput(_) => self.failure("printed more than 1 MiB", BY_HAND),
         })?;
-        let values: Vec<String> =
-            assignments(&done.text()).into_iter().map(|one| one.value).collect();
         let what = match done.exit {
             // A script may go on after one of several files has failed.
             _ if lacks_key(&done.complaint()) => {
@@ -139,13 +161,6 @@ impl EnvPrinter<'_> {
             Exit::Code(0) if done.stdout.len() as u64 > BYTES_MAX => {
                 "printed more than 1 MiB".to_owned()
             }
-            // Compose would take a lone word, such as the `null` of jq, for a name.
-            Exit::Code(0) if values.iter().all(String::is_empty) => {
-                "printed no variable as NAME=value".to_owned()
-            }
-            Exit::Code(0) if values.iter().any(|value| is_encrypted(value)) => {
-                "printed values that are still encrypted".to_owned()
-            }
             Exit::Code(0) => return Ok(done.stdout),
             Exit::Code(NOT_FOUND) => {
                 let what =
@@ -155,7 +170,7 @@ impl EnvPrinter<'_> {
             Exit::Code(code) => format!("exited with code {code}"),
             Exit::Signal(signal) => format!("was ended by signal {signal}"),
         };
-        Err(self.failure(&what, by_hand))
+        Err(self.failure(&what, BY_HAND))
     }
 
     /// A failure of the command, with what it did.

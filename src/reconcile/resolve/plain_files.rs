@@ -6,9 +6,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Resolver;
-use super::decrypt::{decrypt, settings_hash};
+use super::decrypt::{Use, decrypt, settings_hash};
 use super::env_file::{BYTES_MAX, Env};
 use super::export::{Export, needed};
+use super::sealed_mounts::SealedMounts;
 use super::spec::StackSpec;
 use crate::config::Service;
 use crate::git::EntryKind;
@@ -72,16 +73,26 @@ impl<'a> PlainFiles<'a> {
                 break;
             }
         }
-        let words = service.decrypt_command.iter().filter(|_| !plain.encrypted.is_empty());
+        let words = service.decrypt_command.iter().filter(|_| !plain.is_empty());
         let paths = words.map(|word| normal(&resolver.git.base().join(word)));
         let relative = paths.filter(|path| path.is_relative());
         plain.scripts = relative.filter_map(|path| file_at(export, &path)).collect();
         Ok(plain)
     }
 
-    /// Returns true if the stack names no encrypted file.
+    /// Returns true if nothing can be decrypted for the stack.
     pub fn is_empty(&self) -> bool {
-        self.encrypted.is_empty()
+        self.encrypted.is_empty() && !self.service.decrypt_files
+    }
+
+    /// Returns true if the stack names an encrypted env file.
+    pub fn has_env_files(&self) -> bool {
+        !self.encrypted.is_empty()
+    }
+
+    /// The sealed files that containers mount.
+    pub fn mounts(&self) -> SealedMounts<'a> {
+        SealedMounts { service: self.service, resolver: self.resolver, clients: self.clients }
     }
 
     /// Adds the inputs of the decryption to the `result` of resolving the stack.
@@ -104,6 +115,10 @@ impl<'a> PlainFiles<'a> {
         let mut resolved = Resolved { decryption: settings_hash(self.service), ..result? };
         let decrypted = self.encrypted.iter().filter(|(_, failure)| failure.is_none());
         resolved.decrypted = decrypted.map(|(file, _)| file.clone()).collect();
+        self.mounts().enter(&mut resolved)?;
+        if self.resolver.repository.is_some() {
+            self.mounts().store(&resolved)?;
+        }
         if !resolved.decrypted.is_empty() {
             let inputs = &resolved.decrypted | &self.scripts;
             resolved.tracked.extend(self.resolver.export()?.object_ids(&inputs));
@@ -177,14 +192,15 @@ impl<'a> PlainFiles<'a> {
         if self.encrypted.contains_key(file) {
             return Ok(());
         }
-        let failure = match decrypt(self.service, file, self.resolver, self.clients) {
-            Ok(plain) => {
-                self.swap(export, Path::new(file), &|place| replace(place, &plain))?;
-                None
-            }
-            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-            Err(problem) => Some(problem),
-        };
+        let failure =
+            match decrypt(self.service, (file, Use::Variables), self.resolver, self.clients) {
+                Ok(plain) => {
+                    self.swap(export, Path::new(file), &|place| replace(place, &plain))?;
+                    None
+                }
+                Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+                Err(problem) => Some(problem),
+            };
         self.encrypted.insert(file.to_owned(), failure);
         Ok(())
     }

@@ -17,6 +17,7 @@ use crate::reconcile::model::Model;
 use crate::reconcile::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, MORE_CONTEXTS, OWN_IGNORE, Section, context_part,
 };
+use crate::reconcile::model::opened::{self, Delivery};
 use crate::state::Recipe;
 use crate::sys::fs::text_or_empty;
 use crate::sys::sha256::sha256;
@@ -36,6 +37,10 @@ pub(super) fn of_model(
         let recipe = Recipe { tags: section.tags().collect(), ..Recipe::default() };
         let mut draft = Draft { git, export, model, recipe };
         draft.add_settings(section, &service["platform"]);
+        // They are no part of the image, but the stack depends on whether they are sealed.
+        for secret in opened::uses(model, name).iter().filter(|it| it.delivery == Delivery::Build) {
+            in_commit(git, export, secret.path.as_ref());
+        }
         draft.add_context(CONTEXT.to_owned(), section.context());
         for (name, context) in section.more_contexts() {
             draft.add_context(context_part(name), context);

@@ -15,7 +15,7 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::model::{Model, parse, values};
 use crate::state::UnsetVariable;
 use crate::sys::sha256::sha256;
-use places::{BlankPlace, StandIns, says_secret};
+use places::{BlankPlace, StandIns};
 
 /// Stand-ins for a variable in a place that takes no path: a name, a port, an address.
 const OTHER_FORMS: [&str; 3] = ["renewunsetx", "61", "127.61.61.61"];
@@ -57,7 +57,8 @@ impl UnsetSearch<'_> {
                 found.entry(service.clone()).or_default().push(UnsetVariable {
                     id: sha256(name),
                     label: labels[name].clone(),
-                    is_vital: says_secret(name) || places.iter().any(|place| place.is_vital),
+                    is_vital: crate::secrets::names_secret(name)
+                        || places.iter().any(|place| place.is_vital),
                     places: places.into_iter().map(|place| place.pointer).collect(),
                 });
             }

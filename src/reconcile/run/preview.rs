@@ -135,6 +135,7 @@ fn add_course(
 fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let (worktree, stacks) = (&scope.cx.worktree, &plan.target.stacks);
     let remarks = summary::remarks(scope, plan);
+    summary::warn_of_stacks(scope, plan, report);
     if !scope.cx.config.acknowledges(Some(scope.service), &Cause::ExposesRepository) {
         for warning in remarks.exposures {
             let message = format!("exposes_repository: {warning}");

@@ -6,6 +6,7 @@ mod held_images;
 mod missing_file;
 mod mounted_images;
 pub mod sealed_env;
+pub mod sealed_files;
 pub mod settled;
 pub mod shared_files;
 mod suspended;
@@ -246,6 +247,7 @@ impl Target {
         record: &Record,
         images: Option<&BTreeMap<String, ImageFact>>,
     ) -> Result<(), Problem> {
+        sealed_files::enter(scope, &self.stacks, record, &mut self.desired);
         let mut waits = Waits {
             all: self.deferred_until.clone().map(Wait::Deferred),
             by_service: waits::from_record(scope, record, &self.stacks, &self.desired, images),

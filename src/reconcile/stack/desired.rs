@@ -82,6 +82,8 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
                 declared.files.extend(sources.get(path).map(|oid| (path.clone(), oid.clone())));
             }
         }
+        // Encrypting a file again changes nothing for a container that gets its plain text.
+        declared.files.retain(|path, _| !stack.resolved.opened.contains_key(path));
         desired.services.insert(name.clone(), declared);
     }
     desired

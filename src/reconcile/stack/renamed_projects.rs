@@ -137,6 +137,7 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
         warnings: Vec::new(),
         unset: BTreeMap::new(),
         encrypted: BTreeMap::new(),
+        sealed: BTreeMap::new(),
         ..successor.resolved.clone()
     };
     Stack::with_hashed_inputs(spec, resolved)

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Stack;
 use crate::config::Service;
-use crate::reconcile::model::variables;
+use crate::reconcile::model::{opened, variables};
 use crate::reconcile::resolve::secrets::of_env_file;
 use crate::secrets::Secrets;
 use crate::sys::fs::text_or_empty;
@@ -41,8 +41,11 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     secrets.join(of_env_file(&read(&stack.folder(place).join(".env"))));
     for (section, is_secret) in [("secrets", true), ("configs", false)] {
         for (_, entry) in stack.model().section(section) {
-            let file = entry["file"].as_str().map(variables::plain).map(PathBuf::from);
+            let file = opened::path_of(entry).map(PathBuf::from);
             let text = match file.as_ref().map(|file| (file, file.strip_prefix(top))) {
+                Some((opened, _)) if stack.resolved.opened.values().any(|it| it == opened) => {
+                    read(opened)
+                }
                 Some((_, Ok(inside))) if is_secret => read(&place.join(inside)),
                 Some((outside, Err(_))) => read(outside),
                 Some((_, Ok(_))) | None => String::new(),
@@ -55,9 +58,21 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
             }
         }
     }
+    for place in stack.resolved.opened.values() {
+        add_opened(place, &mut secrets);
+    }
     stack.resolved.secrets.iter().for_each(|value| secrets.add(value));
     spare_names(stack, top, &mut secrets);
     secrets
+}
+
+/// Adds the values of a decrypted file in any format of sops, and its name, which is a hash of them.
+fn add_opened(place: &Path, secrets: &mut Secrets) {
+    secrets.add(&place.file_name().unwrap_or_default().to_string_lossy());
+    for line in read(place).lines() {
+        let (name, value) = line.split_once([':', '=']).unwrap_or(("", line));
+        secrets.add_variable(name.trim(), value.trim().trim_matches(['"', '\'', ',', '-', ' ']));
+    }
 }
 
 /// Exempts public names from redaction, because a password often equals the name of its service.

@@ -14,7 +14,7 @@ use crate::git::Commit;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::complete::complete;
-use crate::reconcile::model::variables;
+use crate::reconcile::model::{opened, variables};
 use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
 use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::plain_files::PlainFiles;
@@ -93,7 +93,7 @@ pub struct Origin {
     pub stack: Stack,
     /// The planner's view of the stack.
     pub declared: DesiredStack,
-    hashes: [Hashes; 2],
+    hashes: Vec<Hashes>,
 }
 
 impl Origin {
@@ -109,7 +109,7 @@ impl Origin {
         commit: &str,
         all_unrecorded: &[Unrecorded],
     ) -> Result<Origin, Problem> {
-        let (mut model, _) = variables::for_compose(&stack.resolved.model);
+        let mut model = stack.resolved.model.clone();
         for unrecorded in all_unrecorded {
             join(&mut model, &unrecorded.name, &unrecorded.joins);
             let service = model["services"].get_mut(&unrecorded.name);
@@ -118,7 +118,12 @@ impl Origin {
                 *image = unrecorded.first.image_ref.replace('$', "$$").into();
             }
         }
-        let hashes = hashes_of(cx, &stack, model)?;
+        // Compose by hand mounts the sealed files themselves.
+        let by_hand = (!stack.resolved.opened.is_empty()).then(|| opened::without(&model));
+        let mut hashes = Vec::new();
+        for model in by_hand.iter().chain([&model]) {
+            hashes.extend(hashes_of(cx, &stack, variables::for_compose(model).0)?);
+        }
         Ok(Origin { commit: commit.to_owned(), stack, declared, hashes })
     }
 

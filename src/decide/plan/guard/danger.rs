@@ -54,6 +54,10 @@ pub enum DangerKind {
     Removal,
     /// The branch has lost commits since data was restored on this host.
     BranchMovedBack,
+    /// A new container would get ciphertext as a secret.
+    SealedSecret,
+    /// The file of a secret that containers have would turn into ciphertext.
+    SealedInPlace,
 }
 
 impl DangerKind {
@@ -69,6 +73,7 @@ impl DangerKind {
             DangerKind::ExposesRepository => "exposes_repository",
             DangerKind::UnsetVariable => "unset_variable",
             DangerKind::Removal => "removal",
+            DangerKind::SealedSecret | DangerKind::SealedInPlace => "encrypted_value",
             DangerKind::BranchMovedBack => "branch_moved_back",
         }
     }
@@ -83,6 +88,8 @@ impl Danger {
             DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
             DangerKind::BranchMovedBack => false,
+            // The file must not move, whatever `files_action` makes of that.
+            DangerKind::SealedInPlace => action.step != Step::Remove,
             // A pull brings another image, which is judged by the plan after it.
             DangerKind::VolumeMoved => action.makes() && !action.pull,
             // Otherwise the plan would advise the operator to build it.
@@ -94,6 +101,7 @@ impl Danger {
             | DangerKind::Network
             | DangerKind::Volume
             | DangerKind::UnsetVariable
+            | DangerKind::SealedSecret
             | DangerKind::ExposesRepository => action.makes(),
         };
         self.project == action.project && named && causes

@@ -8,7 +8,7 @@ use super::renamed::renamed_project;
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, MountSource, moved, moved_volumes};
 use crate::decide::plan::types::{
-    ContainerState, Definition, Desired, DesiredStack, Memory, Observed,
+    ContainerState, Definition, Desired, DesiredStack, Memory, Observed, SealedSecret,
 };
 
 /// All dangers in the stacks, including accepted ones and those that no planned action causes.
@@ -25,6 +25,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         found.extend(blank_first_starts(stack, desired, memory, observed));
         found.extend(made_otherwise(stack, memory, observed));
         found.extend(changed_topology(stack, memory));
+        found.extend(sealed_secrets(stack));
         found.extend(not_allowed(stack));
         found.extend(exposing(stack));
     }
@@ -113,6 +114,20 @@ fn blank_first_starts(
         });
     }
     found
+}
+
+/// A database would keep the ciphertext as its password, which anybody can read in git.
+fn sealed_secrets(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
+    stack.sealed.iter().map(|SealedSecret { service, file, replaces_plain, dependents }| Danger {
+        kind: if *replaces_plain { DangerKind::SealedInPlace } else { DangerKind::SealedSecret },
+        project: stack.project.clone(),
+        services: dependents.iter().chain([service]).cloned().collect(),
+        topology: String::new(),
+        description: format!("{service} would get {file} as it is, encrypted with sops"),
+        way_out: "set \"decrypt_files\": true and a decrypt_command; or if the program decrypts it"
+            .to_owned(),
+        fingerprint: format!("encrypted_value {}/{service}: {file}", stack.project),
+    })
 }
 
 /// Finds adopted containers that differ from git. A new container would lose the difference.

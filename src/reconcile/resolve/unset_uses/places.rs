@@ -3,12 +3,7 @@
 use serde_json::Value;
 
 use crate::reconcile::model::values::{ENVIRONMENT, below};
-
-/// Parts and whole words of a name that say "password" or "secret".
-const SECRET_PARTS: &[&str] = &["PASSW", "PASSPHRASE", "SECRET"];
-const SECRET_WORDS: &[&str] = &["PW", "PWD"];
-/// Words that end like `DBPASS` and mean something else.
-const OTHER_PASSES: &[&str] = &["BYPASS", "COMPASS"];
+use crate::secrets::names_secret;
 
 /// Variables with the values that stand in for them.
 pub(super) type StandIns<'n> = Vec<(&'n str, String)>;
@@ -78,8 +73,10 @@ fn in_value<'n>(
         // The name of an option, as in `--password=VALUE` and `--requirepass VALUE`.
         let option = before.trim_end_matches(['/', '=', ' ', '"', '\'']).rsplit(' ').next();
         let is_vital = is_mount_path(pointer)
-            || says_secret(pointer)
-            || option.is_some_and(|option| option.starts_with('-') && says_secret(option));
+            || is_secret_place(pointer)
+            || option.is_some_and(|option| {
+                option.starts_with('-') && option.rsplit('.').next().is_some_and(names_secret)
+            });
         found.push((*name, BlankPlace { pointer: pointer.to_owned(), is_vital }));
     }
     if found.len() == 1 && old != new { Vec::new() } else { found }
@@ -107,13 +104,10 @@ fn is_mount_path(pointer: &str) -> bool {
         || pointer.starts_with("/configs/") && pointer.ends_with("/file")
 }
 
-/// Returns true if a name says "password" or "secret", in any usual spelling.
-pub(super) fn says_secret(name: &str) -> bool {
-    let name = name.to_ascii_uppercase();
-    SECRET_PARTS.iter().any(|part| name.contains(part))
-        || name.split(|c: char| !c.is_ascii_alphabetic()).any(|word| {
-            SECRET_WORDS.contains(&word) || word.ends_with("PASS") && !OTHER_PASSES.contains(&word)
-        })
+/// Returns true for a secret of compose, and for a key whose name says that its value is one. Of a label
+/// only the last part counts: the others may name a router `auth`.
+fn is_secret_place(pointer: &str) -> bool {
+    pointer.starts_with("/secrets/") || pointer.rsplit(['/', '.']).next().is_some_and(names_secret)
 }
 
 /// Returns true if `text` uses the variable as `${NAME:-}` or `${NAME-}`, and never without a default.
@@ -136,7 +130,7 @@ pub(super) fn has_only_blank_defaults(text: &str, name: &str) -> bool {
 mod tests {
     use serde_json::{Value, json};
 
-    use super::{find, has_only_blank_defaults, says_secret};
+    use super::{find, has_only_blank_defaults, names_secret};
 
     /// The pointers of the variable in a compose service; `!` marks a vital one.
     fn places(blank: Value, filled: Value) -> String {
@@ -173,10 +167,10 @@ mod tests {
     #[test]
     fn names_that_say_password_or_secret() {
         for name in ["DB_PASSWORD", "db_pass", "DBPASS", "MYSQL_PWD", "jwtSecret", "ROOT_PW"] {
-            assert!(says_secret(name), "{name}");
+            assert!(names_secret(name), "{name}");
         }
         for name in ["MAIL_RELAY", "TZ", "PROXY_BYPASS", "PASSIVE_PORT", "WEATHER_API_KEY"] {
-            assert!(!says_secret(name), "{name}");
+            assert!(!names_secret(name), "{name}");
         }
     }
 

@@ -33,7 +33,7 @@ pub fn fall_back(
         let obstacles = [plan.image_problem(action), impossible.get(&key), denied.as_ref()];
         let obstacle = obstacles.into_iter().flatten().next().cloned();
         if obstacle.is_some()
-            || is_refused_its_image(plan, action)
+            || is_refused_its_content(plan, action)
             || is_refused_elsewhere(record, action)
         {
             plan.vetoes.add(Source::Down, Extent::LeftOut, obstacle);
@@ -68,7 +68,7 @@ fn plan_healing(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result
 fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     let is_wanted = action.makes()
-        || is_refused_its_image(plan, action)
+        || is_refused_its_content(plan, action)
         || denied_privileges(&plan.target, record, std::slice::from_ref(action)).is_some();
     is_wanted
         && record.service(&key).is_some()
@@ -76,14 +76,17 @@ fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
         && !plan.is_running(&key)
 }
 
-/// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`.
-fn is_refused_its_image(plan: &Plan, action: &Action) -> bool {
+/// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`, or for
+/// a sealed secret.
+fn is_refused_its_content(plan: &Plan, action: &Action) -> bool {
     let Plan { target, observation, .. } = plan;
     action.reason == Reason::Refused
         && dangers(&target.desired, &Memory::default(), &observation.observed).iter().any(
             |danger| {
-                danger.kind == DangerKind::VolumeMoved
-                    && danger.project == action.project
+                matches!(
+                    danger.kind,
+                    DangerKind::VolumeMoved | DangerKind::SealedSecret | DangerKind::SealedInPlace
+                ) && danger.project == action.project
                     && danger.services.contains(&action.compose_service)
             },
         )

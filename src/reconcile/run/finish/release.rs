@@ -10,7 +10,7 @@ use crate::reconcile::data::delete_unused;
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::images::tags;
 use crate::reconcile::preflight::accepted::still_accepted;
-use crate::reconcile::record::{Deployment, after_run};
+use crate::reconcile::record::{Deployment, after_run, opened_files};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::backoff;
 use crate::reconcile::run::change::{archive, ordered};
@@ -84,7 +84,10 @@ pub fn store(
         stored = releases::trim(&scope.cx.state, old.lock, n_kept);
     }
     // Copies are deleted after the record is stored, or a kill would leave half of one as a snapshot.
-    if stored.is_ok() && delete_unused(&mut new.data) {
+    if stored.is_ok()
+        && (delete_unused(&mut new.data)
+            | opened_files::tidy(scope.cx, scope.name(), &target.stacks, &mut new, old))
+    {
         stored = scope.cx.state.store(old.lock, &new);
     }
     shared_files::tell_others(scope, &new);

@@ -15,7 +15,7 @@ use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::images::skipped_updates;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::target::{Target, sealed_env};
+use crate::reconcile::run::target::{Target, sealed_env, sealed_files};
 use crate::reconcile::run::verify::own_url;
 use crate::reconcile::scripts::Scripts;
 use crate::reconcile::stack::builds::Sources;
@@ -80,6 +80,7 @@ pub fn finish(
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
     if !scope.is_rollback() {
         report.remarks = Some(remarks(scope, plan));
+        warn_of_stacks(scope, plan, report);
         // A good verdict without an action completes the change of an interrupted run.
         let verified_any = applied.open.is_empty()
             && applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);
@@ -113,6 +114,17 @@ pub fn finish(
     report.tried.clone_from(&applied.tried);
     report.evidence.extend_from_slice(&applied.evidence);
     Ok(())
+}
+
+/// Adds the warnings that hold from run to run, and that the status shows too.
+pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
+    let Plan { target, observation, .. } = plan;
+    for warning in
+        sealed_files::warnings(scope, &target.stacks, &target.desired, &observation.containers)
+    {
+        report.notes.push(warning.to_string());
+        report.warnings.push(warning);
+    }
 }
 
 /// Says in the actions of a report which images a person has to build again.

@@ -58,7 +58,7 @@ fn has_work(
     let may_move = target.moving() != Moving::Nothing;
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
-        || !observation.unproven.is_empty()
+        || target.desired.stacks.iter().any(|stack| !stack.sealed.is_empty()) || !observation.unproven.is_empty()
         || observation.record.awaits_way_back()
         || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
         || !observation.record.images.private.is_empty()

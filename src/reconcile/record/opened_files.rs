@@ -1,0 +1,59 @@
+//! Deletes the decrypted files that no target, no kept release and no container needs any more.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::model::opened;
+use crate::reconcile::stack::Stacks;
+use crate::state::{Record, StateDir, releases};
+use crate::sys::files::Files;
+
+/// Brings the files of a `record` up to date after a run. Returns true if that has changed it.
+pub fn tidy(
+    cx: &Context<'_>,
+    service: &str,
+    stacks: &Stacks,
+    record: &mut Record,
+    before: &Record,
+) -> bool {
+    let mut needed: BTreeSet<PathBuf> =
+        stacks.list.iter().flat_map(|it| it.resolved.opened.values().cloned()).collect();
+    if needed.is_subset(&record.opened)
+        && (record.opened.is_empty() || record.release == before.release)
+    {
+        return false;
+    }
+    let earlier = releases::load(&cx.state, service);
+    let all = earlier.iter().flat_map(|it| it.services()).chain(record.services());
+    needed.extend(all.flat_map(|(_, past)| {
+        opened::of_definition(&past.definition).into_values().map(PathBuf::from)
+    }));
+    let unneeded = &record.opened - &needed;
+    record.opened = &needed | &delete(cx.clients, &cx.state, service, unneeded);
+    record.opened != before.opened
+}
+
+/// Deletes `files` of a service, unless another service has them too. Returns those that have to stay for now.
+pub fn delete(
+    clients: &Clients<'_>,
+    state: &StateDir,
+    service: &str,
+    mut files: BTreeSet<PathBuf>,
+) -> BTreeSet<PathBuf> {
+    files.retain(|file| file.parent() == Some(&state.opened()) && file.exists());
+    if files.is_empty() {
+        return files;
+    }
+    for other in state.recorded().iter().filter(|other| *other != service) {
+        files = &files - &state.record(other).unwrap_or_default().opened;
+    }
+    let Ok(Ok(containers)) = clients.engine().map(|engine| engine.lasting_containers()) else {
+        return files;
+    };
+    let mounted: BTreeSet<&Path> =
+        containers.iter().flat_map(|it| &it.mounts).map(|it| Path::new(&it.source)).collect();
+    files.retain(|file| mounted.contains(file.as_path()) || Files::OWN.remove(file).is_err());
+    files
+}
