@@ -68,6 +68,8 @@ pub struct Service {
     pub decrypt_files: bool,
     /// Compose project; by default compose's own choice.
     pub compose_project_name: Option<String>,
+    /// True if the name of a discovered folder is part of that project, so that a commit chooses it.
+    pub has_project_of_folder: bool,
     /// Time for which the daemon reuses a registry's answer about an image.
     pub image_check_every: Duration,
     /// True if containers of compose services that left the stack are removed.
@@ -310,6 +312,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         },
         acknowledge: acknowledge::read(reader),
         discovered: None,
+        has_project_of_folder: false,
     };
     let entry = reader.path().to_owned();
     reader.sink.silence(&entry, &service.acknowledge);

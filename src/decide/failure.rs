@@ -57,9 +57,9 @@ pub(crate) struct Verdicts {
     pub insistent: Keys,
     /// Those whose old container has served throughout.
     pub still_served: Keys,
-    /// Those under the new name of a renamed project.
-    pub renamed: Keys,
-    /// Those under either of its names.
+    /// Those of a project that takes the place of another, as after a rename.
+    pub as_a_whole: Keys,
+    /// Those under either name of a renamed project.
     pub in_rename: Keys,
     /// The changed compose services whose data nobody else has written since its copy.
     pub restorable: Keys,
@@ -151,7 +151,7 @@ impl Verdicts {
     fn take_back(&self, failed: &Keys, reversible: &Keys, ruling: &mut Ruling) {
         let culprits = self.culprits(failed);
         let bound: Keys = culprits.iter().flat_map(|key| self.faults[key].bound.clone()).collect();
-        let mut going = if !culprits.is_disjoint(&self.renamed) {
+        let mut going = if !culprits.is_disjoint(&self.as_a_whole) {
             reversible.clone()
         } else if culprits.iter().any(|key| self.faults[key].has_run) {
             let kept = &self.worth_keeping(failed, &(&bound | &ruling.with_data)) & reversible;

@@ -3,9 +3,8 @@
 
 use chrono::{DateTime, Utc};
 
-use super::event::{RunDetails, RunEvent};
+use super::event::{Event, RunDetails, RunEvent};
 use crate::decide::outcome::Outcome;
-use crate::problem::Problem;
 use crate::state::history::RunEnding;
 use crate::state::{History, StateDir, pass_problems};
 
@@ -72,11 +71,14 @@ impl<'a> HistoryUpdate<'a> {
 }
 
 /// Stores the problems of a pass, unless the state directory is missing or insecure.
-pub(super) fn store_pass(state: &StateDir, problems: &[Problem], now: DateTime<Utc>) {
-    if state.root().exists()
-        && state.check().is_ok()
-        && let Err(problem) = pass_problems::save(state, problems.iter(), now)
-    {
+pub(super) fn store_pass(state: &StateDir, event: Event<'_>, now: DateTime<Utc>) {
+    let is_usable = || state.root().exists() && state.check().is_ok();
+    let stored = match event {
+        Event::Pass(problems) if is_usable() => pass_problems::save(state, problems.iter(), now),
+        Event::PassFailed(problem) if is_usable() => pass_problems::save_halt(state, problem, now),
+        _ => Ok(()),
+    };
+    if let Err(problem) = stored {
         log::debug!("{problem}");
     }
 }

@@ -47,11 +47,7 @@ pub fn publish(config: &Config, now: DateTime<Utc>, run: Option<&str>, event: Ev
         return update.store(&state);
     }
     distribute(&state, event, at);
-    match event {
-        Event::Pass(problems) => store_pass(&state, problems, now),
-        Event::PassFailed(problem) => store_pass(&state, std::slice::from_ref(problem), now),
-        _ => {}
-    }
+    store_pass(&state, event, now);
 }
 
 /// Stores the lines of an event, and passes them to the subscribers.

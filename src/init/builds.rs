@@ -1,11 +1,7 @@
 //! Lets renew build the images of a repository that has `build:` sections.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
-
 use super::draft::Draft;
 use super::tree::Tree;
-use crate::sys::path::is_yaml;
 
 /// Writes `build` into the defaults if a stack, or a file that it names, has a `build:` section.
 pub fn configure(tree: &Tree, draft: &mut Draft) {

@@ -20,6 +20,12 @@ const LIFETIME_TICKS: usize = 4;
 const LIFETIME_MIN: TimeDelta = TimeDelta::hours(3);
 const LIFETIME_MAX: TimeDelta = TimeDelta::days(31);
 
+/// An end in Alertmanager's future ends nothing, and the clock of this host may be ahead. So an end is
+/// dated back a little and repeated for a while, as that API asks, and the last one is dated back far.
+const END_REPEATED_FOR: TimeDelta = TimeDelta::minutes(5);
+const USUAL_SKEW: TimeDelta = TimeDelta::minutes(1);
+const SKEW_MAX: TimeDelta = TimeDelta::days(1);
+
 /// The longest summary that PagerDuty takes.
 const SUMMARY_BYTES_MAX: usize = 1024;
 
@@ -90,14 +96,17 @@ pub(super) fn send(alerts: &mut Vec<Alert>, post: &Post<'_>, config: &Config) ->
     let mut due = alerts.clone();
     due.retain(|alert| is_due(alert, post.receiver));
     let is_list = post.receiver.kind == NotifyKind::Alertmanager;
-    let (expiry, mut result) = (expiry(config, post.clock.now()), Ok(()));
+    let now = post.clock.now();
+    let (expiry, mut result) = (expiry(config, now), Ok(()));
     for batch in due.chunks(if is_list { usize::MAX } else { 1 }) {
         let document = match is_list {
-            true => batch.iter().map(|alert| for_alertmanager(alert, expiry)).collect(),
+            true => batch.iter().map(|alert| for_alertmanager(alert, expiry, now)).collect(),
             false => for_pagerduty(&batch[0]),
         };
         match post.send(&Message::of(document)) {
-            Ok(()) => alerts.retain_mut(|alert| !batch.contains(alert) || confirm(alert)),
+            Ok(()) => alerts.retain_mut(|alert| {
+                !batch.contains(alert) || is_list && has_just_ended(alert, now) || confirm(alert)
+            }),
             // One that is refused must not hold up the others.
             Err(miss) if miss.is_final() => result = Err(miss),
             Err(miss) => return Err(miss),
@@ -111,6 +120,10 @@ fn confirm(alert: &mut Alert) -> bool {
     let stays = is_firing(alert);
     alert.stage = AlertStage::Confirmed;
     stays
+}
+
+fn has_just_ended(alert: &Alert, now: DateTime<Utc>) -> bool {
+    matches!(alert.stage, AlertStage::Ended(at) if (now - at).abs() < END_REPEATED_FOR)
 }
 
 fn is_firing(alert: &Alert) -> bool {
@@ -151,14 +164,15 @@ fn expiry(config: &Config, now: DateTime<Utc>) -> DateTime<Utc> {
 }
 
 /// Alertmanager identifies an alert by its labels, so they hold nothing that changes.
-fn for_alertmanager(alert: &Alert, expiry: DateTime<Utc>) -> Value {
+fn for_alertmanager(alert: &Alert, expiry: DateTime<Utc>, now: DateTime<Utc>) -> Value {
     let AlertId { host, instance, service, reason } = &alert.id;
     let mut labels =
         json!({ "alertname": reason, "job": "renew", "host": host, "service": service });
     if let Some(instance) = instance {
         labels["instance"] = json!(instance);
     }
-    let end = if let AlertStage::Ended(at) = alert.stage { at } else { expiry };
+    let skew = if has_just_ended(alert, now) { USUAL_SKEW } else { SKEW_MAX };
+    let end = if let AlertStage::Ended(at) = alert.stage { at.min(now - skew) } else { expiry };
     json!({
         "labels": labels,
         "annotations": { "summary": alert.summary, "description": alert.description },

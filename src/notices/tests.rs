@@ -24,13 +24,13 @@ const BODY: &str = "web exited\nReason: exited\nWhat to do: push a fix\nDetails:
     Commit: 4f1c2ab90d7e by Ada: Update web\nLast output of web: no such table\n\
     Image of web: web:1 → web:2";
 
-/// A clock that records pauses in place of waiting.
+/// A clock that records pauses in place of waiting, and whose wall time can be set ahead.
 #[derive(Default)]
-struct Pauses(Mutex<Vec<Duration>>);
+struct Pauses(Mutex<Vec<Duration>>, Mutex<Duration>);
 
 impl Clock for Pauses {
     fn now(&self) -> DateTime<Utc> {
-        failed().ts
+        failed().ts + *self.1.lock().unwrap()
     }
     fn monotonic(&self) -> Duration {
         self.0.lock().unwrap().iter().sum()

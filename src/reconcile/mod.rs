@@ -56,7 +56,6 @@ pub use clients::{Clients, DockerPlace, EngineAddress, Urgency};
 pub(crate) use data::places::unmounted_entries;
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
-pub(crate) use model::overlap::StopsFirst;
 pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub(crate) use observe::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};

@@ -179,7 +179,7 @@ pub fn observe(
     images::find_lacking_platforms(clients, desired, &record, &mut images)?;
     origin::note(&mut record, &images);
     mark_failed(&record, &mut images);
-    aging.apply(clients, &facts, &mut record, &mut images)?;
+    aging.apply(clients, &facts, stacks, &mut record, &mut images)?;
     builds::compare(clients, &sources, &record, &mut images)?;
     builds::stage(&sources, desired, fallback.map(|(_, held)| held), &mut images);
     mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;

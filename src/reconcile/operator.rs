@@ -334,6 +334,7 @@ mod tests {
             );
             if let Some(begun) = begun {
                 let attempt = Attempt {
+                    ports: [].into(),
                     goal: service_record(begun),
                     before: BTreeSet::from(["failed".to_owned()]),
                     cut_off: 2,

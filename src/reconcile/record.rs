@@ -88,6 +88,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     carry_over_leaving(&mut record, old, deployment);
     carry_over_renamed(&mut record, old, deployment);
     record.left = left_running(old, &record, deployment);
+    deployment.stacks.contained.iter().for_each(|limits| limits.note_volumes(&mut record));
     if deployment.stacks.fallen_back.is_none() {
         record.paths = deployment.stacks.paths();
         if !deployment.unmoved.0.is_empty() {

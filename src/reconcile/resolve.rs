@@ -140,6 +140,11 @@ impl<'a> Resolver<'a> {
         self.git
     }
 
+    /// The services of the configuration.
+    pub(crate) fn all_services(&self) -> &'a [Service] {
+        self.revision.services
+    }
+
     /// The tree object of the commit.
     pub(crate) fn tree(&self) -> &str {
         &self.revision.commit.tree

@@ -37,7 +37,7 @@ use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::secrets::{self, RunSecrets};
 use crate::state::{Record, ServiceLock, commits, skipped};
 use crate::sys::child_record::ChildRecord;
-use admit::{Admission, handover};
+use admit::{Admission, handover, succession};
 use applied::Applied;
 use change::todo::Todo;
 use change::{files, ordered, revival};
@@ -65,9 +65,7 @@ type State = Option<Progress>;
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
     let Some(Progress { stage, plan, applied, report }) = run else {
         // 1. Review probation
-        data_record::resume(scope, record)?;
-        ordered::rehearse(scope, record)?;
-        let withheld = probation::review(scope, record)?;
+        let withheld = review(scope, record)?;
         // 2. Resolve
         let mut target = Target::resolve(scope, record)?;
         let report = summary::begin(scope, &target, record);
@@ -149,6 +147,14 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         Stage::Done(_) => return Ok(()),
     };
     Ok(())
+}
+
+/// Brings the record up to date with what has happened since the last run.
+fn review(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resumable<withheld::Withheld> {
+    data_record::resume(scope, record)?;
+    succession::review(scope, record, predict_run)?;
+    ordered::rehearse(scope, record)?;
+    Ok(probation::review(scope, record)?)
 }
 
 /// Takes steps until the run ends or has to wait.
@@ -251,7 +257,7 @@ impl Run {
         cx.clients.round.begin_run(cx.state.last_written(name), clock);
         let record = RunScope::sync(cx, service, &locked.lock).load_record();
         if record.as_ref().is_err_and(|problem| problem.cause == Cause::StateNewer)
-            && let Err(problem) = blind::start_stopped(cx, service)
+            && let Err(problem) = blind::start_stopped(cx.clients, &cx.state, service)
         {
             log::warn!("{name}: {problem}");
         }

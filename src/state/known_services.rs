@@ -117,7 +117,8 @@ pub fn forget(state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
     files_of(state, lock.service()).iter().try_for_each(|path| file::remove(path))
 }
 
-/// Like [`forget`], but leaves a record with nothing but the service's copies of data, if it has any.
+/// Like [`forget`], but leaves a record with nothing but the service's copies of data and its own
+/// volumes, if it has any.
 ///
 /// # Errors
 /// Fails if a file cannot be removed or replaced.
@@ -125,7 +126,8 @@ pub(crate) fn forget_all_but_copies(state: &StateDir, lock: &ServiceLock) -> Res
     let old = state.record(lock.service())?;
     let mut rest = Record { newest_release: old.newest_release, ..Record::default() };
     rest.data.copies = old.data.listed().cloned().collect();
-    if rest.data.copies.is_empty() {
+    rest.own_volumes = old.own_volumes;
+    if rest.data.copies.is_empty() && rest.own_volumes.is_empty() {
         return forget(state, lock);
     }
     rest.data.advance(CopyStage::Fresh, CopyStage::Kept);

@@ -54,6 +54,7 @@ pub mod slots;
 mod snapshot_choice;
 mod store;
 mod stored_key;
+pub(crate) mod succession;
 mod unchecked_images;
 
 pub use attempt::Attempt;

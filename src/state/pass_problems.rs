@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::dir::StateDir;
 use super::file::StateFile;
 use super::history::ProblemSince;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 const NAME: &str = "troubles.json";
 
@@ -16,6 +16,9 @@ struct File {
     format: u32,
     #[serde(default)]
     troubles: Vec<ProblemSince>,
+    /// True if they kept the pass from running its services.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    halted: bool,
 }
 
 impl StateFile for File {
@@ -41,13 +44,37 @@ pub fn save<'p>(
     problems: impl Iterator<Item = &'p Problem>,
     now: DateTime<Utc>,
 ) -> Result<(), Problem> {
-    let before = load(state)?;
+    store(state, problems, now, false)
+}
+
+/// Stores the problem that kept a pass from running its services.
+pub(crate) fn save_halt(
+    state: &StateDir,
+    problem: &Problem,
+    now: DateTime<Utc>,
+) -> Result<(), Problem> {
+    store(state, [problem].into_iter(), now, true)
+}
+
+/// Returns true if the last pass could not run its services, or git has failed in the working tree.
+pub(crate) fn is_halted(state: &StateDir) -> bool {
+    let File { halted, troubles, .. } = File::load_or_default(&state.root().join(NAME));
+    halted || troubles.iter().any(|it| Cause::from_key(&it.problem.reason) == Cause::GitFailed)
+}
+
+fn store<'p>(
+    state: &StateDir,
+    problems: impl Iterator<Item = &'p Problem>,
+    now: DateTime<Utc>,
+    halted: bool,
+) -> Result<(), Problem> {
+    let before = File::load(&state.root().join(NAME))?.unwrap_or_default();
     let troubles: Vec<_> =
-        problems.map(|new| ProblemSince::continuing(&before, new, now)).collect();
-    if troubles == before {
+        problems.map(|new| ProblemSince::continuing(&before.troubles, new, now)).collect();
+    if (&troubles, halted) == (&before.troubles, before.halted) {
         return Ok(());
     }
-    File { format: File::FORMAT, troubles }.save(&state.root().join(NAME))
+    File { format: File::FORMAT, troubles, halted }.save(&state.root().join(NAME))
 }
 
 #[cfg(test)]

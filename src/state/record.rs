@@ -18,6 +18,7 @@ use super::order::RollbackOrder;
 use super::projects::{Projects, ServiceRecord};
 use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
 use super::secrets::RecordSecrets;
+use super::succession::{Succession, Successor};
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::secrets;
@@ -94,12 +95,18 @@ pub struct Record {
     /// An operator's order to go back, until a run has carried it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<RollbackOrder>,
+    /// The new stacks that take over, if this one has left git.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub succession: Option<Succession>,
     /// Snapshots, and data that a restore has set aside.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub data: DataRecord,
     /// The decrypted files in the state directory that a release or a target of it has had.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub opened: BTreeSet<PathBuf>,
+    /// The volumes that it has used under `contained`. They stay its own when its folder leaves.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub own_volumes: BTreeSet<String>,
     /// The values in this record that must not appear in output.
     #[serde(default, skip_serializing_if = "RecordSecrets::is_empty")]
     pub secrets: RecordSecrets,
@@ -153,6 +160,11 @@ impl Record {
     /// Returns true if something has been deployed and verified, or taken over.
     pub(crate) fn is_release(&self) -> bool {
         !self.provisional && self.services().next().is_some()
+    }
+
+    /// The compose services for which it has made way.
+    pub(crate) fn successors(&self) -> impl Iterator<Item = &Successor> {
+        self.succession.iter().flat_map(|it| &it.successors)
     }
 
     /// The newest failed target of a compose service.
@@ -348,5 +360,13 @@ mod tests {
             let record = Record::parse(&GOLDEN.as_bytes()[..cut], Path::new("f")).unwrap();
             assert_eq!(record, Record::default(), "cut at byte {cut}");
         }
+    }
+
+    #[test]
+    fn ports_successors_and_opened_files_are_part_of_the_first_format() {
+        let golden = include_str!("../../tests/golden/service-record-v1-successor.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();
+        assert_eq!(json(&record.render()), json(golden.as_bytes()));
     }
 }

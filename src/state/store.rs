@@ -6,6 +6,7 @@ use super::cache::Resolved;
 use super::dir::{STACKS_MAX, StateDir};
 use super::locks::ServiceLock;
 use super::record::Record;
+use super::succession::Successor;
 use super::{OrderStage, checksum, file};
 use crate::problem::Problem;
 use crate::sys::fs::Stamp;
@@ -30,6 +31,12 @@ impl StateDir {
     pub fn record_text(&self, service: &str) -> Result<String, Problem> {
         let text = file::read(&self.record_path(service))?.unwrap_or_default();
         Ok(text.escape_ascii().to_string())
+    }
+
+    /// Returns true if a successor is part of a release.
+    pub(crate) fn is_proven(&self, successor: &Successor) -> bool {
+        self.record(&successor.service)
+            .is_ok_and(|it| it.is_release() && it.service(&successor.key).is_some())
     }
 
     /// Returns true if a service has a record.

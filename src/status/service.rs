@@ -14,7 +14,9 @@ use crate::state::history::{
 };
 use crate::state::last_run::{self, LastRun};
 use crate::state::running_build::RunningBuild;
-use crate::state::{History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, pause};
+use crate::state::{
+    History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, pass_problems, pause,
+};
 
 /// The stored status of one service.
 #[derive(Debug)]
@@ -34,6 +36,8 @@ pub struct ServiceStatus {
     pub last_run: Option<LastRun>,
     /// Its last run by each runner.
     pub(super) last_runs: Vec<LastRun>,
+    /// True if the last pass could not compare any service with git.
+    is_unattended: bool,
     /// The build that is running for it.
     pub(crate) building: Option<RunningBuild>,
 }
@@ -185,6 +189,7 @@ impl ServiceStatus {
         Ok(ServiceStatus {
             history: History::read(state, &name)?,
             record: state.record(&name)?,
+            is_unattended: pass_problems::is_halted(state),
             building: RunningBuild::of(state, &name),
             paused: pause::active(state, &name, now)?,
             schedule: service.schedule_text.clone(),
@@ -199,6 +204,7 @@ impl ServiceStatus {
     pub fn state(&self) -> String {
         match (&self.paused, &self.history.last) {
             (Some(_), _) => Outcome::Paused.to_string(),
+            (None, Some(_)) if self.is_unattended => Outcome::Failed.to_string(),
             (None, Some(last)) => last.result.to_string(),
             (None, None) => "never_run".to_owned(),
         }

@@ -120,6 +120,7 @@ mod secrets {
     pub mod canary;
     pub mod decrypt;
     pub mod env_file;
+    pub mod files;
     pub mod redaction;
     pub mod sealed;
 }
@@ -135,6 +136,9 @@ mod takeover {
     pub mod first_run;
     pub mod old_tool;
     pub mod upgrade;
+}
+mod verify {
+    pub mod ports;
 }
 
 #[allow(unused_imports, reason = "as above")]

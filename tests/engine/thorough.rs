@@ -18,6 +18,7 @@ mod build {
     pub mod keys;
     pub mod killed;
     pub mod meanwhile;
+    pub mod origin;
     #[allow(dead_code, reason = "as above")]
     pub mod shop;
     pub mod sources;
@@ -39,6 +40,7 @@ mod change {
 #[allow(dead_code, unused_imports, reason = "as above")]
 mod chaos;
 mod contained {
+    pub mod folders;
     pub mod links;
     pub mod outside_files;
 }
@@ -75,8 +77,10 @@ mod folders {
     pub mod removal;
     #[allow(dead_code, reason = "as above")]
     pub mod repository;
+    pub mod successor;
 }
 mod git {
+    pub mod broken_tree;
     pub mod large_repository;
     pub mod unreadable_files;
 }
@@ -177,6 +181,7 @@ mod start_first {
     pub mod behind_proxies;
     pub mod failures;
     pub mod obstacles;
+    pub mod proof;
     #[allow(dead_code, reason = "as above")]
     pub mod traffic;
     pub mod web;

@@ -74,6 +74,8 @@ impl Entry {
             // A commit could otherwise name the project of another stack.
             service.compose_project_name.get_or_insert_with(|| NAME.to_owned());
         }
+        service.has_project_of_folder =
+            service.compose_project_name.as_ref().is_none_or(|it| it.contains(NAME));
         fill_in_name(&mut service, &folder.file_name().unwrap_or_default().to_string_lossy());
         if member.departure.is_some() {
             // Scripts run from the target, which no longer has these.

@@ -289,6 +289,8 @@ choices! {
         Network = "network",
         /// A volume of somebody else.
         Volume = "volume",
+        /// The compose project of another service.
+        Project = "project",
         /// A file system, by its type.
         Mount = "mount",
         /// A driver of networks, volumes or logs.

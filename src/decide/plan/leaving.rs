@@ -2,6 +2,7 @@
 
 use super::action::{Action, Reason, Step};
 use super::key::ServiceKey;
+use crate::decide::waves::Dependencies;
 
 /// A stack that is to be taken down.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,6 +11,8 @@ pub struct Leaving {
     pub(crate) folder: String,
     /// Its recorded compose services, each before those that it depends on. No others are removed.
     pub(crate) removed: Vec<ServiceKey>,
+    /// Their dependencies, in case they have to run again.
+    pub(crate) depends_on: Dependencies,
     /// The reason why the removal may be a mistake.
     pub(crate) doubt: Option<&'static str>,
 }

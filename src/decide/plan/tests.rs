@@ -41,6 +41,7 @@ pub(super) fn service() -> DesiredService {
 
 pub(super) fn world() -> World {
     let stack = DesiredStack {
+        sealed: Vec::new(),
         project: "p".into(),
         services: BTreeMap::from([("s".to_owned(), service())]),
         topology: BTreeMap::from([("network default".to_owned(), "n".to_owned())]),

@@ -104,7 +104,13 @@ fn alertmanager_gets_a_firing_alert_in_every_pass() {
     assert_eq!(again[0]["labels"]["instance"], "shop");
     assert_eq!(again[0]["endsAt"], "2026-03-01T06:00:00Z");
     paged.pass(false, 503);
-    assert_eq!(paged.pass(false, 200)[0][0]["endsAt"], "2026-03-01T03:00:00Z");
+    // No end may lie in the future of a server whose clock is behind.
+    for (minutes, end) in
+        [(0, "2026-03-01T02:59:00Z"), (3, "2026-03-01T03:00:00Z"), (6, "2026-02-28T03:06:00Z")]
+    {
+        *paged.host.pauses.1.lock().unwrap() = Duration::from_secs(60 * minutes);
+        assert_eq!(paged.pass(false, 200)[0][0]["endsAt"], end);
+    }
     assert_eq!(paged.pass(false, 200), [Value::Null; 0]);
 }
 

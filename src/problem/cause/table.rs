@@ -9,7 +9,7 @@ causes! {
         Exited = "exited", Restarting = "restarting" in Failed: "Read its output and push a fix.";
         /// The health check of a container fails.
         Unhealthy = "unhealthy" in Failed: "Fix the service. For a slow start, push a longer `start_period`; or raise `verify.timeout`, and then `renew retry NAME`.";
-        /// With [`verify.ports`](reconcile.md#ports), a new container does not listen where the old one did.
+        /// With [`verify.ports`](troubleshooting.md#a-version-that-never-listens), a new container does not listen where the old one did.
         NotListening = "not_listening" in Failed: "Push a fix, or take the port out of the compose file. For a slow start, raise `verify.timeout` and then `renew retry NAME`.";
         /// `health.local_url` answered before the change, but not after it.
         LocalUrl = "local_url" in Failed: "Push a fix, or raise `verify.timeout` and then `renew retry NAME`.";

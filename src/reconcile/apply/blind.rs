@@ -1,26 +1,47 @@
-//! Heals a service whose record a newer renew wrote. Creates no container and writes no file.
+//! Heals a service that can have no run: a newer renew wrote its record, or git fails.
+//! Creates no container and writes no file.
 
 use std::collections::BTreeMap;
 
 use crate::config::{Heal, Mode, Service};
 use crate::docker::engine::State;
 use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::condition::suspended_by;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::condition::{suspended_by, was_stopped};
 use crate::reconcile::preflight::vanished;
+use crate::state::{Record, StateDir, pause};
 
 /// Starts the stopped containers whose ids the record mentions. One that ended well and has no
-/// health check may be a one-shot, and stays as it is. So does one that a tool has stopped.
-pub fn start_stopped(cx: &Context<'_>, service: &Service) -> Result<(), Problem> {
-    let (engine, record) = (cx.clients.engine()?, cx.state.record_text(service.name.as_str())?);
+/// health check or restart policy may be a one-shot, and stays as it is. So does one that a tool has stopped.
+pub fn start_stopped(
+    clients: &Clients<'_>,
+    state: &StateDir,
+    service: &Service,
+) -> Result<(), Problem> {
+    let (engine, record) = (clients.engine()?, state.record_text(service.name.as_str())?);
+    let known = state.record(service.name.as_str());
+    let completed: Vec<_> = known
+        .iter()
+        .flat_map(Record::services)
+        .filter(|it| it.1.completed)
+        .map(|it| it.0)
+        .collect();
     for container in engine.all_compose_containers()? {
         let policy = service.for_compose_service(&container.compose_service);
         if container.state == State::Exited
-            && (policy.mode, policy.planner.heal) == (Mode::Apply, Heal::All)
+            && policy.mode == Mode::Apply
+            && policy.planner.heal != Heal::Nothing
             && record.contains(container.id.as_str())
             && let Some(stopped) = engine.inspect(&container.id)?
-            && (!stopped.has_succeeded() || stopped.healthcheck.is_some())
-            && suspended_by(cx.clients, &stopped, &BTreeMap::new())?.is_none()
+            && !completed.contains(&container.key())
+            && (!stopped.has_succeeded()
+                || stopped.healthcheck.is_some()
+                || stopped.is_due_for_restart())
+            && (policy.planner.heal == Heal::All
+                || known
+                    .as_ref()
+                    .is_ok_and(|it| was_stopped(clients, &stopped, &it.stopped) == Ok(false)))
+            && suspended_by(clients, &stopped, &BTreeMap::new())?.is_none()
             && vanished::of_container(engine, &container)?.is_empty()
         {
             log::info!("{}: start {} (stopped)", service.name, container.compose_service);
@@ -28,4 +49,21 @@ pub fn start_stopped(cx: &Context<'_>, service: &Service) -> Result<(), Problem>
         }
     }
     Ok(())
+}
+
+/// Does that for the services of a pass that git has kept from beginning. One that is paused, or in the
+/// middle of a change, is left alone.
+pub fn without_git(clients: &Clients<'_>, state: &StateDir, services: &[&Service]) {
+    for service in
+        services.iter().filter(|it| !it.is_leaving() && state.has_record(it.name.as_str()))
+    {
+        let name = service.name.as_str();
+        if let Ok(_lock) = state.check().and_then(|()| state.lock(name))
+            && matches!(pause::active(state, name, clients.clock.now()), Ok(None))
+            && state.record(name).is_ok_and(|it| it.attempts.is_empty() && !it.has_open_stop())
+            && let Err(problem) = start_stopped(clients, state, service)
+        {
+            log::warn!("{name}: {problem}");
+        }
+    }
 }

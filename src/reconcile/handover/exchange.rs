@@ -8,6 +8,7 @@ use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::{Blocked, Claim, claims_of, keeps, needed};
 use crate::reconcile::stack::{Stack, declared};
+use crate::state::succession::Successor;
 
 /// The predicted run of a service in this pass.
 #[derive(Default)]
@@ -120,6 +121,20 @@ impl Exchange {
     pub fn takers(&self, own: &str) -> BTreeSet<String> {
         let given = self.agreed_handovers().filter(|handover| handover.giver.service == own);
         given.map(|handover| handover.taker.service.clone()).collect()
+    }
+
+    /// Returns the compose services that take a claim from `own`.
+    pub(crate) fn successors(&self, own: &str) -> Vec<Successor> {
+        let given = self.agreed_handovers().filter(|handover| handover.giver.service == own);
+        let mut all: Vec<Successor> = given
+            .map(|HandOver { taker, thing, .. }| Successor {
+                service: taker.service.clone(),
+                key: taker.key.clone(),
+                takes_data: thing.is_data(),
+            })
+            .collect();
+        all.dedup();
+        all
     }
 
     /// Returns the takers that have to pull an image first.

@@ -296,4 +296,10 @@ mod tests {
             assert_eq!(changed.is_some(), is_changed, "{labels}");
         }
     }
+
+    #[test]
+    fn the_runtime_of_a_gpu_is_a_device() {
+        assert!(super::has_device(&serde_json::json!({ "runtime": "nvidia" })));
+        assert!(!super::has_device(&serde_json::json!({ "runtime": "runsc" })));
+    }
 }

@@ -9,9 +9,11 @@ use super::local_image::{is_here, suits};
 use crate::decide::plan::{
     ContainerFact, Desired, DesiredService, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey,
 };
+use crate::decide::waves::reachable;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::{Clients, LookupFailureKind};
+use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::Sources;
 use crate::state::{Record, SeenTag, ServiceRecord};
 
@@ -71,10 +73,12 @@ impl<'a> Aging<'a> {
         &self,
         clients: &Clients<'_>,
         containers: &[ContainerFact],
+        stacks: &Stacks,
         record: &mut Record,
         images: &mut BTreeMap<String, ImageFact>,
     ) -> Result<(), Problem> {
         let (before, now) = (std::mem::take(&mut record.images.tags), clients.clock.now());
+        let mut ready = Vec::new();
         for (&reference, users) in &self.0 {
             let Some(fact) = images.get_mut(reference) else { continue };
             let is_deleted = || {
@@ -92,7 +96,16 @@ impl<'a> Aging<'a> {
                 else {
                     continue;
                 };
-                if let Some(kept) = user.keeps(clients, record, fact, seen.as_ref(), present) {
+                let kept = user.keeps(clients, record, fact, seen.as_ref(), present.clone());
+                let has_update =
+                    fact.registry == Registry::Newer || fact.local_id.as_ref() != Some(&present);
+                if has_update
+                    && user.declared.policy.recreate_on.image
+                    && kept.as_ref().is_none_or(|it| it.until == KeptUntil::Pulled)
+                {
+                    ready.push((reference, &user.key, present));
+                }
+                if let Some(kept) = kept {
                     fact.keep(user.key.clone(), kept);
                 }
             }
@@ -102,8 +115,35 @@ impl<'a> Aging<'a> {
             }
             record.images.tags.extend(seen.map(|seen| (reference.to_owned(), seen)));
         }
+        for (reference, key, id) in ready {
+            if let Some((at, fact)) =
+                dependencies_aged_at(stacks, key, images).zip(images.get_mut(reference))
+            {
+                fact.keep(key.clone(), KeptImage { id, until: KeptUntil::Aged(at) });
+                if let Some(seen) = record.images.tags.get_mut(reference) {
+                    seen.awaited_since =
+                        before.get(reference).and_then(|it| it.awaited_since).or(Some(now));
+                }
+            }
+        }
         Ok(())
     }
+}
+
+/// The time at which the last new image of a compose service's dependencies is old enough. Until then
+/// its own would run beside a version that the registry never offered with it.
+fn dependencies_aged_at(
+    stacks: &Stacks,
+    key: &ServiceKey,
+    images: &BTreeMap<String, ImageFact>,
+) -> Option<DateTime<Utc>> {
+    let needed = reachable(&key.service, stacks.depends_on().get(&key.project)?);
+    let kept = images
+        .values()
+        .flat_map(|fact| &fact.kept)
+        .filter(|(other, _)| other.project == key.project && needed.contains(&other.service));
+    kept.filter_map(|(_, kept)| if let KeptUntil::Aged(at) = kept.until { Some(at) } else { None })
+        .max()
 }
 
 impl User<'_> {

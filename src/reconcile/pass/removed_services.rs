@@ -146,6 +146,9 @@ fn retire(cx: &Context<'_>, service: &Service) -> Result<(), Problem> {
     if record.services().next().is_some() || !record.attempts.is_empty() {
         return Err(Problem::setup(Cause::NotReached, "it still has containers", ""));
     }
+    if !record.successors().all(|successor| cx.state.is_proven(successor)) {
+        return Err(Problem::setup(Cause::NotReached, "its successor is not verified yet", ""));
+    }
     for project in record.projects.keys().filter(|_| !service.is_observed()) {
         networks::remove_unused(cx.clients, project)?;
     }

@@ -8,7 +8,8 @@ use super::{PassRequest, Restart, Synced, git_deadline, removed_services, reposi
 use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::Git;
-use crate::problem::{Cause, Problem, Trouble};
+use crate::problem::{Cause, Owner, Problem, Trouble};
+use crate::reconcile::apply::blind;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::freshness::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
@@ -111,7 +112,17 @@ impl Pass {
         match &synced {
             Ok(Synced::Done(report)) => publish::early_failures(clients, request.config, report),
             Ok(Synced::ConfigMoved(_) | Synced::FoldersChanged(_)) => {}
-            Err(problem) => publish::failed_pass(clients, request.config, problem),
+            Err(problem) => {
+                publish::failed_pass(clients, request.config, problem);
+                if problem.cause.owner() == Owner::Repository || problem.cause == Cause::GitMissing
+                {
+                    blind::without_git(
+                        clients,
+                        &StateDir::at(&request.config.state_dir),
+                        &request.services,
+                    );
+                }
+            }
         }
         Ok(synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem))))
     }

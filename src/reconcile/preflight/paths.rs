@@ -7,7 +7,6 @@ use serde_json::Value;
 use super::drivers::device_sources;
 use super::lookup::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{inside, opened, referred};
 
 /// Reports the first missing device or path.

@@ -52,6 +52,7 @@ pub fn begin(
         };
         attempts.insert(action.compose_service.clone(), attempt);
     }
+    stacks.contained.iter().for_each(|limits| limits.note_volumes(&mut begun));
     begun
 }
 

@@ -9,9 +9,7 @@ use super::secrets::of_env_file;
 use crate::config::Service;
 use crate::docker::compose::TempFile;
 use crate::key_text::KeyText;
-use crate::problem::foreign::decrypt::{
-    SopsFormat, expects_other_format, sops_ending, sops_format,
-};
+use crate::problem::foreign::decrypt::{expects_other_format, sops_ending};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::secrets;

@@ -1,7 +1,6 @@
 //! Finds the files of sops that containers get, and with `decrypt_files` opens them into the state
 //! directory. A file there is named by its content, so each release keeps its own.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

@@ -10,6 +10,7 @@ pub mod lease;
 pub mod pre_script;
 pub mod preflight;
 pub mod running_hooks;
+pub mod succession;
 pub mod way_back;
 
 use super::applied::Applied;

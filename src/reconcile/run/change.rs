@@ -14,7 +14,7 @@ pub mod todo;
 
 use std::thread;
 
-use super::admit::lease;
+use super::admit::{lease, succession};
 use super::applied::Applied;
 use super::comparison::Comparison;
 use super::images::old_images;
@@ -217,6 +217,7 @@ fn store_attempt(
     let (stacks, desired) = (target.effective_stacks(), target.effective());
     let mut begun =
         attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved, outset);
+    succession::begin(&mut begun, &plan.successors);
     begun.local_url_answered = plan.gate(scope).answered();
     let comparison = Comparison::new(plan, record);
     let changes: Vec<_> =

@@ -32,6 +32,7 @@ use crate::reconcile::stack::declared;
 use crate::reconcile::verify::ports::OwedPorts;
 use crate::reconcile::verify::subject::Outset;
 use crate::state::Record;
+use crate::state::succession::Successor;
 
 /// The actions of a run, with the facts that they were decided from.
 pub struct Plan {
@@ -47,6 +48,8 @@ pub struct Plan {
     pub vetoes: Vetoes,
     /// The handovers between the actions, once they are admitted.
     pub turns: Vec<Turn>,
+    /// The new compose services of other services that take over, if this one leaves.
+    pub(crate) successors: Vec<Successor>,
     /// The files of the compose services that followed git when the plan was admitted.
     pub moving: Moving,
     /// The prospect of a snapshot.
@@ -121,7 +124,17 @@ impl Plan {
         let gate = GateMemory::new(record.local_url_answered.clone());
         let snapshot = SnapshotProspect::new(scope, record, &seen);
         let actions = wanted(scope, &target, &seen);
-        Plan { target, observation: seen, actions, gate, vetoes, turns, moving, snapshot }
+        Plan {
+            target,
+            observation: seen,
+            actions,
+            gate,
+            vetoes,
+            turns,
+            successors: Vec::new(),
+            moving,
+            snapshot,
+        }
     }
 
     /// Refuses the actions of a draft that would put the quorum at risk, and those that belong with them.

@@ -1,6 +1,6 @@
 //! The dry run behind `renew plan`: the steps of a run up to the admit step. Changes nothing.
 
-use super::admit::{Admission, Course, blocked, way_back};
+use super::admit::{Admission, Course, blocked, succession, way_back};
 use super::applied::Applied;
 use super::change::{ordered, overlap};
 use super::copies::snapshot_need;
@@ -66,6 +66,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         return Ok((report, Vec::new()));
     }
     let mut record = scope.load_record()?;
+    succession::review(scope, &mut record, predict_run)?;
     ordered::rehearse(scope, &mut record)?;
     probation::review(scope, &mut record)?;
     let mut target = Target::resolve(scope, &mut record)?;

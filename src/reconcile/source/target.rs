@@ -99,7 +99,9 @@ pub fn fetch_and_choose(
     let differences = (was_settled && *wanted == position.head).then(Vec::new);
     let choice = repository.with_repair(lock, |git| {
         choose(config, state, git, &position, wanted.clone(), differences.clone())
-    })?;
+    });
+    let choice =
+        choice.or_else(|problem| stay_after(problem, config, state, repository.git, &position))?;
     // Saving the final position spares the next pass a git process.
     let Commit { id, tree } = &choice.target;
     // A saved commit is not validated again, so only a valid one may be saved.
@@ -110,6 +112,24 @@ pub fn fetch_and_choose(
         log::debug!("{problem}");
     }
     Ok((choice, fetched))
+}
+
+/// Stays on the last accepted commit after git has failed in the working tree, as on a filter whose
+/// program is missing. Any other problem is passed on.
+fn stay_after(
+    problem: Problem,
+    config: &Config,
+    state: &StateDir,
+    git: &Git<'_>,
+    position: &TreePosition,
+) -> Result<TargetChoice, Problem> {
+    if problem.cause.owner() != Owner::Repository {
+        return Err(problem);
+    }
+    let accepted = commits::accepted(state).filter(|_| has_rules(config));
+    let fallback =
+        fallback_commit(config, state, git, position, accepted.as_deref()).unwrap_or_default();
+    TargetChoice::from_fallback(position, fallback.as_ref(), problem)
 }
 
 /// Records that the target passed the deploy rules, once the tree follows it. The entry is kept up

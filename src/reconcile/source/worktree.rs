@@ -15,7 +15,7 @@ use super::target::{self, TargetChoice, short};
 use super::unmoved::Unmoved;
 use crate::config::{Config, Service};
 use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::clients::Clients;
 use crate::state::StateDir;
 use crate::sys::lock::Lock;
@@ -201,8 +201,8 @@ impl<'a> Worktree<'a> {
         self.ownership.borrow_mut().add(service, paths);
         let ownership = self.ownership.borrow();
         let changes = match self.differences() {
-            // No path moves during an unfinished merge.
-            Err(problem) if problem.cause == Cause::Unmerged => {
+            // No path moves during an unfinished merge, or while git cannot compare the tree.
+            Err(problem) if problem.cause.owner() == Owner::Repository => {
                 return Ok(Unmoved(ownership.paths(service)));
             }
             changes => changes?,

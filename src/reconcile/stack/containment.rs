@@ -2,6 +2,7 @@
 //! Inspects host paths and the labels of engine resources. Changes nothing.
 
 pub mod moves;
+mod origin;
 pub mod requests;
 
 use std::collections::BTreeSet;
@@ -11,7 +12,6 @@ use super::Stack;
 use super::providers::containers_of;
 use crate::config::Service;
 use crate::config::value::choice::{Thing, Whole};
-use crate::config::value::name::normalised_project;
 use crate::config::value::privilege::Ask;
 use crate::decide::plan::{Desired, ServiceKey};
 use crate::docker::engine::ContainerId;
@@ -21,9 +21,10 @@ use crate::reconcile::model::Model;
 use crate::reconcile::model::data::{Data, reaches};
 use crate::reconcile::model::privileges::asks;
 use crate::reconcile::resolve::inputs::survey::Reached;
-use crate::state::Record;
+use crate::state::{Record, StateDir};
 use crate::sys::fs::real;
 use crate::sys::path::{follow_links, normal};
+use origin::Origin;
 
 /// Docker's default socket, with symbolic links resolved.
 const SOCKET: &str = "/run/docker.sock";
@@ -47,6 +48,10 @@ pub struct Contained {
     /// Host folders that the containers can write. A path below one may have become a symbolic link
     /// by the time the engine follows it, which happens at every start.
     written: BTreeSet<PathBuf>,
+    /// The projects that the name of a folder would take from another service.
+    taken: BTreeSet<String>,
+    /// The volumes that are its own only because it was the first to use them.
+    claimed: BTreeSet<String>,
 }
 
 impl Contained {
@@ -69,6 +74,8 @@ impl Contained {
             own: BTreeSet::new(),
             foreign: BTreeSet::new(),
             written: BTreeSet::new(),
+            taken: BTreeSet::new(),
+            claimed: BTreeSet::new(),
         })
     }
 
@@ -86,46 +93,59 @@ impl Contained {
     }
 
     /// Marks resources as foreign if they already exist and were created by hand or for another
-    /// project. A project that only the commit names, and that renew never deployed, owns nothing
-    /// that exists.
+    /// project. A project that a commit names owns only the volumes that the service has used.
     ///
     /// # Errors
-    /// Fails if the engine does not answer.
+    ///
+    /// Fails if the engine does not answer, or a record cannot be read.
     pub fn disown(
         &mut self,
         stacks: &[Stack],
-        record: &Record,
+        (service, all): (&Service, &[Service]),
+        state: &StateDir,
         clients: &Clients<'_>,
     ) -> Result<(), Problem> {
-        let mut own_projects = BTreeSet::new();
-        for stack in stacks {
-            let folder = stack.folder(&self.top);
-            let folder = folder.file_name().unwrap_or_default().to_string_lossy();
-            if stack.spec.project.is_some()
-                || normalised_project(&folder) == stack.project()
-                || record.projects.contains_key(stack.project())
-            {
-                own_projects.insert(stack.project());
-            }
-        }
-        let engine = clients.engine()?;
+        let (engine, record) = (clients.engine()?, state.record(service.name.as_str())?);
+        let origin = Origin { service, record: &record, state, engine, top: &self.top };
+        self.taken = stacks
+            .iter()
+            .filter(|it| origin.is_taken(it, all))
+            .map(|it| it.project().to_owned())
+            .collect();
         for resource in self.own.clone() {
-            let labels = match resource.split_once(' ') {
-                Some(("volume", name)) => engine.volume_labels(name)?,
-                Some(("network", name)) => engine.network(name)?.map(|found| found.labels),
-                Some(("container", name)) if is_joined(stacks, name) => {
+            let Some((kind, name)) = resource.split_once(' ') else { continue };
+            let labels = match kind {
+                "volume" => engine.volume_labels(name)?,
+                "network" => engine.network(name)?.map(|found| found.labels),
+                _ if is_joined(stacks, name) => {
                     engine.inspect(&ContainerId(name.to_owned()))?.map(|found| found.labels)
                 }
                 _ => None,
             };
-            let Some(labels) = labels else { continue };
-            let project = labels.get("com.docker.compose.project");
-            if !project.is_some_and(|project| own_projects.contains(project.as_str())) {
+            let project =
+                labels.as_ref().and_then(|labels| labels.get("com.docker.compose.project"));
+            let is_own =
+                match stacks.iter().find(|stack| project.is_some_and(|it| it == stack.project())) {
+                    None => labels.is_none(),
+                    Some(stack) if self.taken.contains(stack.project()) => false,
+                    Some(stack) if origin.is_configured(stack) => true,
+                    Some(stack) if kind == "volume" => origin.has_used(stack, name)?,
+                    Some(stack) => service.has_project_of_folder || origin.has_deployed(stack),
+                };
+            if !is_own {
                 self.own.remove(&resource);
                 self.foreign.insert(resource);
+            } else if kind == "volume" && !stacks.iter().all(|stack| origin.is_configured(stack)) {
+                self.claimed.insert(name.to_owned());
             }
         }
         Ok(())
+    }
+
+    /// Notes in a record the volumes that its containers have, or are about to get.
+    pub fn note_volumes(&self, record: &mut Record) {
+        let used = origin::volumes_of(record);
+        record.own_volumes.extend(&used & &self.claimed);
     }
 
     /// Returns the limits for healing the current release. Healing runs no script, and the service
@@ -151,6 +171,8 @@ impl Contained {
                 self.check_path(path, &mut asked);
             }
         }
+        asked
+            .extend(self.taken.get(stack.project()).map(|it| Ask::One(Thing::Project, it.clone())));
         asked.iter().filter(|ask| !self.allows(ask)).map(Ask::to_string).collect()
     }
 

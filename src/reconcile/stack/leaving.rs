@@ -30,7 +30,8 @@ pub(super) fn stacks(
     let name = service.name.as_str();
     let spec = StackSpec::new(service, &Vec::from_iter(member.files()), base);
     let (record, last) = (state.record(name)?, state.last_resolved(name, &spec.key_text()));
-    let depends_on = last.map(|last| Model::new(&last.model).depends_on()).unwrap_or_default();
+    let depends_on =
+        last.as_ref().map(|last| Model::new(&last.model).depends_on()).unwrap_or_default();
     let projects = record.projects.keys().chain(record.attempts.keys());
     let (mut list, mut removed) = (Vec::new(), Vec::new());
     for project in projects.collect::<BTreeSet<_>>() {
@@ -42,12 +43,14 @@ pub(super) fn stacks(
         removed.extend(order.map(|name| ServiceKey::new(project, &name)));
         let resolved = Resolved {
             model: json!({ "name": project, "services": {} }),
+            compose_version: last.as_ref().map(|it| it.compose_version.clone()).unwrap_or_default(),
             sources: recorded.flat_map(|(_, past)| past.files.clone()).collect(),
             ..Resolved::default()
         };
         let spec = StackSpec { project: Some(project.clone()), ..spec.clone() };
         list.push(Stack::with_hashed_inputs(spec, resolved));
     }
-    let leaving = Leaving { folder: member.folder.clone(), removed, doubt: departure.doubt() };
+    let leaving =
+        Leaving { folder: member.folder.clone(), removed, depends_on, doubt: departure.doubt() };
     Ok(Some((list, leaving)))
 }

@@ -76,7 +76,7 @@ fn parse_period(text: &str) -> Option<Duration> {
 
 /// Returns the files that may move to the target. Files that only waiting services mount stay.
 pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
-    if waits.all.is_some() {
+    if waits.all.is_some() || desired.leaving.is_some() && !waits.is_empty() {
         return Moving::Nothing;
     }
 

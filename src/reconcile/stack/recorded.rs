@@ -1,20 +1,21 @@
 //! Recorded definitions laid over the declared ones. While a change waits, healing recreates a
 //! container from the current release and not from the target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::{Value, json};
 
 use super::{Stack, Stacks};
 use crate::decide::plan::{ServiceKey, Wait, Waits};
+use crate::decide::waves::Condition;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::mounts::clean;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{NOT_DEFINITION, SECTIONS};
-use crate::state::{Images, Record, ServiceRecord};
+use crate::state::{Images, ProjectRecord, Record, ServiceRecord};
 use crate::sys::fs::is_gone;
 
 impl Stacks {
@@ -70,6 +71,15 @@ impl Stacks {
                     if past.elsewhere.is_some() && !wait.restores() {
                         let service = &mut stack.resolved.model["services"][name];
                         mount_as_before(service, past, &wanted.unwrap_or_default());
+                    }
+                    if let Some(needed) =
+                        self.leaving.as_ref().and_then(|it| it.depends_on.get(name))
+                    {
+                        depend_as_before(
+                            &mut stack.resolved.model["services"][name],
+                            needed,
+                            recorded,
+                        );
                     }
                     stack.recorded.insert(name.clone());
                     if !declared {
@@ -155,6 +165,22 @@ fn mount_as_before(service: &mut Value, past: &ServiceRecord, declared: &Value) 
         } else if let Some(now) = now.find(|now| now["target"] == volume["target"]) {
             volume.clone_from(now);
         }
+    }
+}
+
+/// Gives a `service` of a stack that has left git its dependencies, which no record has.
+fn depend_as_before(
+    service: &mut Value,
+    needed: &BTreeMap<String, Condition>,
+    project: &ProjectRecord,
+) {
+    for (other, condition) in needed
+        .iter()
+        .filter(|(name, _)| project.services.get(*name).is_some_and(|it| !it.completed))
+    {
+        let condition =
+            if *condition == Condition::Healthy { "service_healthy" } else { "service_started" };
+        service["depends_on"][other] = json!({ "condition": condition });
     }
 }
 

@@ -117,8 +117,7 @@ impl Stacks {
             Contained::for_service(service, git.top(), [git.git_dir(), state.root()], clients);
         if let Some(contained) = &mut contained {
             list.iter().for_each(|stack| contained.learn(stack.model()));
-            let record = state.record(service.name.as_str())?;
-            contained.disown(&list, &record, clients)?;
+            contained.disown(&list, (service, resolver.all_services()), state, clients)?;
         }
         let stacks = Stacks { fallen_back, contained, ..Stacks::new(list, env) };
         let top = git.top();

@@ -273,3 +273,20 @@ fn an_aged_image_is_deployed_after_any_kill() {
         killed.reached
     });
 }
+
+#[test]
+fn a_dependent_waits_while_the_image_of_its_dependency_ages() {
+    let Some(sandbox) = running() else { return };
+    sandbox.publish("front:1");
+    let both =
+        stack("IMAGES/web:1", "one", 0) + "  front: {image: 'IMAGES/front:1', depends_on: [web]}\n";
+    sandbox.commit(&[("compose.yaml", &both)], "A front");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.publish("front:1");
+    for _ in 0..2 {
+        sandbox.publish("web:1");
+        sandbox.plan_then_sync(0).assert_actions("front none deferred\n web none deferred");
+        let_pass(&sandbox, 61);
+    }
+    sandbox.plan_then_sync(0).assert_actions("front recreate image\n web recreate image");
+}

@@ -9,7 +9,7 @@ use crate::decide::plan::types::Observed;
 
 /// The dangers of a removal. Each covers a whole project, so that none goes in part.
 pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Danger> {
-    let (Leaving { folder, removed, doubt }, mut found) = (leaving, Vec::new());
+    let (Leaving { folder, removed, doubt, .. }, mut found) = (leaving, Vec::new());
     for project in removed.iter().map(|key| &key.project).collect::<BTreeSet<_>>() {
         let keys = removed.iter().filter(|key| key.project == *project);
         let mut mounts = keys.flat_map(|key| observed.present(key)).flat_map(|it| &it.mounts);

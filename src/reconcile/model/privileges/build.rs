@@ -43,8 +43,8 @@ impl Asks {
                         self.folder(&file.to_string_lossy());
                     }
                 }
-                // The Dockerfile of a remote context is remote too.
-                "dockerfile" => {}
+                // The Dockerfile of a remote context is remote too, unless its path is absolute.
+                "dockerfile" => self.folder(&text(value)),
                 "additional_contexts" => match value.as_object() {
                     Some(all) => all.values().for_each(|entry| self.folder(&text(entry))),
                     None => texts(value).iter().for_each(|entry| {
@@ -52,10 +52,12 @@ impl Asks {
                     }),
                 },
                 "cache_from" | "cache_to" => {
+                    texts(value).iter().for_each(|entry| self.cache(key, entry))
+                }
+                "ssh" => {
+                    self.add(Thing::Key, "build.ssh");
                     for entry in texts(value) {
-                        for (_, path) in entry.split(',').filter_map(|part| part.split_once('=')) {
-                            self.folder(path);
-                        }
+                        entry.split(['=', ',']).for_each(|path| self.folder(path));
                     }
                 }
                 "entitlements" => texts(value).iter().for_each(|entry| self.entitlement(entry)),
@@ -69,10 +71,36 @@ impl Asks {
         }
     }
 
-    /// Adds a host path. A value that is not absolute is a URL, an image or another stage.
-    fn folder(&mut self, path: &str) {
-        if path.starts_with('/') {
-            self.add(Thing::Path, path);
+    /// Adds a host path, also one behind a scheme. Any other value is a URL, an image or another stage.
+    fn folder(&mut self, value: &str) {
+        let (scheme, rest) =
+            value.split_once("://").filter(|_| !value.starts_with('/')).unwrap_or(("", value));
+        let path = match scheme.to_ascii_lowercase().as_str() {
+            "" if rest.starts_with('/') => rest,
+            // A digest and a tag may follow the folder.
+            "oci-layout" => ['@', ':'].iter().fold(rest, |path, mark| {
+                path.rsplit_once(*mark)
+                    .filter(|(_, end)| !end.contains('/'))
+                    .map_or(path, |it| it.0)
+            }),
+            "file" | "cwd" => rest,
+            "" | "docker-image" | "http" | "https" | "git" | "ssh" => return,
+            _ => "",
+        };
+        match path.starts_with('/') {
+            true => self.add(Thing::Path, path),
+            false => self.add(Thing::Key, &format!("build.context.{scheme}")),
+        }
+    }
+
+    /// Adds the folders of a cache. The place of one that is relative or in quotes cannot be told.
+    fn cache(&mut self, key: &str, entry: &str) {
+        for (option, path) in entry.split(',').filter_map(|part| part.split_once('=')) {
+            let is_folder = ["src", "dest"].contains(&option.trim().to_ascii_lowercase().as_str());
+            match entry.contains('"') || is_folder && !path.starts_with('/') {
+                true => self.add(Thing::Key, &format!("build.{key}")),
+                false => self.folder(path),
+            }
         }
     }
 
@@ -81,6 +109,42 @@ impl Asks {
             "network.host" => self.add_whole(Whole::HostNetwork),
             "security.insecure" => self.add_whole(Whole::Privileged),
             other => self.add(Thing::Key, &format!("build.entitlements.{other}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use serde_json::json;
+
+    use crate::reconcile::model::privileges::asks;
+
+    #[test]
+    fn every_path_of_a_build_is_asked_for() {
+        for (build, wanted) in [
+            (json!({ "additional_contexts": { "x": "oci-layout:///outside" } }), "path:/outside"),
+            (
+                json!({ "additional_contexts": ["x=oci-layout:///outside:v1@sha256:ab"] }),
+                "path:/outside",
+            ),
+            (
+                json!({ "additional_contexts": { "x": "oci-layout://../up" } }),
+                "key:build.context.oci-layout",
+            ),
+            (json!({ "context": "cwd:///outside" }), "path:/outside"),
+            (
+                json!({ "context": "https://a.example/b.git", "dockerfile": "/outside" }),
+                "path:/outside",
+            ),
+            (json!({ "cache_to": ["type=local,dest=../up"] }), "key:build.cache_to"),
+            (json!({ "ssh": ["deploy=/outside"] }), "path:/outside"),
+        ] {
+            let model = json!({ "services": { "web": { "build": build } } });
+            let asked: Vec<String> =
+                asks(Model::new(&model), "web").iter().map(ToString::to_string).collect();
+            assert!(asked.iter().any(|it| it == wanted), "{build}: {asked:?}");
         }
     }
 }

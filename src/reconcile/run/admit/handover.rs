@@ -91,7 +91,7 @@ fn providers(scope: RunScope<'_>, plan: &Plan) -> Result<Vec<(String, bool)>, Pr
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
 pub fn negotiate(
     scope: RunScope<'_>,
-    plan: &Plan,
+    plan: &mut Plan,
     tried: &[Action],
     wait: &mut TakerWait,
     predict_run: PredictRun,
@@ -123,6 +123,10 @@ pub fn negotiate(
             Some(busy) => impossible.extend(exchange.blocked_by_busy_taker(name, &taker, &busy)),
             None => free.push(taker),
         }
+    }
+    if scope.service.is_leaving() {
+        plan.successors = exchange.successors(name);
+        plan.successors.retain(|successor| !scope.cx.state.is_proven(successor));
     }
     for taker in &free {
         queue.run_partner_next(name, taker);

@@ -8,7 +8,7 @@ use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
 use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
-use crate::reconcile::run::admit::blocked;
+use crate::reconcile::run::admit::{blocked, succession};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::change::ordered;
 use crate::reconcile::run::copies::data_record;
@@ -79,6 +79,10 @@ pub fn finish(
     data_record::report(scope, record, applied, report);
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
     if !scope.is_rollback() {
+        if outcome == Outcome::RolledBack || outcome == Outcome::Failed && !applied.tried.is_empty()
+        {
+            succession::recall_predecessors(scope, record);
+        }
         report.remarks = Some(remarks(scope, plan));
         warn_of_stacks(scope, plan, report);
         // A good verdict without an action completes the change of an interrupted run.

@@ -100,10 +100,11 @@ impl Building {
             let job =
                 BuildJob { scope, plan, sources: &sources, reference, earlier: &self.results };
             let result = outcome(self.present.advance(&job, record))?;
-            if matches!(self.present, Phase::Running(..)) {
-                report.notes.extend(
-                    sources.get_own(reference).and_then(|source| untracked::note(scope, source)),
-                );
+            let built =
+                sources.get_own(reference).filter(|_| matches!(self.present, Phase::Running(..)));
+            if let Some(note) = built.and_then(|source| untracked::note(scope, source)) {
+                log::warn!("{}: {note}", scope.name());
+                report.notes.push(note);
             }
             self.present = Phase::NotBegun;
             self.results.extend(self.queue.pop_front().map(|reference| (reference, result)));

@@ -74,6 +74,9 @@ fn hold(scope: RunScope<'_>, record: &Record) -> Option<Wait> {
         format!("held on release {release} since {since}; `renew follow {name}` lets it follow git again")
     });
     let ordered = record.order_stage().filter(|stage| **stage != OrderStage::Open);
+    let successor = record.succession.as_ref().and_then(|it| it.stands_in_for.as_ref());
+    let held = held
+        .or(successor.map(|it| format!("has left git, and runs on until {it} works in its place")));
     held.or(ordered.map(|_| format!("release {} stays for this run", record.release)))
         .map(Wait::Hold)
 }

@@ -11,6 +11,7 @@ use crate::docker::engine::State;
 use crate::problem::{Blame, Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_sequence::bound_to;
+use crate::reconcile::run::admit::succession;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::copies::data_back::{self, Change, DataBack};
@@ -103,8 +104,27 @@ fn verdicts(
     applied: &Applied,
     failed: &BTreeMap<ServiceKey, Problem>,
 ) -> Verdicts {
-    let Plan { target, observation, turns, .. } = plan;
-    let created = Comparison::new(plan, record).changed(applied);
+    let Plan { target, observation, .. } = plan;
+    let mut created = Comparison::new(plan, record).changed(applied);
+    let predecessors = succession::predecessors(scope, record);
+    // A stack that takes over from another goes back as a whole, and to that one.
+    let succeeds = !predecessors.is_empty();
+    if succeeds {
+        let made = applied
+            .tried
+            .iter()
+            .filter(|it| it.makes())
+            .map(Action::key)
+            .chain(observation.unproven.clone());
+        created.extend(made.filter(|key| record.service(key).is_none()).map(|key| (key, true)));
+    }
+    let may_migrate =
+        !succeeds || record.is_release() || predecessors.iter().any(|(_, it)| it.takes_data);
+    let hindrance = |key: &ServiceKey| {
+        let is_kept =
+            scope.service.for_compose_service(&key.service).on_failure == Some(OnFailure::Keep);
+        hindrance(scope, record, key, None).filter(|_| !succeeds || is_kept || record.is_release())
+    };
     let all: Keys = created.keys().chain(failed.keys()).cloned().collect();
     let select = |is_it: &dyn Fn(&ServiceKey) -> bool| {
         all.iter().filter(|key| is_it(key)).cloned().collect()
@@ -112,6 +132,47 @@ fn verdicts(
     let is_one_shot = |key: &ServiceKey| {
         target.desired.service(key).is_some_and(|it| it.lifetime == Lifetime::OneShot)
     };
+    Verdicts {
+        changed: describe(
+            scope,
+            plan,
+            record,
+            applied,
+            created.keys(),
+            &failed.keys().cloned().collect(),
+        ),
+        faults: faults(scope, plan, record, &created, failed),
+        verified: applied.verified.clone(),
+        acted_on: applied.tried.iter().map(Action::key).collect(),
+        unproven: observation.unproven.clone(),
+        completed: select(&|key| may_migrate && observation.is_completed(key)),
+        migrations: select(&|key| {
+            may_migrate
+                && created.get(key) == Some(&true)
+                && is_one_shot(key)
+                && observation.is_completed(key)
+        }),
+        hindered: all.iter().filter_map(|key| Some((key.clone(), hindrance(key)?))).collect(),
+        insistent: select(&|key| ties::demands_rollback(scope, key)),
+        still_served: select(&|key| observation.is_still_served(key)),
+        as_a_whole: select(&|key| {
+            succeeds && !record.is_release()
+                || target.stacks.renamed.iter().any(|it| key.project == it.to)
+        }),
+        in_rename: select(&|key| target.stacks.had_another_name(&key.project)),
+        ..Verdicts::default()
+    }
+}
+
+/// The changes and first starts among the `failed`.
+fn faults(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    created: &BTreeMap<ServiceKey, bool>,
+    failed: &BTreeMap<ServiceKey, Problem>,
+) -> BTreeMap<ServiceKey, Fault> {
+    let Plan { target, turns, .. } = plan;
     let mut faults = BTreeMap::new();
     for (key, problem) in failed.iter().filter(|_| !scope.is_rollback()) {
         if created.contains_key(key) || !record.is_release() && record.service(key).is_none() {
@@ -123,34 +184,7 @@ fn verdicts(
             faults.insert(key.clone(), fault);
         }
     }
-    Verdicts {
-        changed: describe(
-            scope,
-            plan,
-            record,
-            applied,
-            created.keys(),
-            &failed.keys().cloned().collect(),
-        ),
-        faults,
-
-        verified: applied.verified.clone(),
-        acted_on: applied.tried.iter().map(Action::key).collect(),
-        unproven: observation.unproven.clone(),
-        completed: select(&|key| observation.is_completed(key)),
-        migrations: select(&|key| {
-            created.get(key) == Some(&true) && is_one_shot(key) && observation.is_completed(key)
-        }),
-        hindered: all
-            .iter()
-            .filter_map(|key| Some((key.clone(), hindrance(scope, record, key, None)?)))
-            .collect(),
-        insistent: select(&|key| ties::demands_rollback(scope, key)),
-        still_served: select(&|key| observation.is_still_served(key)),
-        renamed: select(&|key| target.stacks.renamed.iter().any(|it| key.project == it.to)),
-        in_rename: select(&|key| target.stacks.had_another_name(&key.project)),
-        ..Verdicts::default()
-    }
+    faults
 }
 
 /// The failures that speak against a target, or leave a compose service down.

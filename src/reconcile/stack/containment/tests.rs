@@ -23,6 +23,8 @@ fn tree(dir: &Path) -> Contained {
     symlink("../../media", top.join("web/out")).unwrap();
     symlink(real(dir).join("run"), real(dir).join("var")).unwrap();
     Contained {
+        claimed: [].into(),
+        taken: [].into(),
         allow: Vec::new(),
         has_scripts: false,
         closed: vec![top.join(".git"), top.join(".renew")],

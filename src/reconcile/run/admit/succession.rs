@@ -1,0 +1,88 @@
+//! A new folder has no release to go back to. If it fails, the stack that left to make way for it runs
+//! again, until git has another try. Changes no container.
+
+use crate::config::Service;
+use crate::decide::plan::Action;
+use crate::problem::Problem;
+use crate::reconcile::handover::exchange::PredictedRun;
+use crate::reconcile::run::admit::handover::PredictRun;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+use crate::state::succession::{Succession, Successor};
+
+/// Notes the `successors` in the record of a stack that is about to be removed.
+pub fn begin(record: &mut Record, successors: &[Successor]) {
+    if successors.is_empty() || !record.is_release() {
+        return;
+    }
+    let (projects, commit, release) =
+        (record.projects.clone(), record.commit.clone(), record.release);
+    let new = Succession { projects, commit, release, successors: Vec::new(), stands_in_for: None };
+    record.succession.get_or_insert(new).successors = successors.to_vec();
+}
+
+/// Decides if a stack that has made way runs again. Stores that unless the run is a preview.
+pub fn review(
+    scope: RunScope<'_>,
+    record: &mut Record,
+    predict_run: PredictRun,
+) -> Result<(), Problem> {
+    let Some(mut succession) = record.succession.take_if(|_| !scope.is_inner()) else {
+        return Ok(());
+    };
+    let (cx, mut failed) = (scope.cx, None);
+    succession.successors.retain(|successor| {
+        let service = cx.config.service(&successor.service).filter(|it| !it.is_leaving());
+        let Some(service) =
+            service.filter(|_| scope.service.is_leaving() && !cx.state.is_proven(successor))
+        else {
+            return false;
+        };
+        // Its containers are being verified, or were left in place.
+        if cx.state.record(&successor.service).is_ok_and(|it| !it.attempts.is_empty()) {
+            return true;
+        }
+        let was_preview = cx.previews_partner.replace(true);
+        let PredictedRun { actions, .. } = predict_run(cx, service);
+        cx.previews_partner.set(was_preview);
+        let is_put_off = actions.is_empty() || actions.iter().any(|it| it.reason.puts_off());
+        failed = failed.take().or(is_put_off.then(|| successor.service.clone()));
+        is_put_off || actions.iter().any(Action::makes)
+    });
+    if failed.is_some() {
+        bring_back(record, &succession);
+    }
+    succession.stands_in_for = failed;
+    record.succession = Some(succession).filter(|it| !it.successors.is_empty());
+    scope.lock.map_or(Ok(()), |lock| cx.state.store(lock, record))
+}
+
+fn bring_back(record: &mut Record, succession: &Succession) {
+    for (project, past) in &succession.projects {
+        let now = &mut record.projects.entry(project.clone()).or_default().services;
+        for (name, service) in &past.services {
+            now.entry(name.clone()).or_insert_with(|| service.clone());
+        }
+    }
+    (record.commit, record.release) = (succession.commit.clone(), succession.release);
+}
+
+/// Lists the services that have made way for this one, each with the compose service that takes over.
+pub fn predecessors<'a>(scope: RunScope<'a>, record: &Record) -> Vec<(&'a Service, Successor)> {
+    let is_new = |it: &&Successor| {
+        it.service == scope.name() && !(record.is_release() && record.service(&it.key).is_some())
+    };
+    let mut all = Vec::new();
+    for leaving in scope.cx.config.here().filter(|service| service.is_leaving()) {
+        let theirs = scope.cx.state.record(leaving.name.as_str()).unwrap_or_default();
+        all.extend(theirs.successors().filter(is_new).map(|it| (leaving, it.clone())));
+    }
+    all
+}
+
+/// Gives those services a run after this one, which has gone back.
+pub fn recall_predecessors(scope: RunScope<'_>, record: &Record) {
+    for (service, _) in predecessors(scope, record) {
+        scope.cx.queue.run_again(scope.name(), service.name.as_str());
+    }
+}

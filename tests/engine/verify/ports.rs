@@ -1,0 +1,67 @@
+//! `verify.ports`: a version that stays up and does not listen has failed.
+
+use serde_json::json;
+
+use crate::support::{Sandbox, wait_for};
+
+const LISTENS: &str = "busybox httpd -p 80; busybox httpd -p 81";
+
+/// Pushes a `web` that runs a script and stays up.
+fn push(sandbox: &Sandbox, script: &str, more: &str) {
+    let stack = format!(
+        "services:\n  web:\n    image: IMAGES/web:1\n    stop_grace_period: 0s\n    {more}\n    \
+         command: [sh, -c, '{script}; exec sleep 999']\n"
+    );
+    sandbox.commit(&[("compose.yaml", &stack)], "Another version");
+}
+
+fn running(more: &str) -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
+    sandbox.publish("web:1");
+    let verify = json!({ "ports": true, "timeout": "6s" });
+    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"], "verify": verify }]));
+    push(&sandbox, LISTENS, more);
+    sandbox.renew(["sync"]).expect(0);
+    Some(sandbox)
+}
+
+#[test]
+fn a_version_must_listen_where_the_old_one_did_and_the_target_still_wants_it() {
+    let ports = "ports: ['127.0.0.1::80', '127.0.0.1::82']";
+    let Some(sandbox) = running(ports) else { return };
+    push(&sandbox, "busybox httpd -p 127.0.0.1:80", ports);
+    let run = sandbox.plan_then_sync(2);
+    run.result("app", "rolled_back").trouble().says("not_listening", &["port 80"], "push a fix");
+
+    // Nobody has named 81, and nobody has listened on 82.
+    push(&sandbox, "sleep 2; busybox httpd -p 80", ports);
+    sandbox.plan_then_sync(0).result("app", "changed");
+    push(&sandbox, "true", "restart: always");
+    sandbox.plan_then_sync(0).result("app", "changed");
+}
+
+#[test]
+fn a_routed_port_is_still_owed_after_a_kill() {
+    let route = "labels: [traefik.http.services.web.loadbalancer.server.port=81]";
+    let Some(sandbox) = running(route) else { return };
+    let before = sandbox.ids();
+    push(&sandbox, "true", route);
+    let sync = sandbox.start_renew(["sync"]);
+    wait_for("the old container to go", 240, || {
+        (sandbox.try_docker(["inspect", &before["web"][0]]).code != 0).then_some(())
+    });
+    sync.kill_alone();
+    sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back", "not_listening"]);
+}
+
+#[test]
+fn a_version_that_works_on_its_data_gets_time_to_listen() {
+    let more = "expose: [80]\n    restart: always\n    volumes: [./data:/data]";
+    let Some(sandbox) = running(more) else { return };
+    push(&sandbox, &format!("until [ -e /data/done ]; do :; done; {LISTENS}"), more);
+    sandbox.renew(["sync", "--json"]).shows(&["unverified", "is at work"]);
+    let migrating = sandbox.ids();
+    std::fs::write(sandbox.host.join("data/done"), "").expect("a file");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&migrating, &[]);
+}
