@@ -133,6 +133,10 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
         if change.to.is_none() && above.into_iter().any(|above| coming.contains(above)) {
             continue;
         }
+        // Nor would it find one that another run has removed since the comparison.
+        if change.to.is_none() && git.top.join(&change.name).symlink_metadata().is_err() {
+            continue;
+        }
         let is_attributes = Path::new(&change.name).ends_with(attributes::FILE);
         let feed = if is_attributes { &mut attribute_files } else { &mut others };
         feed.extend_from_slice(change.name.as_bytes());

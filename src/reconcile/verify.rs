@@ -252,8 +252,8 @@ fn failure(name: &str, seen: &Inspected, sign: Sign, timeout: Duration) -> Probl
         Sign::NotListening(port) => (
             Cause::NotListening,
             format!(
-                "{name} runs and does not listen on port {port} as the old version did, still after {}; \
-                 if it needs longer, raise verify.timeout",
+                "{name} runs and does not listen on port {port} as the old version did, still after {} (its loopback \
+                 address does not count); if it only needs longer, raise verify.timeout",
                 show(timeout)
             ),
         ),

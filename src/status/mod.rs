@@ -155,12 +155,7 @@ impl HostStatus {
             match ServiceStatus::read(&state, service, now) {
                 Ok(stored) => {
                     status.needs_human.extend(needs_human::of_service(&stored, now));
-                    status.warnings.extend(stored.history.exposures.iter().map(|warning| {
-                        Attention::new(Some(name), "exposes_repository", warning, risks::MOUNT_LESS)
-                    }));
-                    status.warnings.extend(stored.history.warnings.iter().map(|it| {
-                        Attention::new(Some(name), &it.reason, &it.message, &it.resolution)
-                    }));
+                    status.warnings.extend(stack_warnings(&stored));
                     let seen = stored.last_run.map(|run| run.at).or(stored.since());
                     status.add_left_down(name, &stored.record.left_down, seen.unwrap_or(now));
                     status.services.push(stored);
@@ -288,4 +283,20 @@ fn delivery_warnings(config: &Config, state: &StateDir) -> Vec<Attention> {
         warnings.push(Attention { since: Some(problem.since), ..warning });
     }
     warnings
+}
+
+/// Lists the warnings that the last run had about the stacks of a service.
+fn stack_warnings(
+    ServiceStatus { name, history, .. }: &ServiceStatus,
+) -> impl Iterator<Item = Attention> {
+    let exposures = history
+        .exposures
+        .iter()
+        .map(|it| Attention::new(Some(name), "exposes_repository", it, risks::MOUNT_LESS));
+    exposures.chain(
+        history
+            .warnings
+            .iter()
+            .map(|it| Attention::new(Some(name), &it.reason, &it.message, &it.resolution)),
+    )
 }

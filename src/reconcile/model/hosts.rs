@@ -31,6 +31,7 @@ pub fn connects_to(command: &str, host: &str) -> bool {
     const CLIENTS: [&str; 9] =
         ["curl", "wget", "nc", "ncat", "netcat", "ping", "telnet", "socat", "httpget"];
     const LEADS: [&str; 8] = ["//", "@", "/tcp/", "-h ", "host ", "host=", "host:", "host: "];
+    const VALUE_LEADS: [&str; 5] = ["host:", " -u", " --user", " -a", " --user-agent"];
     let (command, host) = (command.replace(['"', '\''], "").to_lowercase(), host.to_lowercase());
     let is_of_name = |c: char| c.is_alphanumeric() || "-_".contains(c);
     command.split(['|', ';', '&', '\n']).any(|step| {
@@ -40,11 +41,19 @@ pub fn connects_to(command: &str, host: &str) -> bool {
             let has_port = after
                 .strip_prefix([':', ','])
                 .is_some_and(|it| it.trim_start().starts_with(|c: char| c.is_ascii_digit()));
-            let is_header = has_client && before.trim_end().ends_with("host:");
+            let is_value =
+                has_client && VALUE_LEADS.iter().any(|it| before.trim_end().ends_with(it));
+            // One further part may be the name of a network.
+            let is_domain =
+                after.split([' ', ':', '/']).next().is_some_and(|it| it.matches('.').count() > 1);
             let is_host = has_port
                 || has_client && before.ends_with(' ')
                 || LEADS.iter().any(|it| before.ends_with(it));
-            is_host && !is_header && !before.ends_with(is_of_name) && !after.starts_with(is_of_name)
+            is_host
+                && !is_value
+                && !is_domain
+                && !before.ends_with(is_of_name)
+                && !after.starts_with(is_of_name)
         })
     })
 }
@@ -69,6 +78,9 @@ mod tests {
         }
         for command in [
             "pidof web",
+            "curl -u web:1234 localhost",
+            "wget -U web localhost",
+            "curl https://web.example.com/",
             "pg_isready -U web -d web",
             "curl localhost/web | grep web",
             "web health",

@@ -42,7 +42,10 @@ pub fn note(
         {
             let recipe = Some(source.recipe).filter(|_| lineage == sources.lineage(reference));
             // Any other image is that of another service.
-            if recipe.is_some() || record.image_pairs().any(|(_, ran)| ran == id) {
+            if recipe.is_some()
+                || source.builder == Builder::Operator
+                || record.image_pairs().any(|(_, ran)| ran == id)
+            {
                 let built = recipe.unwrap_or(&Recipe::default()).built(id, BaseImages::new(), now);
                 record.images.record_build(
                     reference,
@@ -86,7 +89,14 @@ fn is_news(
         // An image that never ran for this service may be of any age, and so may one that a
         // rollback has brought back.
         (None, Builder::Renew) if ran.contains(&id) => !record.images.built.contains_key(reference),
-        (None, Builder::Renew) => !ran.is_empty(),
+        // A copy of the stack may build other code under the same name.
+        (None, Builder::Renew) => {
+            !ran.is_empty()
+                && image
+                    .labels
+                    .get("com.docker.compose.project")
+                    .is_none_or(|it| *it == source.key.project)
+        }
     })
 }
 

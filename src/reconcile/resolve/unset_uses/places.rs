@@ -74,9 +74,7 @@ fn in_value<'n>(
         let option = before.trim_end_matches(['/', '=', ' ', '"', '\'']).rsplit(' ').next();
         let is_vital = is_mount_path(pointer)
             || is_secret_place(pointer)
-            || option.is_some_and(|option| {
-                option.starts_with('-') && option.rsplit('.').next().is_some_and(names_secret)
-            });
+            || option.is_some_and(|option| option.starts_with('-') && names_secret(option));
         found.push((*name, BlankPlace { pointer: pointer.to_owned(), is_vital }));
     }
     if found.len() == 1 && old != new { Vec::new() } else { found }
@@ -107,7 +105,8 @@ fn is_mount_path(pointer: &str) -> bool {
 /// Returns true for a secret of compose, and for a key whose name says that its value is one. Of a label
 /// only the last part counts: the others may name a router `auth`.
 fn is_secret_place(pointer: &str) -> bool {
-    pointer.starts_with("/secrets/") || pointer.rsplit(['/', '.']).next().is_some_and(names_secret)
+    let ends_part = |c| c == '/' || c == '.' && pointer.contains("/labels/");
+    pointer.starts_with("/secrets/") || pointer.rsplit(ends_part).next().is_some_and(names_secret)
 }
 
 /// Returns true if `text` uses the variable as `${NAME:-}` or `${NAME-}`, and never without a default.
@@ -150,6 +149,12 @@ mod tests {
             ("environment", json!({"A": "x"}), json!({"A": "/renewunset0x"}), ""),
             ("environment", json!({"V": null}), json!({"V": "/renewunset0x"}), ""),
             ("environment", json!({"PW": "a"}), json!({"PW": "a/renewunset0x"}), "environment/PW!"),
+            (
+                "environment",
+                json!({"secret.a": ""}),
+                json!({"secret.a": "/renewunset0x"}),
+                "environment/secret.a!",
+            ),
             ("labels", json!({"a..b": "1"}), json!({"a./renewunset0x.b": "1"}), "labels"),
             ("command", json!(["-v"]), json!(["-v", "/renewunset0x"]), "command"),
             ("command", json!(["--pass"]), json!(["--pass", "/renewunset0x"]), "command!"),
@@ -166,10 +171,18 @@ mod tests {
 
     #[test]
     fn names_that_say_password_or_secret() {
-        for name in ["DB_PASSWORD", "db_pass", "DBPASS", "MYSQL_PWD", "jwtSecret", "ROOT_PW"] {
+        for name in [
+            "DB_PASSWORD",
+            "db_pass",
+            "DBPASS",
+            "MYSQL_PWD",
+            "jwtSecret",
+            "ROOT_PW",
+            "WEATHER_API_KEY",
+        ] {
             assert!(names_secret(name), "{name}");
         }
-        for name in ["MAIL_RELAY", "TZ", "PROXY_BYPASS", "PASSIVE_PORT", "WEATHER_API_KEY"] {
+        for name in ["MAIL_RELAY", "TZ", "PROXY_BYPASS", "PASSIVE_PORT"] {
             assert!(!names_secret(name), "{name}");
         }
     }

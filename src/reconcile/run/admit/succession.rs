@@ -31,6 +31,10 @@ pub fn review(
         return Ok(());
     };
     let (cx, mut failed) = (scope.cx, None);
+    // A new stack that has proved good keeps the data, so the old one must not write to it again.
+    if succession.successors.iter().any(|it| it.takes_data && cx.state.is_proven(it)) {
+        succession.successors.clear();
+    }
     succession.successors.retain(|successor| {
         let service = cx.config.service(&successor.service).filter(|it| !it.is_leaving());
         let Some(service) =
@@ -39,7 +43,9 @@ pub fn review(
             return false;
         };
         // Its containers are being verified, or were left in place.
-        if cx.state.record(&successor.service).is_ok_and(|it| !it.attempts.is_empty()) {
+        if cx.state.record(&successor.service).is_ok_and(|it| !it.attempts.is_empty())
+            && !has_no_container(cx, successor)
+        {
             return true;
         }
         let was_preview = cx.previews_partner.replace(true);
@@ -85,4 +91,10 @@ pub fn recall_predecessors(scope: RunScope<'_>, record: &Record) {
     for (service, _) in predecessors(scope, record) {
         scope.cx.queue.run_again(scope.name(), service.name.as_str());
     }
+}
+
+fn has_no_container(cx: &Context<'_>, Successor { key, .. }: &Successor) -> bool {
+    cx.clients
+        .engine()
+        .is_ok_and(|engine| engine.containers(&key.project).is_ok_and(|all| all.is_empty()))
 }
