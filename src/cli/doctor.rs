@@ -12,7 +12,7 @@ use super::screen::{Screen, Tone};
 use super::signals::Signals;
 use super::{load, output};
 use crate::config::value::warning;
-use crate::config::{ConfigFile, SYSTEM_FILE, hints, risks};
+use crate::config::{ConfigFile, SYSTEM_FILE, risks};
 use crate::doctor::{self, Finding, Severity};
 use crate::reconcile;
 use crate::sys::clock::SystemClock;
@@ -120,7 +120,7 @@ fn examine(file: Option<&ConfigFile>, signals: &Signals, report: &mut dyn FnMut(
     let (clock, stop) = (SystemClock::default(), signals.stop.clone());
     // A file that was named, or that is the system's, belongs to a host.
     let is_of_host = file.is_some_and(|file| {
-        config.is_none() || hints::has_config() || file.path == Path::new(SYSTEM_FILE)
+        config.is_none() || file.is_named || file.path == Path::new(SYSTEM_FILE)
     });
     if !is_of_host && doctor::is_operators_machine(config.as_ref()) {
         return doctor::examine_operator(&default_clients(&clock, stop))

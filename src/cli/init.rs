@@ -19,7 +19,7 @@ pub(super) const COMMAND: Command = Command {
     name: "init",
     summary: "write a first renew.json, from what runs here or from git",
     help: HELP,
-    options: &[ONLY, FILE, DIR, BRANCH, SSH_KEY, HOST_KEY, TOKEN_FILE],
+    options: &[ONLY, FILE, PROFILE, DIR, BRANCH, SSH_KEY, HOST_KEY, TOKEN_FILE],
     operands: Operands::Word,
     run,
 };
@@ -35,6 +35,12 @@ const FILE: Flag = Flag::with_value(
     "NAME",
     "the name of a compose file",
     "use this file, such as compose.prod.yml, in each folder that has it; may be repeated",
+);
+const PROFILE: Flag = Flag::with_value(
+    "--profile",
+    "NAME",
+    "a compose profile",
+    "also run the compose services of this profile; may be repeated",
 );
 const DIR: Flag = Flag::with_value(
     "--dir",
@@ -83,7 +89,7 @@ Example:
 const NEXT: &str = "`renew doctor`, `renew plan`, then `renew sync`";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
-    let of_clone = args.options.iter().find(|(flag, _)| ![ONLY, FILE].contains(flag));
+    let of_clone = args.options.iter().find(|(flag, _)| ![ONLY, FILE, PROFILE].contains(flag));
     if let (None, Some((flag, _))) = (args.operand(), of_clone) {
         return Err(format!("{} goes with an address: `renew init GIT-URL`", flag.name));
     }
@@ -122,7 +128,13 @@ fn selection(file: &ConfigFile, args: &Args) -> Selection {
         words.extend([flag.name.to_owned()].into_iter().chain(value.as_ref().map(shell_word)));
     }
     let paths = |flag| args.values(flag).into_iter().map(PathBuf::from).collect();
-    Selection { only: paths(ONLY), files: paths(FILE), command: words.join(" ") }
+    Selection {
+        only: paths(ONLY),
+        files: paths(FILE),
+        profiles: args.values(PROFILE),
+        is_by_name: false,
+        command: words.join(" "),
+    }
 }
 
 fn clone_request<'a>(url: &'a str, args: &Args) -> CloneRequest<'a> {

@@ -3,6 +3,7 @@
 
 mod overlaps;
 mod privileges;
+mod settings;
 mod snapshots;
 
 use std::io;
@@ -18,6 +19,7 @@ use super::load::NO_CONFIG;
 use super::output::{EXIT_SETUP, exit_after};
 use super::screen::Screen;
 use super::table::Table;
+use crate::cli::output;
 use crate::config::value::{ValueError, warning};
 use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
 use crate::sys::clock::{Clock, SystemClock};
@@ -28,18 +30,21 @@ pub(super) const COMMAND: Command = Command {
     name: "validate",
     summary: "check renew.json, offline",
     help: HELP,
-    options: &[JSON, SCHEMA, VERBOSE],
+    options: &[JSON, SCHEMA, STACK_SCHEMA, VERBOSE],
     operands: Operands::None,
     run: |file, args| Ok(run_on_stdio(file, args)),
 };
 
 const SCHEMA: Flag = Flag::switch("--schema", "print the JSON Schema of renew.json");
+const STACK_SCHEMA: Flag =
+    Flag::switch("--stack-schema", "print the JSON Schema of x-renew in a compose file");
 
-const HELP: &str = "Usage: renew [--config PATH] validate [--json] [--schema] [--verbose]
+const HELP: &str = "Usage: renew [--config PATH] validate [OPTIONS]
 
 Checks renew.json offline: no git, no docker, no network. Shows how compose
 files group into stacks, each schedule with its next five times, and the
-warnings and errors by cause, with file, line and column.
+warnings and errors by cause, with file, line and column. Also checks the x-renew of each stack;
+--verbose shows where each of its settings comes from.
 
 {options}
 
@@ -85,6 +90,9 @@ pub struct ValidatedService {
     /// The privileges its stacks ask for, spelled as in `contained.allow`; only with `contained`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub asks: Option<Vec<String>>,
+    /// The origin of each setting that `x-renew` may have, if any place gives one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<settings::SettingOrigin>,
     /// The compose project of each stack, as far as the files show it. Text output only.
     #[serde(skip)]
     pub projects: Vec<String>,
@@ -94,6 +102,9 @@ pub struct ValidatedService {
 }
 
 fn run_on_stdio(file: Option<&ConfigFile>, args: &Args) -> u8 {
+    if args.has(STACK_SCHEMA) {
+        return output::print_text(&config::schema::of_stack_settings(), Vec::new());
+    }
     let options =
         ValidateOptions { config: file.cloned(), json: args.has(JSON), schema: args.has(SCHEMA) };
     let layout = Layout { screen: Screen::of_stdout(), detail: Detail::from(args) };
@@ -156,12 +167,13 @@ where
     Z::Offset: std::fmt::Display,
 {
     let path = &file.path;
-    let loaded = match config::load(file) {
+    let mut loaded = match config::load(file) {
         Ok(loaded) => config::discover::with_working_tree(loaded, path),
         Err(LoadError { errors }) => return ValidationReport { errors, ..Default::default() },
     };
     let checked = disk::check(&loaded, path);
-    let mut warnings = checked.warnings;
+    let settings = settings::apply(&mut loaded, path);
+    let mut warnings = [checked.warnings, settings.warnings].concat();
     warnings.extend(loaded.warnings.iter().cloned());
     warnings.extend(config::unreachable_peers(&loaded, path, hostnames));
     warnings.extend(config::missed_windows(&loaded, path, now, zone));
@@ -169,14 +181,14 @@ where
     warnings.extend(asked.warnings);
     warnings.extend(overlaps::check(&loaded, path));
     warnings.extend(snapshots::check(&loaded, path));
-    let errors = checked.errors;
+    let errors = [checked.errors, settings.errors].concat();
     warnings.retain(|Diagnostic { service, reason, .. }| {
         !reason.as_ref().is_some_and(|key| loaded.config.acknowledges_key(service.as_deref(), key))
     });
     warnings.sort_by_key(|warning| (warning.line, warning.column));
     let mut services = Vec::new();
-    let details = checked.projects.into_iter().zip(asked.by_service);
-    for (service, (projects, asks)) in loaded.config.services.iter().zip(details) {
+    let details = checked.projects.into_iter().zip(asked.by_service).zip(settings.by_service);
+    for (service, ((projects, asks), settings)) in loaded.config.services.iter().zip(details) {
         let mut stacks = Vec::new();
         for files in &service.stacks {
             stacks.push(files.iter().map(|file| file.display().to_string()).collect());
@@ -187,6 +199,7 @@ where
             schedule: service.schedule_text.clone(),
             next: next_ticks(service, now, zone),
             asks,
+            settings,
             projects,
             here: service.runs_on(hostnames),
         });
@@ -236,6 +249,9 @@ fn as_text(report: &ValidationReport, path: &Path, layout: Layout) -> String {
                 .map(|it| asks(it, layout.screen)),
         );
     }
+    if layout.detail == Detail::Full && report.services.iter().any(|it| !it.settings.is_empty()) {
+        text += &(origins(report).render(layout.screen.table_width()) + "\n");
+    }
     text += &section("warnings", &report.warnings, layout);
     text += &section("errors", &report.errors, Layout { detail: Detail::Full, ..layout });
     text.push_str(&format!(
@@ -260,6 +276,16 @@ fn stacks(report: &ValidationReport) -> Table {
             let name = if index == 0 { format!("{}{note}", service.name) } else { String::new() };
             let project = service.projects.get(index).cloned().unwrap_or_default();
             table.row(&[name, (index + 1).to_string(), project, files.join("\n")]);
+        }
+    }
+    table
+}
+
+fn origins(report: &ValidationReport) -> Table {
+    let mut table = Table::new(&["SERVICE", "SETTING", "VALUE", "FROM"]);
+    for service in &report.services {
+        for setting in &service.settings {
+            table.row(&[&service.name, &setting.key, &setting.value, &setting.from]);
         }
     }
     table

@@ -18,7 +18,9 @@ use crate::config::ConfigFile;
 use crate::reconcile::find_incidents;
 use crate::state::StateDir;
 use crate::state::history::StoredProblem;
+use crate::status::ServiceStatus;
 use crate::status::{HostStatus, ServicePart};
+use crate::sys::clock::Clock;
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 use explanation::Explanation;
@@ -68,12 +70,25 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let name = args.service()?;
     let names = [name.split_once('/').map_or(name, |(service, _)| service).to_owned()];
     let signals = Signals::listen();
-    let read = load::load(file).and_then(|usable| Ok((status::read(&usable, &names)?, usable)));
+    let read = load::load(file).and_then(|usable| {
+        Ok((
+            status::read(&usable, &names)
+                .or_else(|unknown| of_removed(&usable, &names[0]).ok_or(unknown))?,
+            usable,
+        ))
+    });
     let code = match read {
         Ok((host, usable)) => print(args, explanation(&usable, &host, &signals.stop), &host),
         Err(problems) => print(args, None, &HostStatus { problems, ..HostStatus::default() }),
     };
     Ok(signals.exit_code().unwrap_or(code))
+}
+
+fn of_removed(usable: &UsableConfig, name: &str) -> Option<HostStatus> {
+    let state =
+        Some(StateDir::at(&usable.config.state_dir)).filter(|state| state.check().is_ok())?;
+    let services = vec![ServiceStatus::of_removed(&state, name)?];
+    Some(HostStatus { services, at: SystemClock::default().now(), ..HostStatus::default() })
 }
 
 /// The explanation of the one service of `host`; `None` if its state cannot be read.

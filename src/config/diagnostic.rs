@@ -69,7 +69,7 @@ impl Diagnostic {
             column: place.column,
             path: place.path.clone(),
             extent: Extent::Place,
-            ..Diagnostic::of_file(file, problem)
+            ..Diagnostic::of_file(place.file.as_deref().unwrap_or(file), problem)
         }
     }
 

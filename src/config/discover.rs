@@ -13,14 +13,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::value::choice::OnRemoved;
+use super::value::folder_pattern::stem;
 use super::value::name::ServiceName;
 use super::{Config, SELF_LEASE, Service};
+use crate::config::default_files::compose_files_among;
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
 use catalogue::StoredCatalogue;
 
 pub use catalogue::Member;
-pub(crate) use catalogue::{Catalogue, Departure, Extent, Moved, StackFolder};
+pub(crate) use catalogue::{Catalogue, Departure, Extent, Moved, StackFolder, file_in};
 pub(crate) use entry::Entry;
 pub(super) use entry::{fill_in_names, read};
 pub(crate) use offline::with_working_tree;
@@ -52,10 +54,43 @@ impl Config {
     /// The position of the first entry for this host that selects a folder.
     pub(crate) fn entry_of(&self, folder: &str) -> Option<usize> {
         let host = env::hostname();
-        self.discovery.entries.iter().position(|entry| entry.selects(folder, &host))
+        let selecting = self
+            .discovery
+            .entries
+            .iter()
+            .enumerate()
+            .filter(|(_, entry)| entry.selects(folder, &host));
+        // The `*` of a pattern of folders fits the name of a file too.
+        selecting
+            .min_by_key(|(_, entry)| !entry.pattern.is_of_files())
+            .map(|(position, _)| position)
     }
 
-    /// The same for a service, if it was discovered.
+    /// The compose files of a folder that `has` some names: those of its entry, else compose's own.
+    pub(crate) fn files_of(&self, folder: &str, has: impl Fn(&str) -> bool) -> Vec<String> {
+        match self
+            .entry_of(folder)
+            .map(|at| &self.discovery.entries[at].files)
+            .filter(|it| !it.is_empty())
+        {
+            Some(names) => names.iter().filter(|name| has(name)).cloned().collect(),
+            None => compose_files_among(has).into_iter().map(str::to_owned).collect(),
+        }
+    }
+
+    /// Returns true if an entry takes the file at this path for a stack, provided that it looks like one.
+    pub(crate) fn selects_file(&self, path: &str) -> bool {
+        self.entry_of(path).is_some_and(|at| self.discovery.entries[at].pattern.is_of_files())
+    }
+
+    /// Describes the entries, if they decide which files a catalogue has; else it is empty.
+    pub(crate) fn choice_of_files(&self) -> String {
+        let entries = &self.discovery.entries;
+        let is_usual = entries.iter().all(|it| it.files.is_empty() && !it.pattern.is_of_files());
+        entries.iter().filter(|_| !is_usual).map(Entry::selection).collect()
+    }
+
+    /// The position of the entry of a service, if it was discovered.
     pub(crate) fn entry_of_service(&self, service: &Service) -> Option<usize> {
         self.entry_of(&service.discovered.as_ref()?.folder)
     }
@@ -75,7 +110,7 @@ impl Config {
     }
 
     fn known_folders(&self) -> Catalogue {
-        let on_disk = || working_tree::catalogue(&self.repo.dir, &self.discovery.entries);
+        let on_disk = || working_tree::catalogue(self);
         self.stored_folders().load().unwrap_or_else(on_disk)
     }
 
@@ -139,9 +174,18 @@ impl Config {
         found.clashes.sort_by(|one, other| one.message.cmp(&other.message));
         let continued: BTreeSet<String> =
             found.members.values().filter_map(|it| Some(it.continues()?.folder.clone())).collect();
+        let renamed: BTreeSet<String> = found
+            .members
+            .values()
+            .flat_map(|it| &it.moved)
+            .flat_map(Moved::folders)
+            .cloned()
+            .collect();
         for (name, member) in &catalogue.members {
             if member.departure.is_some()
-                && entry_of(&member.folder).is_some_and(|it| it.on_removed == OnRemoved::Down)
+                && entry_of(&member.folder).is_some_and(|it| {
+                    it.on_removed == OnRemoved::Down || renamed.contains(&member.folder)
+                })
                 && !continued.contains(&member.folder)
                 && self.obstacle(name, &found).is_none()
             {
@@ -171,9 +215,9 @@ impl Config {
     }
 }
 
-/// The name of a folder, with `-` for whatever the name of a service cannot have.
+/// The name of a folder or file, with `-` for whatever the name of a service cannot have.
 pub(crate) fn name_of(folder: &str) -> String {
-    let name = folder.rsplit('/').next().unwrap_or(folder);
+    let name = folder.rsplit('/').map(stem).find(|name| !name.is_empty()).unwrap_or_default();
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "-");
     name.trim_start_matches(['.', '_', '-']).to_owned()
 }

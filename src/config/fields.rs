@@ -4,6 +4,8 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+use self::CommitMay::{Set, Tighten};
+
 use super::field_type::{FieldType, Preset};
 use crate::config::value::{choice, warning};
 
@@ -14,6 +16,16 @@ pub enum Status {
     Acted,
     /// The field is read and has no effect. There is none of this kind.
     Later,
+}
+
+/// What `x-renew` in a compose file may do with a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CommitMay {
+    /// It is the host's alone.
+    NotSet,
+    Set,
+    /// The stricter of the two values holds.
+    Tighten,
 }
 
 /// One field of renew.json.
@@ -31,9 +43,14 @@ pub struct ConfigField {
     pub doc: &'static str,
     /// True if `per_service` may override it for one compose service.
     overridable: bool,
+    pub(crate) commit_may: CommitMay,
 }
 
 impl ConfigField {
+    const fn commit_may(self, commit_may: CommitMay) -> ConfigField {
+        ConfigField { commit_may, ..self }
+    }
+
     const fn overridable(self) -> ConfigField {
         ConfigField { overridable: true, ..self }
     }
@@ -45,7 +62,15 @@ const fn field(
     preset: Preset,
     doc: &'static str,
 ) -> ConfigField {
-    ConfigField { path, kind, preset, status: Status::Acted, doc, overridable: false }
+    ConfigField {
+        path,
+        kind,
+        preset,
+        status: Status::Acted,
+        doc,
+        overridable: false,
+        commit_may: CommitMay::NotSet,
+    }
 }
 
 use Preset::{Described, Is, Nothing, Required};
@@ -58,7 +83,9 @@ pub static FIELDS: LazyLock<Vec<ConfigField>> = LazyLock::new(|| {
     for row in TABLE.iter().filter(|row| row.overridable) {
         let path = row.path.replacen("[].", "[].per_service.*.", 1).leak();
         let doc = "overrides the field of this name for one compose service";
-        fields.push(field(path, row.kind, Described("of the service"), doc));
+        fields.push(
+            field(path, row.kind, Described("of the service"), doc).commit_may(row.commit_may),
+        );
     }
     fields
 });
@@ -187,11 +214,15 @@ static TABLE: &[ConfigField] = &[
     field("services[].compose_files", FieldType::ComposeFiles, Described("required without `discover`"),
         "compose files or their folders, relative to `repo.dir`"),
     field("services[].discover", FieldType::RepoPath, Nothing,
-        "in place of `name` and `compose_files`: a pattern of folders such as `apps/*`, each of which is a service"),
+        "in place of `name` and `compose_files`: a pattern of folders such as `apps/*`, or of files such as `apps/*.yaml`, each of which is a service"),
+    field("services[].files", FieldType::List(&FieldType::Text), Described("those that compose finds"),
+        "with `discover`: the names of the compose files of each folder, merged in this order as far as it has them"),
     field("services[].exclude", FieldType::List(&FieldType::RepoPath), NONE_YET,
         "names or patterns of folders that `discover` leaves out"),
     field("services[].on_removed", FieldType::Choice(choice::OnRemoved::WORDS), Is("keep"),
         "when a discovered folder leaves git: `keep` leaves its containers running, `down` removes them and their networks"),
+    field("services[].stack_settings", FieldType::Bool, Described("`true`; `false` with `contained`"),
+        "read the settings under `x-renew` in the compose file"),
     field("services[].hosts", FieldType::List(&FieldType::HostGlob), Described("every host"),
         "host name patterns: the service exists only on these"),
     field("services[].profiles", FieldType::List(&FieldType::Profile), NONE_YET,
@@ -199,13 +230,17 @@ static TABLE: &[ConfigField] = &[
     field("services[].schedule", FieldType::Schedule, Is("*/3 * * * *"),
         "when to sync: five cron fields, `@every DURATION`, `@hourly`, `@daily`, `@midnight`, `@weekly`, `@monthly`, `@yearly`, `@annually`"),
     field("services[].windows", FieldType::List(&FieldType::Window), Described("always"),
-        "when changes may be made; outside, they wait, healing goes on"),
+        "when changes may be made; outside, they wait, healing goes on").commit_may(Tighten),
     field("services[].mode", FieldType::Choice(choice::Mode::WORDS), Is("apply"),
         "`observe`: plan and report, change nothing").overridable(),
+    field("services[].variable_files", FieldType::List(&FieldType::RepoPath), NONE_YET,
+        "files of the repository, plain or sealed, that feed `${…}` before the stack's `.env`; one below `{folder}/` counts for each stack that has it"),
     field("services[].env_file", FieldType::HostPath, Nothing,
         "secret file outside git, passed to compose after the project's own `.env`; a change of its content recreates the containers"),
     field("services[].env_command", FieldType::List(&FieldType::Text), Nothing,
         "program with arguments whose output is the env file instead, such as `sops` or `age`; runs in a copy of the commit being deployed"),
+    field("services[].env_check_every", FieldType::duration(0), Is("0s"),
+        "the daemon keeps the output of `env_command` this long, unless a commit touches the stack or a run is requested"),
     field("services[].decrypt_command", FieldType::List(&FieldType::Text), Nothing,
         "program with arguments that prints an env file of the repository which sops has encrypted, such as `sops -d`; the path is appended"),
     field("services[].decrypt_files", FieldType::Bool, Is("false"),
@@ -217,23 +252,23 @@ static TABLE: &[ConfigField] = &[
     field("services[].compose_project_name", FieldType::Project, Described("compose's own choice"),
         "compose project (`-p`); keeps existing volumes"),
     field("services[].recreate_on", FieldType::List(&FieldType::Choice(choice::Reason::WORDS)), Is("[\"image\",\"config\",\"files\"]"),
-        "which drift leads to a recreate: `image`, `config`, `files`, and `unhealthy`").overridable(),
+        "which drift leads to a recreate: `image`, `config`, `files`, and `unhealthy`").overridable().commit_may(Set),
     field("services[].files_action", FieldType::FilesAction, Is("recreate"),
-        "what a changed mounted file leads to: `recreate`, `signal:HUP`, `none`").overridable(),
+        "what a changed mounted file leads to: `recreate`, `signal:HUP`, `none`").overridable().commit_may(Set),
     field("services[].heal", FieldType::Choice(choice::Heal::WORDS), Is("all"),
-        "`all` starts whatever should run; `crashed` leaves alone what a person stopped; `none`").overridable(),
+        "`all` starts whatever should run; `crashed` leaves alone what a person stopped; `none`").overridable().commit_may(Set),
     field("services[].image_check", FieldType::Choice(choice::ImageCheck::WORDS), Is("registry"),
         "`registry` asks for the digest behind a moving tag; `local` looks at local images only").overridable(),
     field("services[].image_check_every", FieldType::duration(0), Is("10m"),
         "the daemon asks for one image at most this often, unless a run is requested; `sync` asks every time"),
     field("services[].image_min_age", FieldType::duration(0), Is("0s"),
-        "a moved tag is taken only after this host has seen one digest behind it for this long").overridable(),
+        "a moved tag is taken only after this host has seen one digest behind it for this long").overridable().commit_may(Tighten),
     field("services[].build", FieldType::Bool, Is("false"),
         "build the images that have a `build:` section, from the commit being deployed").overridable(),
     field("services[].remove_orphans", FieldType::Bool, Is("false"),
         "remove containers of compose services that left the stack"),
     field("services[].health.local_url", FieldType::Url, Nothing,
-        "answers 2xx while this host's instance is healthy"),
+        "answers 2xx while this host's instance is healthy").commit_may(Set),
     field("services[].health.peer_urls", FieldType::List(&FieldType::Url), NONE_YET,
         "the same on the other hosts; this host drops itself"),
     field("services[].health.peers_required", FieldType::Count(0, 10_000), Described("1 if there are peers"),
@@ -257,27 +292,27 @@ static TABLE: &[ConfigField] = &[
     field("services[].lease.key_file", FieldType::HostPath, Nothing,
         "PEM file with the key of that certificate"),
     field("services[].verify.timeout", FieldType::duration(1), Is("2m"),
-        "how long a changed service may take to become healthy, or wait for a dependency"),
+        "how long a changed service may take to become healthy, or wait for a dependency").commit_may(Set),
     field("services[].verify.soak", FieldType::duration(0), Is("10s"),
-        "how long nothing may restart; a restart begins it anew"),
+        "how long nothing may restart; a restart begins it anew").commit_may(Set),
     field("services[].verify.probation", FieldType::duration(0), Is("10m"),
-        "restarts within this time still count against the change"),
+        "restarts within this time still count against the change").commit_may(Set),
     field("services[].verify.ports", FieldType::Bool, Is("false"),
-        "a new container must listen on the published or routed ports on which the old one did"),
+        "a new container must listen on the published or routed ports on which the old one did").commit_may(Set),
     field("services[].on_failure", FieldType::Choice(choice::OnFailure::WORDS), Is("auto"),
-        "`auto` rolls back unless that could harm data; `rollback` also takes back what may have migrated data; `keep` rolls forward only").overridable(),
+        "`auto` rolls back unless that could harm data; `rollback` also takes back what may have migrated data; `keep` rolls forward only").overridable().commit_may(Set),
     field("services[].update_order", FieldType::Choice(choice::UpdateOrder::WORDS), Is("together"),
-        "`one_by_one` verifies each replica of a compose service before it replaces the next; `start_first` lets the old containers serve until the new ones are verified").overridable(),
+        "`one_by_one` verifies each replica of a compose service before it replaces the next; `start_first` lets the old containers serve until the new ones are verified").overridable().commit_may(Set),
     field("services[].drain_command", FieldType::List(&FieldType::Text), Nothing,
-        "with `start_first`: program with arguments that runs in the old container, to make its health check fail").overridable(),
+        "with `start_first`: program with arguments that runs in the old container, to make its health check fail").overridable().commit_may(Set),
     field("services[].drain", FieldType::duration(0), Is("5s"),
-        "with `start_first`: time for a proxy to drop the old container before it stops").overridable(),
+        "with `start_first`: time for a proxy to drop the old container before it stops").overridable().commit_may(Set),
     field("services[].per_service.*.share_data", FieldType::Bool, Is("false"),
-        "with `start_first`: the old and the new version may write to the same named volumes and binds"),
+        "with `start_first`: the old and the new version may write to the same named volumes and binds").commit_may(Set),
     field("services[].per_service.*.snapshot", FieldType::Bool, Is("true"),
-        "`false`: its new image takes no snapshot, and its failure takes no data back"),
+        "`false`: its new image takes no snapshot, and its failure takes no data back").commit_may(Set),
     field("services[].snapshot", FieldType::List(&FieldType::Text), NONE_YET,
-        "named volumes, and folders as the compose file writes them, that are copied before an image changes and go back if it fails"),
+        "named volumes, and folders as the compose file writes them, that are copied before an image changes and go back if it fails").commit_may(Set),
     field("services[].snapshot_max_bytes", FieldType::Size, Is("5GiB"),
         "a change is blocked if its snapshot would copy more; reflinks do not count"),
     field("services[].pre_script", FieldType::RepoPath, Nothing,

@@ -3,21 +3,19 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
+use super::load::{ConfigFile, SYSTEM_FILE};
+use crate::sys::env;
+use crate::sys::path::normal;
 use crate::text::sanitize::shell_word;
 
 /// The `--config` of this process, as a shell takes it.
 static CONFIG_OPTION: OnceLock<String> = OnceLock::new();
 
-/// Remembers the value of `--config`, if it was given.
+/// Remembers the value of `--config`, if a command in this directory would need it.
 pub fn remember_config(path: Option<&Path>) {
-    if let Some(path) = path {
+    if let Some(path) = path.filter(|path| !is_found(path)) {
         CONFIG_OPTION.get_or_init(|| option(&path.to_string_lossy()));
     }
-}
-
-/// Returns true if this process was given `--config`.
-pub(crate) fn has_config() -> bool {
-    CONFIG_OPTION.get().is_some()
 }
 
 /// Adds the `--config` of this process to each command of renew in backquotes.
@@ -27,7 +25,16 @@ pub fn with_config(text: &str) -> String {
 
 /// Adds `--config path` to each command of renew in backquotes, for a reader in any directory.
 pub fn with_path(text: &str, path: &Path) -> String {
+    if path == Path::new(SYSTEM_FILE) {
+        return text.to_owned();
+    }
     with_option(text, &option(&path.to_string_lossy()))
+}
+
+fn is_found(path: &Path) -> bool {
+    let here = env::current_dir();
+    ConfigFile::find(&here)
+        .is_some_and(|found| found.path == normal(&here.join(path)) && found.check_place().is_ok())
 }
 
 fn option(path: &str) -> String {

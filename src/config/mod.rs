@@ -33,6 +33,7 @@ pub use place::{Place, PlaceKind};
 pub use policy::{DataSharing, Drain, EffectivePolicy};
 pub use push::PushSettings;
 pub use self_update::{SELF_LEASE, SelfUpdate};
+pub(crate) use service::VariableFile;
 pub use service::{Health, Service, Timeouts, Verify};
 pub use snapshot::Snapshot;
 pub use value::choice::NotifyKind;
@@ -82,6 +83,7 @@ mod service;
 mod snapshot;
 pub(crate) mod splay;
 mod stack;
+pub(crate) mod stack_settings;
 mod unknown_keys;
 mod windows;
 
@@ -213,7 +215,14 @@ fn places(mut marks: Vec<Mark>, source: &str) -> Vec<Place> {
     let mut lines = Lines::new(source);
     let placed = marks.into_iter().map(|mark| {
         let (line, column) = lines.at(mark.offset);
-        Place { service: mark.service, subject: mark.subject, path: mark.path, line, column }
+        Place {
+            service: mark.service,
+            subject: mark.subject,
+            path: mark.path,
+            file: None,
+            line,
+            column,
+        }
     });
     placed.collect()
 }
@@ -306,6 +315,7 @@ fn read_services(
         reader.optional("pre_script", path::in_repository);
         reader.optional("clean_script", path::in_repository);
         reader.set("exclude", FolderPattern::parse);
+        reader.set("files", path::file_name);
         reader.optional("on_removed", OnRemoved::parse);
     }
     let mut document = Reader::of_document(root, sink);

@@ -13,6 +13,8 @@ pub struct Place {
     pub subject: PlaceKind,
     /// Key path.
     pub path: String,
+    /// The compose file that has the value, if the configuration does not.
+    pub file: Option<PathBuf>,
     /// Line, from 1.
     pub line: usize,
     /// Column in characters, from 1.

@@ -113,21 +113,27 @@ pub fn read_per_service(
                 Found { node: &member.node, path: unknown_keys::join(&map.path, &member.key) };
             let name = reader.check(&entry, name::compose_service(&member.key));
             let mut inner = Reader::of_entry(entry, None, "services[].per_service.*.", reader.sink);
-            let mut policy = read(&mut inner, all.get(&*member.key).unwrap_or(service).clone());
-            policy.data = match inner.flag("share_data") {
-                Some(true) => DataSharing::Shared,
-                Some(false) => DataSharing::Exclusive,
-                None => policy.data,
-            };
-            if let Some(takes_snapshots) = inner.flag("snapshot") {
-                policy.is_exempt_from_snapshots = !takes_snapshots;
-            }
+            let policy = read_for_one(&mut inner, all.get(&*member.key).unwrap_or(service).clone());
             if let Some(name) = name {
                 all.insert(name, policy);
             }
         }
     }
     all
+}
+
+/// Reads one entry of `per_service`.
+pub(super) fn read_for_one(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
+    let mut policy = read(reader, base);
+    policy.data = match reader.flag("share_data") {
+        Some(true) => DataSharing::Shared,
+        Some(false) => DataSharing::Exclusive,
+        None => policy.data,
+    };
+    if let Some(takes_snapshots) = reader.flag("snapshot") {
+        policy.is_exempt_from_snapshots = !takes_snapshots;
+    }
+    policy
 }
 
 fn recreate_on(reader: &mut Reader) -> Option<RecreateOn> {

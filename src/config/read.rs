@@ -20,6 +20,8 @@ pub struct Reader<'a, 's> {
     defaults: Option<&'a Node<'a>>,
     /// The prefix of the object's keys in the field table.
     prefix: &'static str,
+    /// The keys that count as absent.
+    ignored: Vec<String>,
     /// The collector of errors and warnings.
     pub sink: &'s mut Sink,
 }
@@ -52,7 +54,14 @@ impl<'a> Found<'a> {
 impl<'a, 's> Reader<'a, 's> {
     /// Reads the top of the document.
     pub fn of_document(root: &'a Node<'a>, sink: &'s mut Sink) -> Reader<'a, 's> {
-        Reader { own: root, shown: String::new(), defaults: None, prefix: "", sink }
+        Reader {
+            own: root,
+            shown: String::new(),
+            defaults: None,
+            prefix: "",
+            ignored: Vec::new(),
+            sink,
+        }
     }
 
     /// Reads one entry of a list, with `defaults` behind it. `prefix` is the list in the table.
@@ -62,7 +71,12 @@ impl<'a, 's> Reader<'a, 's> {
         prefix: &'static str,
         sink: &'s mut Sink,
     ) -> Reader<'a, 's> {
-        Reader { own: entry.node, shown: entry.path, defaults, prefix, sink }
+        Reader { own: entry.node, shown: entry.path, defaults, prefix, ignored: Vec::new(), sink }
+    }
+
+    /// Lets some keys count as absent.
+    pub fn ignoring(self, ignored: Vec<String>) -> Self {
+        Reader { ignored, ..self }
     }
 
     /// The key path of the object itself.
@@ -78,7 +92,8 @@ impl<'a, 's> Reader<'a, 's> {
     /// The value of a key: the object's own, else that of `defaults`.
     pub fn find(&self, key: &str) -> Option<Found<'a>> {
         let own = dig(self.own, &self.shown, key);
-        own.or_else(|| self.defaults.and_then(|node| dig(node, "defaults", key)))
+        let found = own.or_else(|| self.defaults.and_then(|node| dig(node, "defaults", key)));
+        found.filter(|_| self.ignored.iter().all(|it| it != key))
     }
 
     /// The objects a key may hold, the object's own first, each with its path: for maps that merge.

@@ -4,6 +4,7 @@
 use serde_json::{Map, Value as Json, json};
 
 use super::field_type::Preset;
+use super::stack_settings;
 use super::unknown_keys::{self, Shape};
 
 /// The whole schema as text, with a newline at its end.
@@ -20,6 +21,19 @@ pub fn text() -> String {
     // A tree of strings and numbers always serialises.
     let text = serde_json::to_string_pretty(&schema).unwrap_or_default();
     text + "\n"
+}
+
+/// The schema of a compose file as far as renew reads it: its `x-renew`.
+pub(crate) fn of_stack_settings() -> String {
+    let mut block = object(stack_settings::allowed());
+    allow_null(&mut block["type"]);
+    let schema = json!({
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "x-renew in a compose file",
+        "type": "object",
+        "properties": {stack_settings::KEY: block},
+    });
+    serde_json::to_string_pretty(&schema).unwrap_or_default() + "\n"
 }
 
 fn value_schema(shape: &Shape) -> Json {

@@ -8,6 +8,7 @@ use super::acknowledge;
 use super::discover::catalogue::Member;
 use super::lease::{self, Lease};
 use super::place::PlaceKind;
+use super::stack_settings::HostSettings;
 use super::value::choice::Mode;
 use super::value::privilege::Ask;
 use crate::config::policy::{self, EffectivePolicy};
@@ -55,10 +56,14 @@ pub struct Service {
     pub policy: EffectivePolicy,
     /// The complete policy of each compose service that has overrides.
     pub per_service: BTreeMap<String, EffectivePolicy>,
+    /// Files of the repository for interpolation, relative to `repo.dir` or below `{folder}`.
+    pub variable_files: Vec<PathBuf>,
     /// Secret file for interpolation, absolute.
     pub env_file: Option<PathBuf>,
     /// A program and its arguments that print the env file instead; empty for none.
     pub env_command: Vec<String>,
+    /// Time for which the daemon reuses the output of that program.
+    pub env_check_every: Duration,
     /// A program and its arguments that print the plain text of an encrypted env file of the
     /// commit, whose path is appended; empty for none.
     pub decrypt_command: Vec<String>,
@@ -98,6 +103,15 @@ pub struct Service {
     pub acknowledge: Vec<Cause>,
     /// The folder that it was made of, if an entry with `discover` found it.
     pub discovered: Option<Member>,
+    /// What renew.json says of the settings that `x-renew` may have too.
+    pub host_settings: HostSettings,
+}
+
+/// One of the `variable_files` of a stack.
+#[derive(Debug, Clone)]
+pub(crate) struct VariableFile {
+    pub path: PathBuf,
+    pub is_required: bool,
 }
 
 /// Health endpoints of this host and its peers.
@@ -181,6 +195,16 @@ impl Service {
         self.contained.as_ref().is_none_or(|allow| allow.contains(&Ask::All(Whole::Scripts)))
     }
 
+    /// The variable files of its stack in `folder`, relative to `repo.dir`. That need not have them all.
+    pub(crate) fn variable_files_in(&self, folder: &Path) -> Vec<VariableFile> {
+        let place = |file: &PathBuf| match file.strip_prefix(path::FOLDER) {
+            Ok(own) => VariableFile { path: folder.join(own), is_required: false },
+            // As for compose, an `.env` need not exist.
+            Err(_) => VariableFile { path: file.clone(), is_required: !file.ends_with(".env") },
+        };
+        self.variable_files.iter().map(place).collect()
+    }
+
     /// Returns true if a program supplies secret variables.
     pub(crate) fn has_env_program(&self) -> bool {
         !self.env_command.is_empty() || !self.decrypt_command.is_empty()
@@ -212,10 +236,14 @@ pub fn read(
         }
     };
     let (written_files, stacks) = stack::read(reader, index, marks);
-    for key in ["exclude", "on_removed"] {
+    for key in ["exclude", "files", "on_removed"] {
         if let Some(found) = reader.find(key).filter(|found| found.path.starts_with(reader.path()))
         {
-            let hint = "a written entry that is removed leaves its containers running";
+            let hint = if key == "files" {
+                "list them in compose_files"
+            } else {
+                "a written entry that is removed leaves its containers running"
+            };
             let problem = ValueError::new("has no effect without \"discover\"", hint);
             reader.sink.warning(found.node.offset, found.path, problem);
         }
@@ -283,6 +311,8 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         policy,
         env_file,
         env_command,
+        env_check_every: reader.duration("env_check_every"),
+        variable_files: reader.set("variable_files", path::of_variables).unwrap_or_default(),
         decrypt_command: reader.command("decrypt_command").unwrap_or_default(),
         decrypt_files: reader.flag_or_preset("decrypt_files"),
         encrypted_env: reader.optional("encrypted_env", path::file_name),
@@ -312,6 +342,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         },
         acknowledge: acknowledge::read(reader),
         discovered: None,
+        host_settings: HostSettings::read(reader),
         has_project_of_folder: false,
     };
     let entry = reader.path().to_owned();

@@ -12,16 +12,23 @@ pub struct Snapshot {
     pub max_bytes: u64,
     /// True if the list is that of `defaults`, and so meant for other stacks too.
     pub is_inherited: bool,
+    /// The entries that a stack has listed for itself, and so has to mount in any case.
+    pub required: Vec<String>,
 }
 
 pub(super) fn read(reader: &mut Reader) -> Snapshot {
     let data = reader.set("snapshot", parse_entry).unwrap_or_default();
     let is_inherited =
         reader.find("snapshot").is_some_and(|it| !it.path.starts_with(reader.path()));
-    Snapshot { data, is_inherited, max_bytes: reader.size("snapshot_max_bytes") }
+    Snapshot {
+        data,
+        is_inherited,
+        required: Vec::new(),
+        max_bytes: reader.size("snapshot_max_bytes"),
+    }
 }
 
-fn parse_entry(text: &str) -> Result<String, ValueError> {
+pub(super) fn parse_entry(text: &str) -> Result<String, ValueError> {
     match plain(text.trim())? {
         "" => Err("is empty".into()),
         entry if entry.contains(":/") && !entry.contains("${") => Err(ValueError::new(

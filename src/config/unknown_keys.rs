@@ -35,13 +35,19 @@ pub fn document() -> &'static Shape {
         for field in FIELDS.iter() {
             root.insert(field);
         }
-        let service = root.keys.get("services").and_then(|list| list.items.clone());
-        let mut defaults = service.map(|shape| *shape).unwrap_or_default();
+        let mut defaults = of_service(|_| true);
         defaults.keys.retain(|key, _| !OWN_ONLY.contains(key));
         root.keys.insert("defaults", defaults);
         root
     });
     &SHAPE
+}
+
+/// The fields of a service that pass a test.
+pub(super) fn of_service(is_wanted: fn(&ConfigField) -> bool) -> Shape {
+    let mut root = Shape::default();
+    FIELDS.iter().filter(|field| is_wanted(field)).for_each(|field| root.insert(field));
+    root.keys.remove("services").and_then(|list| list.items).map(|shape| *shape).unwrap_or_default()
 }
 
 /// Returns true for a key that is accepted everywhere and ignored.
@@ -72,7 +78,7 @@ impl Shape {
         !self.keys.is_empty() || self.any_key.is_some()
     }
 
-    fn below(&self, key: &str) -> Option<&Shape> {
+    pub(super) fn below(&self, key: &str) -> Option<&Shape> {
         self.keys.get(key).or(self.any_key.as_deref())
     }
 }
@@ -84,7 +90,8 @@ pub fn check(root: &mut Node, sink: &mut Sink) {
     walk(document(), root, "", sink);
 }
 
-fn walk(shape: &Shape, node: &mut Node, path: &str, sink: &mut Sink) {
+/// The same for a part of a document.
+pub(super) fn walk(shape: &Shape, node: &mut Node, path: &str, sink: &mut Sink) {
     if let Some(field) = shape.field {
         let is_list = matches!(field.kind, FieldType::List(_) | FieldType::ComposeFiles);
         if is_list && node.text().is_some() {

@@ -17,6 +17,7 @@ pub(crate) mod rollback;
 pub mod schedule;
 pub mod scheduler;
 pub(crate) mod served;
+pub(crate) mod settings;
 pub mod supervisor;
 pub(crate) mod verdict;
 pub mod waves;

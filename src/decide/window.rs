@@ -117,6 +117,30 @@ fn next_opening<Z: TimeZone>(
         .min()
 }
 
+/// The times that lie in both lists, of which an empty one is always open. `None` if there are none.
+pub(crate) fn common(ones: &[Window], others: &[Window]) -> Option<Vec<Window>> {
+    if ones.is_empty() || others.is_empty() {
+        return Some([ones, others].concat());
+    }
+    let spans = |windows: &[Window]| -> Vec<_> {
+        let days = NaiveDate::default().iter_days().take(DAYS.len() + 1);
+        days.flat_map(|day| windows.iter().filter_map(move |window| window.span(day))).collect()
+    };
+    let minute = |time: NaiveDateTime| time.hour() * 60 + time.minute();
+    let (others, mut shared) = (spans(others), Vec::new());
+    for (from, to) in spans(ones) {
+        for (start, end) in others
+            .iter()
+            .map(|(start, end)| (from.max(*start), to.min(*end)))
+            .filter(|(start, end)| start < end)
+        {
+            let days = 1 << start.weekday().num_days_from_monday();
+            shared.push(Window { days, start_min: minute(start), end_min: minute(end) });
+        }
+    }
+    Some(shared).filter(|shared| !shared.is_empty())
+}
+
 impl Window {
     /// Parses `DAYS HH:MM-HH:MM`; DAYS is `daily` (or nothing), a day, a range that may run over
     /// the weekend (`Fri-Mon`), or a list of these (`Mon,Wed-Fri`). Blanks around the parts do not

@@ -4,7 +4,6 @@
 mod build;
 mod options;
 mod plugin;
-mod ssh_keys;
 mod temp_file;
 mod unresolved;
 mod up;

@@ -6,7 +6,6 @@ pub mod context;
 pub mod credentials;
 pub mod digest;
 pub(crate) mod dockerfile;
-pub(crate) mod dockerignore;
 pub mod dotenv;
 pub mod engine;
 pub mod reference;

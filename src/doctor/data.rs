@@ -9,7 +9,12 @@ use crate::text::size::bytes;
 /// One finding for each service that has `snapshot`, or copies from before. It may be gone.
 pub(super) fn check(Host { config, .. }: Host<'_>) -> Vec<Finding> {
     let (state, mut findings) = (StateDir::at(&config.state_dir), Vec::new());
-    let listing = config.here().filter(|it| !it.snapshot.data.is_empty());
+    let listing = config
+        .here()
+        .map(|it| {
+            it.with_settings(&state.record(it.name.as_str()).unwrap_or_default().settings.latest)
+        })
+        .filter(|it| !it.snapshot.data.is_empty());
     let listing: BTreeSet<String> = listing.map(|it| it.name.to_string()).collect();
     for name in &(&listing | &state.recorded().into_iter().collect()) {
         let data = state.record(name).unwrap_or_default().data;

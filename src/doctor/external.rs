@@ -36,7 +36,14 @@ pub fn check(host: Host<'_>, inspection: &Inspection) -> Vec<Finding> {
             Ok(true) => {}
             Ok(false) => {
                 let message = format!("the external {resource} does not exist");
-                let problem = Problem::engine(cause, message, create_by_hand(kind, name));
+                // One that is made by hand would be in the way of the stack that declares it.
+                let resolution = match inspection.providers.get(*resource) {
+                    Some(owner) => {
+                        format!("{owner} creates it once it resolves, so mend that first")
+                    }
+                    None => create_by_hand(kind, name),
+                };
+                let problem = Problem::engine(cause, message, resolution);
                 let finding = Finding::fail("external", problem);
                 findings.extend(services.iter().map(|service| finding.clone().about(service)));
             }

@@ -9,14 +9,17 @@ use super::entry::{DraftService, service_name};
 use super::selection::Selection;
 use super::tree::{Tree, folder_of, is_called, listed, name_of, shown};
 use super::{builds, hosts, inactive, old_tool, patterns, sops};
+use super::{profiles, variables};
 use crate::config::disk::OVERRIDES;
 use crate::config::value::name::{compose_project, normalised_project};
+use crate::init::tree::is_hidden;
 use crate::problem::{Cause, Problem};
 use crate::sys;
+use crate::sys::path::is_yaml;
 use crate::sys::path::normal;
 
 /// Words in the name of a compose file for a server.
-const PRODUCTION: &[&str] = &["prod", "production", "deploy"];
+pub const PRODUCTION: &[&str] = &["prod", "production", "deploy"];
 
 /// The compose files that are asked for, and how they refer to each other.
 struct Survey<'t> {
@@ -70,7 +73,8 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
             explained.insert(folder);
         }
     }
-    offer(&choices, draft)?;
+    add_files(&survey, draft);
+    offer(tree, &choices, draft)?;
     if !draft.services.is_empty() {
         draft.notes.push(
             "the stacks were found by file name, and the first sync starts them. Exclude those \
@@ -80,7 +84,9 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
     }
     survey.note_idle(&explained, draft);
     hosts::assign(tree, &sys::env::hostname(), draft);
-    sops::configure(tree, draft);
+    variables::configure(tree, draft);
+    profiles::configure(tree, draft)?;
+    doco_cd::remove_orphans(tree, draft);
     builds::configure(tree, draft);
     patterns::add(tree, draft);
     Ok(())
@@ -123,7 +129,13 @@ fn add(
     }
     let deployments = survey.deployments.iter().filter(|it| Some(&it.project) == project.as_ref());
     let mut env_files: Vec<&PathBuf> = deployments.flat_map(|it| &it.env_files).collect();
-    env_files.retain(|file| **file != folder.join(".env") && !sops::is_sealed(tree, file));
+    env_files.retain(|file| {
+        folder_of(file) != folder || name_of(file) != ".env" && !sops::is_sealed(tree, file)
+    });
+    service.variable_files = env_files
+        .extract_if(.., |file| tree.files.contains(*file))
+        .map(|file| service.variable_file(file))
+        .collect();
     if !env_files.is_empty() {
         let (name, files) = (&service.name, listed(env_files));
         draft.notes.push(format!(
@@ -138,7 +150,11 @@ fn add(
 ///
 /// # Errors
 /// Fails if the draft has no stack without them.
-fn offer(choices: &BTreeMap<&Path, Vec<&PathBuf>>, draft: &mut Draft) -> Result<(), Problem> {
+fn offer(
+    tree: &Tree,
+    choices: &BTreeMap<&Path, Vec<&PathBuf>>,
+    draft: &mut Draft,
+) -> Result<(), Problem> {
     let files: Vec<&PathBuf> = choices.values().flatten().copied().collect();
     if files.is_empty() {
         return Ok(());
@@ -146,7 +162,20 @@ fn offer(choices: &BTreeMap<&Path, Vec<&PathBuf>>, draft: &mut Draft) -> Result<
     let mut names: Vec<&str> = files.iter().map(|file| name_of(file)).collect();
     names.sort_by_key(|name| (!is_called(Path::new(name), PRODUCTION), *name));
     names.dedup();
-    let (files, commands) = (listed(files), draft.selection.offer("--file", &names));
+    let mut commands = draft.selection.offer("--file", &names);
+    // Laid over the default file, a complete one would get the settings for development.
+    let first: Vec<&PathBuf> =
+        files.iter().copied().filter(|file| name_of(file) == names[0]).collect();
+    if first.iter().all(|file| is_complete(tree, file))
+        && first.iter().any(|file| !tree.default_files(folder_of(file)).is_empty())
+    {
+        let only = if let [file] = first[..] { file.to_string_lossy() } else { names[0].into() };
+        commands = format!(
+            "{} for that file alone, which looks complete. To lay it over the default file, use {commands}",
+            draft.selection.offer("--only", &[&only])
+        );
+    }
+    let files = listed(files);
     if draft.services.is_empty() {
         let message = format!("compose reads none of these files by itself: {files}");
         return Err(Problem::setup(Cause::NoStacks, message, format!("choose with {commands}")));
@@ -156,6 +185,70 @@ fn offer(choices: &BTreeMap<&Path, Vec<&PathBuf>>, draft: &mut Draft) -> Result<
          service with it in compose_files, or start over with {commands}"
     ));
     Ok(())
+}
+
+/// Returns true if each compose service of a file has an image.
+fn is_complete(tree: &Tree, file: &Path) -> bool {
+    let yaml = tree.yaml(file);
+    yaml.is_stack() && yaml.keys(&["services"]).iter().all(|name| yaml.has_image(name))
+}
+
+/// Finds the stacks that are files with names of their own. They are added if they outnumber the others.
+fn add_files(survey: &Survey<'_>, draft: &mut Draft) {
+    let tree = survey.tree;
+    let mut files: Vec<&PathBuf> = tree
+        .files
+        .iter()
+        .filter(|file| {
+            is_yaml(file)
+                && !is_hidden(file)
+                && draft.selection.covers(file)
+                && !survey.files.contains(file)
+                && inactive::by_name(draft.selection.unnamed(&file.with_extension(""))).is_none()
+                && !survey.files.iter().any(|other| file.starts_with(folder_of(other)))
+                && tree.yaml(file).is_stack()
+        })
+        .collect();
+    let parts: BTreeSet<PathBuf> = files.iter().flat_map(|file| tree.named_by(file)).collect();
+    files.retain(|file| !parts.contains(*file) && !survey.parts.contains_key(*file));
+    if files.len() <= draft.services.len() {
+        return draft.notes.extend((!files.is_empty()).then(|| {
+            format!(
+                "left out {}: to deploy such files, add a \"discover\" entry with their pattern",
+                sops::some_of(&files)
+            )
+        }));
+    }
+    for file in &files {
+        let (name, project) = (service_name(file), tree.declared_project(&[(*file).clone()]));
+        let beside =
+            || files.iter().filter(|other| *other != file && other.parent() == file.parent());
+        let is_base = |other: &Path| {
+            name.starts_with(&service_name(other))
+                && tree.declared_project(&[other.to_owned()]) == project
+                && tree.yaml(other).keys(&["services"]).contains(
+                    &tree.yaml(file).keys(&["services"]).first().copied().unwrap_or_default(),
+                )
+                && (project.is_some() || service_name(other) == service_name(folder_of(other)))
+        };
+        let mut service = DraftService {
+            name: draft.unused_name(&name),
+            ..DraftService::of(vec![(*file).clone()])
+        };
+        let variant = beside()
+            .find(|it| is_base(it))
+            .map(|base| format!("it looks like a variant of {}", name_of(base)));
+        if let Some(why) =
+            variant.or_else(|| old_tool::examine(tree, &mut service, &mut draft.notes))
+        {
+            draft.notes.push(format!("left out {}: {why}", file.display()));
+            continue;
+        }
+        // Compose would make one project of all files of a folder.
+        service.compose_project_name =
+            (project.is_none() && beside().next().is_some()).then(|| normalised_project(&name));
+        draft.services.push(service);
+    }
 }
 
 impl<'t> Survey<'t> {

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::draft::Draft;
 use super::tree::Tree;
 use crate::config::value::name::normalised_project;
 use crate::sys::path::normal;
@@ -25,9 +26,34 @@ pub struct Deployment {
 
 /// Lists the stacks that the tree tells doco-cd to deploy by name.
 pub fn deployments(tree: &Tree) -> Vec<Deployment> {
+    documents(tree).iter().filter_map(|document| deployment(tree, document)).collect()
+}
+
+fn documents(tree: &Tree) -> Vec<Yaml> {
     let file = FILES.iter().map(Path::new).find(|file| tree.files.contains(*file));
     let text = file.map(|file| tree.text(file)).unwrap_or_default();
-    text.split("\n---").filter_map(|document| deployment(tree, &Yaml::read(document))).collect()
+    text.split("\n---").map(Yaml::read).filter(|yaml| !yaml.keys(&[]).is_empty()).collect()
+}
+
+/// Carries `remove_orphans` over, which doco-cd has on by default (its `config/deploy/deploy.go`).
+pub fn remove_orphans(tree: &Tree, draft: &mut Draft) {
+    let (keeping, removing): (Vec<Yaml>, Vec<Yaml>) = documents(tree).into_iter().partition(|it| {
+        it.value(&["remove_orphans"]).is_some_and(|it| it.eq_ignore_ascii_case("false"))
+    });
+    if removing.is_empty() {
+        return;
+    }
+    draft.notes.push("\"remove_orphans\": true removes the container of a compose service that you delete, as doco-cd did".to_owned());
+    draft.defaults.insert("remove_orphans", true.into());
+    for folder in
+        keeping.iter().map(|it| normal(Path::new(it.value(&["working_dir"]).unwrap_or_default())))
+    {
+        draft
+            .services
+            .iter_mut()
+            .filter(|it| it.folder().starts_with(&folder))
+            .for_each(|it| it.remove_orphans = Some(false));
+    }
 }
 
 fn deployment(tree: &Tree, yaml: &Yaml) -> Option<Deployment> {

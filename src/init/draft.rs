@@ -109,7 +109,8 @@ impl Draft {
                 format!("{}: {}", service.name, listed(service.compose_files.iter().flatten()))
             }
             Entry::Found { discover, names, .. } => {
-                format!("each folder that matches {discover}, now or later: {}", names.join(", "))
+                let kind = if discover.ends_with("ml") { "file" } else { "folder" };
+                format!("each {kind} that matches {discover}, now or later: {}", names.join(", "))
             }
         });
         lines.collect()
@@ -194,6 +195,10 @@ impl Draft {
     /// Checks the draft as `renew validate` would, and notes the warnings.
     pub(super) fn validate(&mut self) -> Result<Config, Problem> {
         let loaded = self.load()?;
+        if !self.patterns.is_empty() {
+            self.defaults.insert("on_removed", "down".into());
+            self.notes.push("\"on_removed\": \"down\" removes the containers of a stack that you delete in git. Its volumes and data stay".to_owned());
+        }
         let checked = config::disk::check(&loaded, &self.path);
         if !checked.errors.is_empty() {
             return Err(invalid(&checked.errors));

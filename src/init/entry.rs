@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
+use super::layout::Layout;
 use super::tree::{folder_of, name_of};
 use crate::config::discover;
+use crate::config::value::path::FOLDER;
 
 /// The `mode` in which nothing is changed.
 pub const OBSERVE: &str = "observe";
@@ -21,10 +23,17 @@ pub enum Entry<'d> {
     Written(&'d DraftService),
     Found {
         discover: String,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        files: Vec<String>,
         #[serde(skip_serializing_if = "BTreeSet::is_empty")]
         exclude: BTreeSet<String>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         hosts: Vec<String>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        variable_files: Vec<PathBuf>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        compose_project_name: Option<&'static str>,
+
         /// The services that it matches now.
         #[serde(skip)]
         names: Vec<&'d str>,
@@ -43,6 +52,10 @@ pub struct DraftService {
     pub compose_project_name: Option<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub profiles: BTreeSet<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub variable_files: Vec<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remove_orphans: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub env_file: Option<PathBuf>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -57,6 +70,9 @@ pub struct DraftService {
     /// True if it shares a namespace with another stack, so that their order matters.
     #[serde(skip)]
     pub is_ordered: bool,
+    /// True if folders beside it have the same stack for other hosts.
+    #[serde(skip)]
+    pub is_variant: bool,
 }
 
 impl DraftService {
@@ -67,7 +83,18 @@ impl DraftService {
 
     /// Its project directory.
     pub fn folder(&self) -> &Path {
-        self.compose_files.iter().flatten().next().map_or(Path::new(""), |file| folder_of(file))
+        folder_of(self.main())
+    }
+
+    /// Its first compose file.
+    pub fn main(&self) -> &Path {
+        self.compose_files.iter().flatten().next().map_or(Path::new(""), PathBuf::as_path)
+    }
+
+    /// A file of the repository as an entry of its `variable_files`.
+    pub fn variable_file(&self, file: &Path) -> PathBuf {
+        file.strip_prefix(self.folder())
+            .map_or_else(|_| file.to_owned(), |own| Path::new(FOLDER).join(own))
     }
 
     /// Returns true if no pattern can stand for it.
@@ -77,6 +104,8 @@ impl DraftService {
             || self.env_file.is_some()
             || self.encrypted_env.is_some()
             || self.mode.is_some()
+            || self.remove_orphans.is_some()
+            || self.is_variant
             || !self.per_service.is_empty()
     }
 }
@@ -86,17 +115,31 @@ pub struct Pattern {
     pub base: PathBuf,
     depth: usize,
     pub hosts: Vec<String>,
-    /// The default compose file of each folder that it matches.
+    pub variable_files: Vec<PathBuf>,
+    layout: Layout,
+    /// The first compose file of each stack that it matches.
     pub mains: Vec<PathBuf>,
     /// The names of folders to exclude that only a newer commit has.
     pub pushed: Vec<String>,
 }
 
 impl Pattern {
-    /// `mains` are the default compose files of all folders.
-    pub fn new(base: &Path, depth: usize, hosts: &[String], mains: &[PathBuf]) -> Self {
-        let (base, hosts) = (base.to_path_buf(), hosts.to_vec());
-        let pattern = Pattern { base, depth, hosts, mains: Vec::new(), pushed: Vec::new() };
+    /// A pattern for stacks that are `like` one. `mains` are the first compose files of all stacks.
+    pub fn new(
+        (base, depth): (&Path, usize),
+        like: &DraftService,
+        layout: &Layout,
+        mains: &[PathBuf],
+    ) -> Self {
+        let pattern = Pattern {
+            base: base.to_path_buf(),
+            depth,
+            hosts: like.hosts.clone(),
+            variable_files: like.variable_files.clone(),
+            layout: layout.clone(),
+            mains: Vec::new(),
+            pushed: Vec::new(),
+        };
         let mains = mains.iter().filter(|main| pattern.matches(folder_of(main))).cloned().collect();
         Pattern { mains, ..pattern }
     }
@@ -115,9 +158,12 @@ impl Pattern {
         let is_used = |main: &&PathBuf| {
             services.iter().any(|it| it.compose_files.iter().flatten().any(|file| file == *main))
         };
-        for folder in self.mains.iter().filter(|main| !is_used(main)).map(|main| folder_of(main)) {
+        for main in self.mains.iter().filter(|main| !is_used(main)) {
+            let folder = folder_of(main);
             let group = folder_of(folder);
-            exclude.insert(if self.depth == 1 {
+            exclude.insert(if matches!(self.layout, Layout::Files { .. }) {
+                main.display().to_string()
+            } else if self.depth == 1 {
                 name_of(folder).to_owned()
             } else if services.iter().any(|service| service.folder().starts_with(group)) {
                 folder.display().to_string()
@@ -126,8 +172,23 @@ impl Pattern {
             });
         }
         let found = services.iter().filter(|it| self.matches(it.folder()) && !it.needs_entry());
+        let mut path = self.base.clone();
+        path.extend(vec!["*"; self.depth]);
+        let (mut files, mut compose_project_name) = (Vec::new(), None);
+        match &self.layout {
+            Layout::Default => {}
+            Layout::Named(names) => files.clone_from(names),
+            Layout::Files { names, project } => {
+                path.push(names);
+                compose_project_name = *project;
+            }
+        }
         Entry::Found {
-            discover: self.base.join(vec!["*"; self.depth].join("/")).display().to_string(),
+            discover: path.display().to_string(),
+            files,
+            compose_project_name,
+            variable_files: self.variable_files.clone(),
+
             exclude,
             hosts: self.hosts.clone(),
             names: found.map(|service| service.name.as_str()).collect(),
@@ -137,7 +198,7 @@ impl Pattern {
 
 /// The name that `discover` gives the service of a folder; empty if it has none.
 pub fn service_name(folder: &Path) -> String {
-    discover::name_of(name_of(folder))
+    discover::name_of(&folder.to_string_lossy())
 }
 
 /// Writes the files of a single stack in a single folder as a plain list, which means the same.

@@ -14,6 +14,61 @@ const FOR_ALL: &[&str] = &["all", "common", "global", "shared"];
 
 /// Sets `hosts` of the stacks below the folders of hosts, if there are several. `hostname` is ours.
 pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
+    by_folder_above(tree, hostname, draft);
+    of_variants(tree, hostname, draft);
+}
+
+/// Finds sibling folders that are one stack for different hosts: they share project and compose service.
+fn of_variants(tree: &Tree, hostname: &str, draft: &mut Draft) {
+    let mut twins: BTreeMap<(PathBuf, String, String), BTreeSet<PathBuf>> = BTreeMap::new();
+    for service in
+        draft.services.iter().filter(|it| it.hosts.is_empty() && it.compose_project_name.is_none())
+    {
+        let (folder, files) = (service.folder(), service.compose_files.concat());
+        let Some(project) = tree.declared_project(&files).filter(|it| !it.contains('$')) else {
+            continue;
+        };
+        for name in tree.yaml(&files[0]).keys(&["services"]) {
+            twins
+                .entry((folder_of(folder).to_owned(), project.clone(), name.to_owned()))
+                .or_default()
+                .insert(folder.to_owned());
+        }
+    }
+    twins.retain(|_, folders| folders.len() > 1);
+    let mut variants = Vec::new();
+    for service in &mut draft.services {
+        let folder = service.folder().to_owned();
+        // In a folder that is named after the project, all are variants.
+        service.is_variant = twins.iter().any(|((above, project, _), folders)| {
+            name_of(&folder) != project
+                && (folders.contains(&folder)
+                    || folder_of(&folder) == above && name_of(above) == project)
+        });
+        if service.is_variant {
+            service.hosts = vec![pattern_of(&folder, hostname)];
+            variants.push(folder);
+        }
+    }
+    if !variants.is_empty() {
+        draft.notes.push(format!("{} look like one stack for different hosts, so each runs only on the host of its folder's name. This \
+             one is {hostname}; to run one of them here, remove its \"hosts\"", listed(&variants)));
+    }
+}
+
+fn is_named_after(folder: &Path, hostname: &str) -> bool {
+    [hostname, hostname.split('.').next().unwrap_or_default()]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(name_of(folder)))
+}
+
+/// The entry of `hosts` for a folder. It is compared with the whole name, and a folder may lack the domain.
+fn pattern_of(folder: &Path, hostname: &str) -> String {
+    let name = if is_named_after(folder, hostname) { hostname } else { name_of(folder) };
+    name.replace(|c: char| !c.is_ascii_alphanumeric() && !".-_".contains(c), "*")
+}
+
+fn by_folder_above(tree: &Tree, hostname: &str, draft: &mut Draft) {
     let mut by_project: BTreeMap<(String, String), BTreeSet<PathBuf>> = BTreeMap::new();
     for service in &draft.services {
         let (folder, files) = (service.folder(), service.compose_files.concat());
@@ -24,9 +79,7 @@ pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
     }
     let folders: Vec<&PathBuf> = by_project.values().flatten().collect();
     let groups: BTreeSet<&Path> = folders.iter().flat_map(|it| it.ancestors().skip(1)).collect();
-    let short = hostname.split('.').next().unwrap_or_default();
-    let is_ours =
-        |group: &Path| [hostname, short].iter().any(|it| it.eq_ignore_ascii_case(name_of(group)));
+    let is_ours = |group: &Path| is_named_after(group, hostname);
     let mut shelves: BTreeSet<&Path> = BTreeSet::new();
     for group in
         groups.iter().filter(|it| is_ours(it) || OF_HOSTS.contains(&name_of(folder_of(it))))
@@ -50,10 +103,7 @@ pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
     }
     for service in &mut draft.services {
         let host = service.folder().ancestors().skip(1).find(|folder| hosts.contains(folder));
-        let is_foreign = |c: char| !c.is_ascii_alphanumeric() && !".-_".contains(c);
-        // `hosts` is compared with the whole name, and a folder may lack the domain.
-        let name = host.map(|it| if is_ours(it) { hostname } else { name_of(it) });
-        service.hosts = name.iter().map(|name| name.replace(is_foreign, "*")).collect();
+        service.hosts = Vec::from_iter(host.map(|it| pattern_of(it, hostname)));
     }
     let here = match hosts.iter().find(|host| is_ours(host)) {
         Some(host) => format!("This one runs those in {}", host.display()),

@@ -51,6 +51,17 @@ const KINDS: [Kind; 3] = [
     },
 ];
 
+/// The folders in which package managers keep libraries.
+const VENDORED: &[&str] = &[
+    "vendor",
+    "vendored",
+    "node_modules",
+    "bower_components",
+    "site-packages",
+    "third_party",
+    "third-party",
+];
+
 /// The reason why the path of a folder shows that its stack does not run.
 pub fn by_name(folder: &Path) -> Option<String> {
     folder.ancestors().find_map(|part| {
@@ -63,7 +74,9 @@ pub fn by_name(folder: &Path) -> Option<String> {
                 || kind.endings.contains(&last)
                 || kind.beginnings.contains(&first)
         });
-        let by_kind = kind.map(|kind| format!("{name} looks like {}", kind.noun));
+        let noun =
+            kind.map(|kind| kind.noun).or(VENDORED.contains(&name).then_some("the code of others"));
+        let by_kind = noun.map(|noun| format!("{name} looks like {noun}"));
         by_kind.or_else(|| name.starts_with('_').then(|| format!("{name} begins with `_`")))
     })
 }

@@ -11,13 +11,16 @@ mod entry;
 pub(crate) mod fuzz;
 mod hosts;
 mod inactive;
+mod layout;
 mod old_tool;
 mod patterns;
+mod profiles;
 mod running;
 mod selection;
 mod settle;
 mod sops;
 mod tree;
+mod variables;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -74,7 +77,8 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
         }
         running::add_services(clients, &git, &tree, &usable, draft)?;
         discover::note_idle(&tree, draft);
-        sops::configure(&tree, draft);
+        variables::configure(&tree, draft);
+        profiles::configure(&tree, draft)?;
         builds::configure(&tree, draft);
         patterns::add(&tree, draft);
         settle::until_quiet(clients, draft)?;

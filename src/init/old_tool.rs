@@ -11,6 +11,8 @@ use crate::text::yaml::Yaml;
 /// Tools that deploy only what they are told to, and may stay as a part of a stack.
 const CONSOLES: &[&str] =
     &["portainer", "portainer-ce", "portainer-ee", "komodo", "komodo-core", "dockge", "dockhand"];
+/// The images through which such a tool reaches other hosts.
+const AGENTS: &[&str] = &["portainer/agent", "komodo-periphery", "/periphery", "/hawser"];
 /// Parts of the names of containers that only serve such a tool.
 const HELPERS: &[&str] = &["socket-proxy", "socketproxy", "apprise"];
 /// The words that follow `GIT` in the variable which tells a tool what to deploy.
@@ -25,11 +27,12 @@ pub fn examine(tree: &Tree, service: &mut DraftService, notes: &mut Vec<String>)
     for yaml in own.iter().chain(&parts).map(|file| tree.yaml(file)) {
         for name in yaml.keys(&["services"]) {
             let image = yaml.value(&["services", name, "image"]).unwrap_or_default();
+            let is_agent = AGENTS.iter().any(|agent| image.contains(agent));
             let image = image.rsplit('/').next().and_then(|it| it.split([':', '@']).next());
             let names = [image.unwrap_or_default(), name];
             if names.iter().any(|it| UPDATERS.contains(it)) || follows_git(&yaml, name, names) {
                 updaters.push(name.to_owned());
-            } else if names.iter().any(|it| CONSOLES.contains(it)) {
+            } else if is_agent || names.iter().any(|it| CONSOLES.contains(it)) {
                 consoles.push(name.to_owned());
             } else if !names.iter().any(|it| HELPERS.iter().any(|helper| it.contains(helper))) {
                 others.push(name.to_owned());

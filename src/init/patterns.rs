@@ -1,10 +1,11 @@
 //! Lets `discover` entries stand for the stacks in sibling folders.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
 use super::entry::{DraftService, Pattern, service_name};
+use super::layout::Layout;
 use super::tree::{Tree, folder_of, is_hidden, name_of};
 use crate::sys::path::is_yaml;
 
@@ -17,38 +18,25 @@ const OF_AN_APPLICATION: &[&str] = &["compose", "deploy", "deployment", "docker"
 
 /// Adds the patterns of a draft, and marks the services that they can stand for.
 pub fn add(tree: &Tree, draft: &mut Draft) {
-    let folders: BTreeSet<&Path> =
-        tree.compose_files().into_iter().map(|it| folder_of(it)).collect();
-    let mains: Vec<PathBuf> =
-        folders.iter().filter_map(|it| tree.default_files(it).into_iter().next()).collect();
-    let usual: Vec<bool> = draft.services.iter().map(|it| is_usual(tree, draft, it)).collect();
+    let judged = Layout::candidates(draft).into_iter().map(|layout| {
+        (Vec::from_iter(draft.services.iter().map(|it| is_usual(tree, draft, &layout, it))), layout)
+    });
+    let Some((usual, layout)) =
+        judged.min_by_key(|(usual, _)| usual.iter().filter(|it| !**it).count())
+    else {
+        return;
+    };
+    let yaml_files = tree.files.iter().filter(|it| is_yaml(it) && !is_hidden(it));
+    let mains = Vec::from_iter(
+        yaml_files.filter(|it| layout.files_at(tree, it).first() == Some(it)).cloned(),
+    );
     for (service, is_usual) in draft.services.iter_mut().zip(usual) {
         service.is_usual = is_usual;
     }
-    let mut groups: BTreeMap<&Path, &DraftService> = BTreeMap::new();
-    for service in draft.services.iter().filter(|service| !service.needs_entry()) {
-        groups.insert(folder_of(service.folder()), service);
-    }
-    let mut patterns: Vec<Pattern> = Vec::new();
-    for (group, service) in &groups {
-        let siblings = groups.iter().filter(|(other, _)| other.parent() == group.parent());
-        let siblings: Vec<_> = siblings.collect();
-        let is_one_of_many = siblings.len() >= GROUPS_MIN
-            && siblings.iter().all(|(_, other)| other.hosts == service.hosts);
-        let wide = is_one_of_many.then(|| (folder_of(group), 2));
-        if patterns.iter().any(|pattern| pattern.matches(service.folder())) {
-            continue;
-        }
-        let mut candidates = wide
-            .into_iter()
-            .chain([(*group, 1)])
-            .map(|(base, depth)| Pattern::new(base, depth, &service.hosts, &mains));
-        patterns.extend(candidates.find(|pattern| fits(pattern, draft)));
-    }
-    draft.patterns = patterns;
+    draft.patterns = find(draft, &layout, &mains);
     for at in 0..draft.services.len() {
         if draft.is_found(&draft.services[at]) {
-            draft.services[at].name = service_name(draft.services[at].folder());
+            draft.services[at].name = service_name(layout.place_of(&draft.services[at]));
         }
     }
     // A written entry takes its name from the folders of all hosts.
@@ -60,22 +48,56 @@ pub fn add(tree: &Tree, draft: &mut Draft) {
     }
 }
 
+/// Chooses the widest pattern that fits for each group of stacks.
+fn find(draft: &Draft, layout: &Layout, mains: &[PathBuf]) -> Vec<Pattern> {
+    let mut groups: BTreeMap<(&Path, usize), &DraftService> = BTreeMap::new();
+    for service in draft.services.iter().filter(|service| !service.needs_entry()) {
+        let has_own_folder =
+            service_name(layout.place_of(service)) == service_name(service.folder());
+        groups.insert(
+            if has_own_folder { (folder_of(service.folder()), 1) } else { (service.folder(), 0) },
+            service,
+        );
+    }
+    let mut patterns: Vec<Pattern> = Vec::new();
+    for (&(group, depth), service) in &groups {
+        let siblings = Vec::from_iter(
+            groups.iter().filter(|((other, _), _)| other.parent() == group.parent()),
+        );
+        let is_one_of_many = siblings.len() >= GROUPS_MIN
+            && siblings.iter().all(|(_, other)| other.hosts == service.hosts);
+        let wide = is_one_of_many.then(|| (folder_of(group), depth + 1));
+        if !patterns.iter().any(|pattern| pattern.matches(service.folder())) {
+            let mut candidates = wide
+                .into_iter()
+                .chain([(group, depth)])
+                .map(|place| Pattern::new(place, service, layout, mains));
+            patterns.extend(candidates.find(|pattern| fits(pattern, draft)));
+        }
+    }
+    patterns
+}
+
 /// Returns true if `discover` would make this very stack of its folder, under a name that no other
 /// service of its host has.
-fn is_usual(tree: &Tree, draft: &Draft, service: &DraftService) -> bool {
-    let (folder, files) = (service.folder(), service.compose_files.concat());
-    let name = service_name(folder);
+fn is_usual(tree: &Tree, draft: &Draft, layout: &Layout, service: &DraftService) -> bool {
+    let place = layout.place_of(service);
+    let name = service_name(place);
     let clashes = |other: &&DraftService| {
         let may_meet =
             other.hosts == service.hosts || other.hosts.is_empty() || service.hosts.is_empty();
-        may_meet && (other.name == name || service_name(other.folder()) == name)
-            || other.compose_files.iter().flatten().any(|file| folder_of(file) == folder)
+        may_meet && (other.name == name || service_name(layout.place_of(other)) == name)
+            || other
+                .compose_files
+                .iter()
+                .flatten()
+                .any(|file| folder_of(file) == place || file == place)
     };
-    let project = service.compose_project_name.as_ref();
+
     !name.is_empty()
         && !service.is_ordered
-        && files == tree.default_files(folder)
-        && project.is_none_or(|project| *project == tree.project(folder, &files))
+        && service.compose_files.concat() == layout.files_at(tree, service.main())
+        && layout.keeps_project(tree, service)
         && draft.services.iter().filter(clashes).count() == 1
 }
 
@@ -86,16 +108,21 @@ fn fits(pattern: &Pattern, draft: &Draft) -> bool {
     let stands_alone = |service: &DraftService| {
         let folder = service.folder();
         let mut others = draft.services.iter().map(DraftService::folder);
-        OF_AN_APPLICATION.contains(&name_of(folder))
+        // `*` for one stray folder would deploy whatever comes to the top later.
+        pattern.base == Path::new("") && draft.services.len() > 1
+            || OF_AN_APPLICATION.contains(&name_of(folder))
             || others.any(|other| other != folder && folder.starts_with(other))
     };
     let is_literal = |folder: &Path| {
         !folder.to_string_lossy().contains(['*', '?', '{', '}', '[', ']', '\\']) && !is_yaml(folder)
     };
-    draft.selection.covers(&pattern.base)
+    (draft.selection.covers(&pattern.base) || draft.selection.is_by_name)
         && !is_hidden(&pattern.base)
         && pattern.mains.iter().all(|main| is_literal(folder_of(main)))
         && pattern.mains.len() <= count * (1 + EXCLUDED_PER_STACK_MAX)
-        && members.clone().all(|member| member.hosts == pattern.hosts)
+        && members.clone().all(|member| member.hosts == pattern.hosts || member.is_variant)
+        && members
+            .clone()
+            .all(|member| member.variable_files == pattern.variable_files || member.needs_entry())
         && (count > 1 || !members.any(stands_alone))
 }

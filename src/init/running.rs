@@ -179,9 +179,10 @@ pub fn add_services(
         let mut service = DraftService {
             name: draft.unused_name(&stack.project),
             compose_project_name: Some(stack.project.clone()),
-            env_file: env_file(&stack.scope, &mut notes),
+
             ..DraftService::of(files)
         };
+        add_env_files(tree, &stack.scope, &mut service, &mut notes);
         if !draft.selection.names(tree, service.folder())
             && let Some(why) = old_tool::examine(tree, &mut service, &mut draft.notes)
         {
@@ -241,15 +242,23 @@ pub fn note_local_images(draft: &mut Draft) {
     }
 }
 
-/// The last `--env-file` other than the project's own `.env`.
-fn env_file(scope: &Scope, notes: &mut Vec<String>) -> Option<PathBuf> {
+/// Takes over each `--env-file`: the first ones as far as git has them, and the last one.
+fn add_env_files(tree: &Tree, scope: &Scope, service: &mut DraftService, notes: &mut Vec<String>) {
     let mut given = scope.env_files.clone();
     given.retain(|file| *file != scope.directory.join(".env") && file != Path::new("/dev/null"));
-    let last = given.pop_if(|file| file.is_file());
+    let own = scope.directory.join(".env");
+    // The stack's own `.env` wins over variable files.
+    let first = scope
+        .env_files
+        .iter()
+        .take_while(|it| **it != own && (scope.env_files.contains(&own) || !own.exists()));
+    let tracked = first.map_while(|file| tree.files.get(file.strip_prefix(&tree.top).ok()?));
+    service.variable_files = tracked.map(|file| service.variable_file(file)).collect();
+    given.drain(..service.variable_files.len());
+    service.env_file = given.pop_if(|file| file.is_file());
     if !given.is_empty() {
         notes.push(format!("it also read {}; put those variables in its env_file", listed(&given)));
     }
-    last
 }
 
 /// Chooses profiles that enable all `present` compose services and as few others as possible.

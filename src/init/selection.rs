@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::inactive;
 use super::tree::{Tree, folder_of, is_hidden, name_of};
 use crate::problem::{Cause, Problem};
 use crate::sys;
@@ -20,6 +21,10 @@ pub(crate) struct Selection {
     pub only: Vec<PathBuf>,
     /// The values of `--file`: names that count in every folder, or paths.
     pub files: Vec<PathBuf>,
+    /// The values of `--profile`.
+    pub profiles: Vec<String>,
+    /// True if `--only` has named the files of all folders by one name.
+    pub is_by_name: bool,
     /// The command line, to which a message adds an option.
     pub command: String,
 }
@@ -30,6 +35,17 @@ impl Selection {
     /// # Errors
     /// Fails if git has nothing at one of them.
     pub(super) fn place_in(&mut self, tree: &Tree) -> Result<(), Problem> {
+        if let [name] = &self.only[..]
+            && !tree.files.contains(name)
+            && !name.exists()
+        {
+            let files = tree.files.iter().filter(|file| {
+                is_meant(name, file) && inactive::by_name(folder_of(file)).is_none()
+            });
+            if let files @ [_, ..] = &Vec::from_iter(files.cloned())[..] {
+                (self.only, self.is_by_name) = (files.to_vec(), true);
+            }
+        }
         for path in &mut self.only {
             let here = real(&sys::env::current_dir()).join(&*path);
             let inside = normal(&here).strip_prefix(&tree.top).map(Path::to_path_buf).ok();

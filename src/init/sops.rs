@@ -12,13 +12,13 @@ use crate::sys::path::{is_yaml, normal};
 
 const COMMAND: [&str; 2] = ["sops", "-d"];
 /// Words in the name of a file whose values are not for a server.
-const NOT_FOR_USE: &[&str] = &["dev", "development", "example", "local", "staging", "test"];
+pub const NOT_FOR_USE: &[&str] = &["dev", "development", "example", "local", "staging", "test"];
 /// A note names no more files than this.
 const NAMED_MAX: usize = 3;
 
 /// Writes `decrypt_command` if an env file is encrypted, and `encrypted_env` for those that lie in
-/// the folder of a stack and that compose would not read.
-pub fn configure(tree: &Tree, draft: &mut Draft) {
+/// the folder of a stack and that compose would not read. Returns those that no stack reads then.
+pub fn configure<'t>(tree: &'t Tree, draft: &mut Draft) -> Vec<&'t PathBuf> {
     let readers = tree.compose_files().into_iter().chain(draft.files());
     let named: BTreeSet<PathBuf> = readers.flat_map(|file| tree.named_by(file)).collect();
     let is_near = |file: &Path| {
@@ -35,9 +35,9 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
         draft.defaults.insert("decrypt_files", true.into());
     }
     sealed.retain(|file| !secrets.contains(*file));
-    sealed.extend(&secrets);
+    sealed.extend(secrets.iter().filter_map(|it| tree.files.get(it)));
     if sealed.is_empty() {
-        return;
+        return sealed;
     }
     draft.defaults.insert("decrypt_command", COMMAND.as_slice().into());
     draft.notes.push(format!(
@@ -48,13 +48,7 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
     sealed.retain(|file| {
         !named.contains(*file) && !secrets.contains(*file) && name_of(file) != ".env"
     });
-    let unread = stand_in(tree, sealed, draft);
-    if !unread.is_empty() {
-        draft.notes.push(format!(
-            "no stack reads {}. For variables in such a file, see env_command",
-            some_of(&unread)
-        ));
-    }
+    stand_in(tree, sealed, draft)
 }
 
 /// The files of sops that the stacks have under `secrets` or `configs`.
@@ -77,9 +71,10 @@ fn sealed_secrets(tree: &Tree, draft: &Draft) -> BTreeSet<PathBuf> {
 /// Takes back a `decrypt_command` that has a `problem`, unless stacks need it to find their `.env`.
 /// Without it, running containers are taken over with the values that they have. Returns true if so.
 pub fn postpone(problem: &Problem, draft: &mut Draft) -> bool {
-    let is_needed =
-        ["encrypted_env", "decrypt_files"].iter().any(|key| draft.defaults.contains_key(key))
-            || draft.services.iter().any(|service| service.encrypted_env.is_some());
+    let is_needed = ["encrypted_env", "decrypt_files", "variable_files"]
+        .iter()
+        .any(|key| draft.defaults.contains_key(key))
+        || draft.services.iter().any(|service| service.encrypted_env.is_some());
     if !is_needed && let Some(command) = draft.defaults.remove("decrypt_command") {
         draft.notes.push(format!(
             "decrypt_command is left out for now: {}. Containers with encrypted values are healed, \
@@ -133,7 +128,7 @@ fn stand_in<'t>(tree: &Tree, mut unread: Vec<&'t PathBuf>, draft: &mut Draft) ->
     unread
 }
 
-fn some_of(files: &[&PathBuf]) -> String {
+pub fn some_of(files: &[&PathBuf]) -> String {
     let named = listed(files.iter().copied().take(NAMED_MAX));
     match files.len().saturating_sub(NAMED_MAX) {
         0 => named,

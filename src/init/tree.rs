@@ -83,9 +83,7 @@ impl Tree {
 
     /// The files under the `include` of a compose file.
     pub fn included_by(&self, file: &Path) -> Vec<PathBuf> {
-        let yaml = self.yaml(file);
-        let paths = [yaml.values(&["include"]), yaml.values(&["include", "path"])].concat();
-        paths.iter().map(|path| normal(&folder_of(file).join(path))).collect()
+        self.yaml(file).included().iter().map(|path| normal(&folder_of(file).join(path))).collect()
     }
 
     /// Some files, and the YAML files that they name, directly or not.

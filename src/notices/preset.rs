@@ -1,12 +1,12 @@
 //! The request that each service expects, by its API documentation. Sends nothing.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
 use super::markup::Markup;
 use super::text::{self, cut};
-use crate::config::{HttpUrl, Notify, NotifyKind, SYSTEM_FILE, hints};
+use crate::config::{HttpUrl, Notify, NotifyKind, hints};
 use crate::events::{EventLevel, EventLine, EventName};
 use crate::sys::http::escape;
 
@@ -135,8 +135,7 @@ impl Notice {
     /// The standard text, with commands that work in any directory.
     pub fn body(&self) -> String {
         let body = text::body(&self.line, self.markup());
-        let is_found = self.config == Path::new(SYSTEM_FILE);
-        self.markup().disarm(&if is_found { body } else { hints::with_path(&body, &self.config) })
+        self.markup().disarm(&hints::with_path(&body, &self.config))
     }
 
     fn markup(&self) -> Markup {

@@ -93,7 +93,7 @@ mod tests {
         for (found, expected) in [
             (
                 keys(Cause::speaks_against_target),
-                "exited restarting unhealthy local_url cut_off hook_failed cannot_start",
+                "exited restarting unhealthy not_listening local_url cut_off hook_failed cannot_start",
             ),
             (keys(|c| c.blame() == Blame::Service), "cannot_start"),
             (keys(|c| c.blame() == Blame::Disturbed), "name_taken vanished"),

@@ -156,6 +156,11 @@ pub struct Clients<'a> {
 }
 
 impl<'a> Clients<'a> {
+    /// The cache of the daemon, if the pass is one of its.
+    pub(crate) fn process_cache(&self) -> Option<&ProcessCache> {
+        self.shared.as_ref().map(|(cache, _)| &**cache)
+    }
+
     /// Creates the clients without connecting to anything.
     pub fn new(
         exec: Arc<dyn Exec>,

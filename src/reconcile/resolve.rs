@@ -10,12 +10,15 @@ pub mod export;
 mod failure;
 mod footprint;
 pub(crate) mod inputs;
+mod kept_output;
 pub mod plain_files;
 pub mod profiles;
 pub mod recipe;
 pub mod reuse;
+mod scope;
 pub mod sealed_mounts;
 pub mod secrets;
+pub mod settings_places;
 pub mod spec;
 mod unset_uses;
 pub mod unset_variables;
@@ -33,14 +36,13 @@ use crate::config::discover::StackFolder;
 use crate::docker::compose::{Compose, Scope, TempFile};
 use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
-use crate::problem::{Cause, Problem};
+use crate::problem::Problem;
 use crate::reconcile::model::complete::complete;
 use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::privileges::asked_paths;
 use crate::reconcile::model::providers::refuse_providers;
 use crate::reconcile::model::{Model, parse};
 use crate::reconcile::source::repository::Repository;
-use crate::reconcile::source::target::short;
 use crate::state::{Resolved, StateDir, UnsetVariable};
 use crate::sys::mutex::locked;
 use crate::sys::overlap::overlap;
@@ -57,7 +59,7 @@ use unset_uses::UnsetSearch;
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 10;
+const FORMAT: u32 = 11;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;
@@ -185,7 +187,7 @@ impl<'a> Resolver<'a> {
     fn key(&self, spec: &StackSpec, env: &Env) -> String {
         let parts = [
             FORMAT.to_string(),
-            spec.key_text(),
+            spec.key_text() + &spec.variables_key(),
             self.compose.identity().key_text(),
             self.git.top().key_text(),
         ];
@@ -275,10 +277,11 @@ impl<'a> Resolver<'a> {
             named: Some(export.input_ids(spec, &named)),
             linked: self.linked_paths(export, view),
             is_redirected: detour.is_taken(),
+            settings: self.settings_places(export, spec, &opened, &named),
             hides_label_files: hides_label_files(&export.compose_text(&opened), view),
             recipes,
             default_platform: env.default_platform(&spec.folder_in(self.git.top()), &texts),
-            secrets: secrets::in_model(&model, &texts),
+            secrets: secrets::in_model(&model, &texts, &spec.variables_in(self.git.top())),
             unset: self.unset_uses(spec, &detour, view, &all_texts, &unset)?,
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
             encrypted: encrypted::by_service(view, &all_texts),
@@ -322,8 +325,12 @@ impl<'a> Resolver<'a> {
     ) -> Result<BTreeMap<String, Vec<UnsetVariable>>, Problem> {
         let export = self.export()?;
         let resolve = &|scope: &Scope| {
-            // Other values may lead compose to other files.
-            self.checked_files(export, spec, scope)?;
+            // With `${NAME:+PATH}` a stand-in may lead compose to another file.
+            if self.revision.services.iter().any(|it| it.contained.is_some())
+                || texts.iter().any(|(_, text)| unset_uses::has_alternative(text))
+            {
+                self.checked_files(export, spec, scope)?;
+            }
             let (text, _) = self.compose.config(scope, DEADLINE)?;
             Ok(self.read_model(export, detour, scope, &text)?.0)
         };
@@ -410,6 +417,15 @@ impl<'a> Resolver<'a> {
         self.with_repair(&mut || export.complete(self.git).map(|()| export))
     }
 
+    fn scope(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+        env_copy: Option<&TempFile>,
+    ) -> Result<Scope, Problem> {
+        scope::in_export((self.git, self.revision.commit), export, spec, env_copy)
+    }
+
     /// As [`Export::widen`].
     fn widen(&self, export: &Export) -> Result<(), Problem> {
         let here = self.git.top().join(self.git.base());
@@ -438,49 +454,6 @@ impl<'a> Resolver<'a> {
         let version = version.map(|version| self.memory.version.get_or_init(|| version).clone());
         locked(&ASKED).extend(version.clone().map(|version| (compose.executable(), version)));
         (version, output)
-    }
-
-    /// Checks that the files of a stack are usable, and returns the arguments for compose.
-    fn scope(
-        &self,
-        export: &Export,
-        spec: &StackSpec,
-        env_copy: Option<&TempFile>,
-    ) -> Result<Scope, Problem> {
-        let directory = export.root().join(spec.folder());
-        let names: Vec<String> =
-            spec.files.iter().map(|file| file.to_string_lossy().into_owned()).collect();
-        export.check_inputs(self.git, names.iter())?;
-        for file in &spec.files {
-            export.links().inside(file)?;
-            if !export.root().join(file).is_file() {
-                return Err(Problem::setup(
-                    Cause::ComposeFileMissing,
-                    format!(
-                        "commit {} has no file {}",
-                        short(&self.revision.commit.id),
-                        file.display()
-                    ),
-                    "correct compose_files, or push the file",
-                ));
-            }
-        }
-        // Passing any env file stops compose from reading `.env` by itself, so that is passed too.
-        export.links().inside(&spec.folder().join(".env"))?;
-        let mut env_files = Vec::new();
-        if let Some(copy) = env_copy {
-            env_files.extend(Some(directory.join(".env")).filter(|dotenv| dotenv.is_file()));
-            env_files.push(copy.path.clone());
-        }
-        Ok(Scope {
-            project: spec.project.clone(),
-            files: spec.files.iter().map(|file| export.root().join(file)).collect(),
-            env_files,
-            profiles: spec.profiles.clone(),
-            pwd: Some(spec.folder_in(self.git.top())),
-            directory,
-            ..Scope::default()
-        })
     }
 }
 

@@ -22,6 +22,7 @@ mod ties;
 mod verify;
 mod withheld;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -49,6 +50,7 @@ use preview::predict_run;
 use progress::{Progress, Stage};
 use rollback::probation;
 use scope::{LockedRecord, RunScope};
+use target::settings;
 use target::{Target, settled};
 use verify::Verifying;
 
@@ -68,6 +70,8 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         let withheld = review(scope, record)?;
         // 2. Resolve
         let mut target = Target::resolve(scope, record)?;
+        let service = Arc::clone(&target.service);
+        let scope = scope.with(&service);
         let report = summary::begin(scope, &target, record);
         // 3. Observe
         let observation = settled::observe(scope, &mut target, record)?;
@@ -164,6 +168,11 @@ fn advance(
     run: &mut State,
 ) -> Resumable<ServiceReport> {
     loop {
+        let service = run.as_ref().map_or_else(
+            || Arc::new(settings::recorded(scope, record)),
+            |it| Arc::clone(&it.plan.target.service),
+        );
+        let scope = scope.with(&service);
         match (reconcile(scope, record, run), run.as_mut()) {
             (Err(Halt::Failed(problem)), Some(progress)) => progress.fail(scope, record, problem),
             (stepped, _) => stepped?,

@@ -10,6 +10,7 @@ pub mod recorded;
 pub mod renamed_projects;
 pub mod respell;
 pub mod secrets;
+pub mod settings;
 pub mod upgrade;
 pub mod working_tree;
 
@@ -77,6 +78,15 @@ impl Stack {
     /// ones refuse it (docker/compose `resolveOrCreateNetwork`).
     pub fn uses_foreign_networks(&self) -> bool {
         !self.compose_is_before((5, 4))
+    }
+
+    fn declaration(&self) -> settings::Declaration<'_> {
+        let file = self.spec.files.first().map_or(Path::new(""), PathBuf::as_path);
+        settings::Declaration {
+            model: &self.resolved.model,
+            file,
+            places: self.resolved.settings.as_ref(),
+        }
     }
 
     /// The resolved model.
@@ -175,7 +185,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let env = dir.path().join(".env");
         let resolve = || {
-            let spec = StackSpec { files: Vec::new(), profiles: Vec::new(), project: None };
+            let spec = StackSpec {
+                files: Vec::new(),
+                profiles: Vec::new(),
+                project: None,
+                variable_files: Vec::new(),
+            };
             let resolved = json!({
                 "key": "", "made_at": "2026-01-01T00:00:00Z", "model": {}, "services": [],
                 "compose_version": "2.26.1", "sources": {}, "warnings": [], "env_sha256": "e",

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::builds::Recipe;
 use super::footprint::Footprint;
+use super::settings::SettingsPlaces;
 use crate::sys::fs::Stamp;
 
 /// Age at which a cached model expires.
@@ -83,6 +84,9 @@ pub struct Resolved {
     /// `DOCKER_DEFAULT_PLATFORM`, if an env file of the stack sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_platform: Option<String>,
+    /// The places of `x-renew` in its files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<SettingsPlaces>,
     /// The warnings that compose printed.
     pub warnings: Vec<String>,
     /// The unset variables that each compose service uses.

@@ -47,6 +47,7 @@ mod secrets;
 mod seen_tags;
 mod service_key;
 mod set_back;
+pub(crate) mod settings;
 pub mod silent_registries;
 pub mod skipped;
 pub mod slot_dir;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::data::ChosenCopies;
 use super::file::is_zero;
+use super::settings::StackSettings;
 use super::{Attempt, Delays, Hold, Probation, Projects, Quarantines};
 use crate::decide::plan::ServiceKey;
 
@@ -64,6 +65,8 @@ pub(crate) struct Standing {
     pub hold: Option<Hold>,
     pub previous_images: BTreeMap<String, BTreeMap<String, Vec<String>>>,
     pub due: ChosenCopies,
+    #[serde(skip_serializing_if = "is_zero")]
+    pub settings: StackSettings,
 }
 
 impl RollbackOrder {

@@ -18,6 +18,7 @@ use super::order::RollbackOrder;
 use super::projects::{Projects, ServiceRecord};
 use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
 use super::secrets::RecordSecrets;
+use super::settings::StackSettings;
 use super::succession::{Succession, Successor};
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
@@ -98,6 +99,12 @@ pub struct Record {
     /// The new stacks that take over, if this one has left git.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Succession>,
+    /// The settings from its compose files.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub settings: StackSettings,
+    /// The folders of the repository that its compose files have left. Its containers may still name one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_folders: BTreeSet<PathBuf>,
     /// Snapshots, and data that a restore has set aside.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub data: DataRecord,
@@ -160,6 +167,15 @@ impl Record {
     /// Returns true if something has been deployed and verified, or taken over.
     pub(crate) fn is_release(&self) -> bool {
         !self.provisional && self.services().next().is_some()
+    }
+
+    /// The named volumes of the current release.
+    pub(crate) fn volumes(&self) -> BTreeSet<String> {
+        let declared = self
+            .services()
+            .filter_map(|(_, past)| past.definition["volumes"].as_object())
+            .flatten();
+        declared.filter_map(|(_, volume)| Some(volume["name"].as_str()?.to_owned())).collect()
     }
 
     /// The compose services for which it has made way.

@@ -12,6 +12,7 @@ use super::locks::ServiceLock;
 use super::projects::{Projects, ServiceRecord};
 use super::record::Record;
 use crate::decide::plan::ServiceKey;
+use crate::decide::settings::Block;
 use crate::problem::Problem;
 
 /// An earlier release, as its record described it.
@@ -26,6 +27,9 @@ pub struct Release {
     pub at: Option<DateTime<Utc>>,
     /// Its compose projects.
     pub projects: Projects,
+    /// The settings from its compose files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<Block>,
 }
 
 impl Release {
@@ -36,6 +40,7 @@ impl Release {
             commit: record.commit.clone(),
             at: record.at,
             projects: record.projects.clone(),
+            settings: record.settings.released.clone(),
         }
     }
 

@@ -25,6 +25,7 @@ impl Standing {
         swap(&mut self.probation, &mut record.probation);
         swap(&mut self.went_back, &mut record.went_back);
         swap(&mut self.hold, &mut record.hold);
+        swap(&mut self.settings, &mut record.settings);
         swap(&mut self.previous_images, &mut record.images.previous);
         swap(&mut self.due, &mut record.data.due);
     }
@@ -87,6 +88,7 @@ impl Record {
         });
         if is_whole {
             self.release = earlier.id;
+            self.settings.released.clone_from(&earlier.settings);
             earlier.commit.clone_into(&mut self.commit);
         } else {
             self.newest_release = self.newest_release.max(self.release) + 1;

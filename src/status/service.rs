@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::data::{DataPart, OrderPart};
 use crate::config::Service;
+use crate::config::value::name::ServiceName;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
 use crate::decide::window::{self, Opening};
@@ -12,14 +13,16 @@ use crate::problem::Problem;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
+use crate::state::known_services;
 use crate::state::last_run::{self, LastRun};
+use crate::state::left_running;
 use crate::state::running_build::RunningBuild;
 use crate::state::{
     History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, pass_problems, pause,
 };
 
 /// The stored status of one service.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ServiceStatus {
     /// Its name.
     pub name: String,
@@ -40,6 +43,8 @@ pub struct ServiceStatus {
     is_unattended: bool,
     /// The build that is running for it.
     pub(crate) building: Option<RunningBuild>,
+    /// What became of it, if it has left the configuration.
+    pub(crate) removal: Option<String>,
 }
 
 /// A service in the document.
@@ -186,23 +191,47 @@ impl ServiceStatus {
     ) -> Result<ServiceStatus, Problem> {
         let name = service.name.to_string();
         let last_runs = last_run::load(state.root(), &name);
+        let record = state.record(&name)?;
+        let windows = service.with_settings(&record.settings.latest).windows;
         Ok(ServiceStatus {
             history: History::read(state, &name)?,
-            record: state.record(&name)?,
+            record,
             is_unattended: pass_problems::is_halted(state),
             building: RunningBuild::of(state, &name),
+            removal: None,
             paused: pause::active(state, &name, now)?,
             schedule: service.schedule_text.clone(),
-            is_outside_windows: window::opening(&service.windows, now, &Local) != Opening::Open,
+            is_outside_windows: window::opening(&windows, now, &Local) != Opening::Open,
             last_run: last_runs.last().copied(),
             last_runs,
             name,
         })
     }
 
-    /// Returns `paused`, `never_run`, or the result of the last run.
+    /// Reads what is left of a service that was taken down or left running.
+    pub(crate) fn of_removed(state: &StateDir, name: &str) -> Option<ServiceStatus> {
+        let kept = known_services::kept_name(ServiceName::parse(name).ok()?.as_str());
+        let (history, removal) = match left_running::load(state).remove(name) {
+            Some(left) => (History::default(), format!("{}; {}", left.message, left.resolution)),
+            None => (
+                History::read(state, &kept).ok().filter(|it| !it.entries.is_empty())?,
+                "it has left git, and was taken down".to_owned(),
+            ),
+        };
+        let record = state.record(name).unwrap_or_default();
+        Some(ServiceStatus {
+            name: name.to_owned(),
+            history,
+            record,
+            removal: Some(removal),
+            ..ServiceStatus::default()
+        })
+    }
+
+    /// Returns `removed`, `paused`, `never_run`, or the result of the last run.
     pub fn state(&self) -> String {
         match (&self.paused, &self.history.last) {
+            _ if self.removal.is_some() => "removed".to_owned(),
             (Some(_), _) => Outcome::Paused.to_string(),
             (None, Some(_)) if self.is_unattended => Outcome::Failed.to_string(),
             (None, Some(last)) => last.result.to_string(),

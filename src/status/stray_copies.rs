@@ -1,10 +1,10 @@
 //! Warns of copies of data that have no service, or that a build would take in.
 
 use super::Attention;
-use crate::docker::dockerignore::excludes;
 use crate::problem::Cause;
 use crate::state::{DataCopy, DataRecord};
 use crate::sys::fs::text_or_empty;
+use crate::text::dockerignore::excludes;
 use crate::text::size::bytes;
 
 /// The most of a `.dockerignore` that is read.

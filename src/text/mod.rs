@@ -1,5 +1,7 @@
 //! Text helpers that know nothing of renew.
 
+pub(crate) mod dockerignore;
+pub(crate) mod glob;
 pub(crate) mod normalize;
 pub(crate) mod sanitize;
 pub(crate) mod size;

@@ -6,14 +6,28 @@ const PATH_BYTES_MAX: usize = 256;
 
 /// The scalars of a document, each after the keys that lead to it. Lists add no key.
 #[derive(Default)]
-pub struct Yaml(Vec<(Vec<String>, String)>);
+pub struct Yaml {
+    scalars: Vec<Scalar>,
+    /// The number of the line that is being read.
+    line: usize,
+}
+
+/// One value, which is empty for a key with a collection below it.
+pub(crate) struct Scalar {
+    pub keys: Vec<String>,
+    pub value: String,
+    /// The number of its line, from 1.
+    pub line: usize,
+}
 
 impl Yaml {
     /// Reads one document.
     pub fn read(text: &str) -> Yaml {
         let (mut yaml, mut open) = (Yaml::default(), Vec::<(usize, &str)>::new());
-        let mut lines = text.trim_start_matches('\u{feff}').lines().map(code_of).peekable();
-        while let Some(line) = lines.next() {
+        let mut lines =
+            text.trim_start_matches('\u{feff}').lines().map(code_of).zip(1..).peekable();
+        while let Some((line, number)) = lines.next() {
+            yaml.line = number;
             let mut rest = line.trim_start();
             while let Some(item) = rest.strip_prefix("- ") {
                 rest = item.trim_start();
@@ -33,12 +47,13 @@ impl Yaml {
             }
             let path: Vec<&str> = open.iter().map(|(_, key)| *key).collect();
             if rest.starts_with(['|', '>']) {
-                let is_inside =
-                    |next: &&str| next.is_empty() || next.len() - next.trim_start().len() > indent;
+                let is_inside = |(next, _): &(&str, usize)| {
+                    next.is_empty() || next.len() - next.trim_start().len() > indent
+                };
                 while lines.next_if(is_inside).is_some() {}
             } else if rest.starts_with(['[', '{']) {
                 let (mut flow, mut depth) = (rest.to_owned(), nesting(rest));
-                while let Some(next) = lines.next_if(|_| depth > 0) {
+                while let Some((next, _)) = lines.next_if(|_| depth > 0) {
                     depth += nesting(next);
                     flow.extend([" ", next]);
                 }
@@ -52,8 +67,31 @@ impl Yaml {
 
     /// The values at exactly this path.
     pub fn values(&self, path: &[&str]) -> Vec<&str> {
-        let found = self.0.iter().filter(|(keys, value)| keys == path && !value.is_empty());
-        found.map(|(_, value)| value.as_str()).collect()
+        let found = self.scalars.iter().filter(|it| it.keys == path && !it.value.is_empty());
+        found.map(|it| it.value.as_str()).collect()
+    }
+
+    /// All values, in the order of the text.
+    pub(crate) fn scalars(&self) -> &[Scalar] {
+        &self.scalars
+    }
+
+    /// The paths under the `include` of a compose file.
+    pub(crate) fn included(&self) -> Vec<&str> {
+        [self.values(&["include"]), self.values(&["include", "path"])].concat()
+    }
+
+    /// Returns true if a compose service has an image, or may inherit one.
+    pub(crate) fn has_image(&self, service: &str) -> bool {
+        self.keys(&["services", service])
+            .iter()
+            .any(|key| ["image", "build", "extends", "<<"].contains(key))
+    }
+
+    /// Returns true for a compose file that can be a stack by itself, unlike an override or other YAML.
+    pub(crate) fn is_stack(&self) -> bool {
+        self.keys(&["services"]).iter().any(|name| self.has_image(name))
+            || self.included().iter().any(|it| it.ends_with("ml") && !it.contains('*'))
     }
 
     /// The first value at this path.
@@ -63,10 +101,13 @@ impl Yaml {
 
     /// The keys of the mapping at this path.
     pub fn keys(&self, path: &[&str]) -> Vec<&str> {
-        let below =
-            self.0.iter().filter(|(keys, _)| keys.get(..path.len()).is_some_and(|it| it == path));
+        let below = self
+            .scalars
+            .iter()
+            .map(|it| &it.keys)
+            .filter(|keys| keys.get(..path.len()).is_some_and(|it| it == path));
         let mut keys: Vec<&str> =
-            below.filter_map(|(keys, _)| Some(keys.get(path.len())?.as_str())).collect();
+            below.filter_map(|keys| Some(keys.get(path.len())?.as_str())).collect();
         keys.dedup();
         keys
     }
@@ -95,7 +136,8 @@ impl Yaml {
     fn add(&mut self, path: &[&str], value: &str) {
         if path.iter().take(PATH_BYTES_MAX).map(|key| key.len() + 1).sum::<usize>() < PATH_BYTES_MAX
         {
-            self.0.push((path.iter().map(|key| (*key).to_owned()).collect(), value.to_owned()));
+            let keys = path.iter().map(|key| (*key).to_owned()).collect();
+            self.scalars.push(Scalar { keys, value: value.to_owned(), line: self.line });
         }
     }
 }

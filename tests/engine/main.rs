@@ -68,6 +68,7 @@ mod folders {
     pub mod main_cases;
     #[allow(dead_code, reason = "as above")]
     pub mod repository;
+    mod settings;
 }
 mod git {
     pub mod cached_models;

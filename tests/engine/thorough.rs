@@ -74,6 +74,7 @@ mod fleet {
 }
 mod folders {
     pub mod finding;
+    mod layouts;
     pub mod removal;
     #[allow(dead_code, reason = "as above")]
     pub mod repository;

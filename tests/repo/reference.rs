@@ -27,6 +27,7 @@ fn the_generated_pages_are_current() {
         ("docs/reference/json.md", page("the doc comments of structs", json::page())),
         ("docs/errors.md", page("`src/problem/cause/table.rs`", errors::page())),
         ("renew.schema.json", renew::config::schema::text()),
+        ("x-renew.schema.json", stack_schema()),
     ] {
         if std::env::var_os("WRITE_DOCS").is_some() {
             fs::write(root().join(name), text).expect(name);
@@ -105,4 +106,11 @@ fn reasons() -> String {
         page += &format!("\n## {title}\n\n{rows}");
     }
     page
+}
+
+fn stack_schema() -> String {
+    let printed = std::process::Command::new(env!("CARGO_BIN_EXE_renew"))
+        .args(["validate", "--stack-schema"])
+        .output();
+    String::from_utf8(printed.expect("renew").stdout).expect("text")
 }

@@ -59,7 +59,7 @@ pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>) -> Vec<Passage
     if let Some(problem) = &explanation.incidents_unknown {
         lines.push(format!("What happened since is not known: {}", problem.message));
     }
-    if explanation.change.is_none() {
+    if explanation.change.is_none() && service.removal.is_none() {
         lines.push("No run has changed anything yet.".to_owned());
     }
     let mut text = vec![Passage::Said(lines)];
@@ -105,6 +105,9 @@ fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<Strin
     lines.extend(
         record.order.iter().map(|order| format!("{name}: {} is ordered", order.describe())),
     );
+    if let Some(removal) = &service.removal {
+        return lines.push(format!("{name}: removed: {removal}"));
+    }
     if let Some(pause) = &service.paused {
         lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         return;

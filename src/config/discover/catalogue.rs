@@ -23,7 +23,10 @@ pub(crate) struct Catalogue {
     pub dir: PathBuf,
     /// The tree of the commit. Empty without `discover`, so that most commits cause no write.
     pub tree: String,
-    /// Every folder with a compose file of a default name, whether or not an entry selects it.
+    /// The entries that it was made for, if they choose files.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub choice_of_files: String,
+    /// Every folder with a compose file, whether or not an entry selects it, and each selected file.
     pub folders: BTreeMap<String, StackFolder>,
     /// The services that entries have made, by name. Only these are ever taken down.
     pub members: BTreeMap<String, Member>,
@@ -32,7 +35,7 @@ pub(crate) struct Catalogue {
 /// A folder in which compose finds a stack by itself.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct StackFolder {
-    /// The names of its compose files.
+    /// The names of its compose files. One empty name means that it is itself a file.
     pub files: Vec<String>,
     /// The time at which a commit brought it; `None` if it was there before renew, or a written
     /// entry has had it.
@@ -41,6 +44,18 @@ pub(crate) struct StackFolder {
     /// The stack whose compose file was moved here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<Moved>,
+}
+
+impl StackFolder {
+    /// A stack that is one file.
+    pub fn of_file() -> StackFolder {
+        StackFolder { files: vec![String::new()], ..StackFolder::default() }
+    }
+}
+
+/// The path of one of the `files` of a stack.
+pub(crate) fn file_in(folder: &str, name: &str) -> PathBuf {
+    Path::new(folder).join(name).components().collect()
 }
 
 /// The earlier place of a stack.
@@ -69,7 +84,7 @@ impl Moved {
 
     /// The compose file by which the record of the stack is found.
     pub fn recorded_file(&self) -> PathBuf {
-        self.recorded_as.clone().unwrap_or_else(|| Path::new(&self.folder).join(&self.file))
+        self.recorded_as.clone().unwrap_or_else(|| file_in(&self.folder, &self.file))
     }
 }
 
@@ -145,7 +160,12 @@ impl Member {
 
     /// Its compose files, relative to `repo.dir`.
     pub(crate) fn files(&self) -> impl Iterator<Item = PathBuf> {
-        self.files.iter().map(|name| Path::new(&self.folder).join(name))
+        self.files.iter().map(|name| file_in(&self.folder, name))
+    }
+
+    /// Returns true if a pattern of files has found it.
+    pub(crate) fn is_file(&self) -> bool {
+        self.files == [""]
     }
 
     /// The stack whose state it takes on.

@@ -13,6 +13,8 @@ use crate::config::value::ValueError;
 use crate::config::value::choice::OnRemoved;
 use crate::config::value::folder_pattern::FolderPattern;
 use crate::config::value::name::{NAME, ServiceName, normalised_project};
+use crate::config::value::path;
+use crate::sys::env;
 
 /// An entry of `services` that has `discover`.
 #[derive(Clone)]
@@ -21,6 +23,8 @@ pub(crate) struct Entry {
     pub pattern: FolderPattern,
     /// The settings of its services; name and stacks are empty.
     pub template: Service,
+    /// The names of the compose files of each folder; empty for those that compose finds.
+    pub files: Vec<String>,
     exclude: Vec<FolderPattern>,
     pub(super) on_removed: OnRemoved,
     /// The key path and the byte offset of the pattern.
@@ -32,8 +36,8 @@ pub(crate) struct Entry {
 /// Shows the settings, without the places where the file has them.
 impl fmt::Debug for Entry {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Entry { pattern, template, exclude, on_removed, position: _, marks: _ } = self;
-        out.debug_tuple("Entry").field(&(pattern, template, exclude, on_removed)).finish()
+        let Entry { pattern, template, files, exclude, on_removed, position: _, marks: _ } = self;
+        out.debug_tuple("Entry").field(&(pattern, template, files, exclude, on_removed)).finish()
     }
 }
 
@@ -41,14 +45,25 @@ impl fmt::Debug for Entry {
 pub(in crate::config) fn read(reader: &mut Reader, config_dir: &Path) -> Option<Entry> {
     for key in ["name", "compose_files"] {
         if let Some(found) = reader.find(key) {
-            let hint = "each folder gives its own; a second entry with both fields overrides one";
+            let hint = "each folder gives its own, or those in \"files\"; a second entry with both fields overrides one";
             let problem = ValueError::new("cannot be combined with discover", hint);
             reader.sink.error(found.node.offset, found.path, problem);
         }
     }
     let mut marks = Vec::new();
     let template = service::read_settings(reader, 0, config_dir, &mut marks);
-    let pattern = reader.optional("discover", FolderPattern::parse);
+    let mut pattern = reader.optional("discover", FolderPattern::parse);
+    let mut files = reader.set("files", path::file_name).unwrap_or_default();
+    if let Some(pattern) = pattern.as_mut().filter(|it| it.is_of_files()) {
+        if let Some(found) = reader.find("files").filter(|it| it.path.starts_with(reader.path())) {
+            let problem = ValueError::new(
+                "needs a pattern of folders",
+                "take the name of the file out of discover",
+            );
+            reader.sink.error(found.node.offset, found.path, problem);
+        }
+        files = Vec::from_iter(pattern.split_off_file());
+    }
     let exclude = reader.set("exclude", FolderPattern::parse).unwrap_or_default();
     let on_removed = reader.text("on_removed", OnRemoved::parse);
     if let (Some(id), Some(_)) = (reader.find("lease.id"), reader.find("lease.group")) {
@@ -56,13 +71,35 @@ pub(in crate::config) fn read(reader: &mut Reader, config_dir: &Path) -> Option<
         reader.sink.error(id.node.offset, id.path, problem);
     }
     let position = reader.find("discover").map(|found| (found.path, found.node.offset))?;
-    Some(Entry { pattern: pattern?, template: template?, exclude, on_removed, position, marks })
+    Some(Entry {
+        pattern: pattern?,
+        template: template?,
+        files,
+        exclude,
+        on_removed,
+        position,
+        marks,
+    })
 }
 
 impl Entry {
     /// Returns true if the entry is meant for the host, and selects the folder there.
     pub fn selects(&self, folder: &str, host: &str) -> bool {
         self.pattern.selects(folder, &self.exclude, host) && self.template.runs_on(&[host.into()])
+    }
+
+    /// What it selects on this host, as text that is stored.
+    pub(super) fn selection(&self) -> String {
+        let (host, excluded) =
+            (env::hostname(), Vec::from_iter(self.exclude.iter().map(ToString::to_string)));
+        serde_json::json!([
+            self.pattern.to_string(),
+            self.files,
+            excluded,
+            host,
+            self.template.runs_on(std::slice::from_ref(&host))
+        ])
+        .to_string()
     }
 
     /// Makes the service of a folder.
@@ -76,7 +113,12 @@ impl Entry {
         }
         service.has_project_of_folder =
             service.compose_project_name.as_ref().is_none_or(|it| it.contains(NAME));
-        fill_in_name(&mut service, &folder.file_name().unwrap_or_default().to_string_lossy());
+        let own_name = if member.is_file() {
+            service.name.to_string()
+        } else {
+            folder.file_name().unwrap_or_default().to_string_lossy().into_owned()
+        };
+        fill_in_name(&mut service, &own_name);
         if member.departure.is_some() {
             // Scripts run from the target, which no longer has these.
             for script in [&mut service.pre_script, &mut service.clean_script] {
@@ -118,9 +160,9 @@ fn fill_in_path(path: &mut PathBuf, name: &str) {
 
 /// Replaces [`NAME`] in the paths and the project of a service.
 fn fill_in_name(service: &mut Service, name: &str) {
-    let Service { env_file, pre_script, clean_script, lease, .. } = service;
+    let Service { env_file, pre_script, variable_files, clean_script, lease, .. } = service;
     let mut paths: Vec<&mut PathBuf> =
-        [env_file, pre_script, clean_script].into_iter().flatten().collect();
+        [env_file, pre_script, clean_script].into_iter().flatten().chain(variable_files).collect();
     if let Some(lease) = lease {
         paths.extend(&mut lease.ca_file);
         paths.extend(lease.client_files.iter_mut().flat_map(|(cert, key)| [cert, key]));

@@ -12,7 +12,7 @@ use crate::sys::env;
 
 /// Returns a copy in which the matches of the working tree are services.
 fn in_working_tree(config: &Config) -> Config {
-    config.with_folders(&working_tree::catalogue(&config.repo.dir, &config.discovery.entries))
+    config.with_folders(&working_tree::catalogue(config))
 }
 
 /// The same with the positions of their values, and with warnings for a clash of names and for
@@ -62,11 +62,11 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path) -> Loaded {
 /// Says which stacks an entry may be meant to find, and does not.
 fn doubts(config: &Config, entry: &Entry, is_idle: bool) -> Vec<ValueError> {
     let (claimed, mut doubts) = (config.written_folders(), Vec::new());
-    for file in working_tree::misnamed(&config.repo.dir, entry) {
+    for file in working_tree::misnamed(config, entry) {
         if Path::new(&file).parent().is_some_and(|folder| !claimed.contains(folder)) {
             doubts.push(ValueError::new(
                 format!("compose does not find {file} by that name, so its folder is no stack"),
-                "call the file compose.yaml, write an entry for it, or add the folder to `exclude`",
+                "call the file compose.yaml, list its name in `files`, write an entry for it, or add the folder to `exclude`",
             ));
         }
     }

@@ -4,16 +4,23 @@ use std::path::Path;
 
 use super::catalogue::{Catalogue, StackFolder};
 use super::entry::Entry;
-use crate::config::default_files::compose_files_among;
+use crate::config::Config;
+use crate::config::FILE_BYTES_MAX;
 use crate::sys::env;
+use crate::sys::fs::text_or_empty;
+use crate::text::yaml::Yaml;
 
-/// Lists the stack folders below `root` that a pattern reaches.
-pub(super) fn catalogue(root: &Path, entries: &[Entry]) -> Catalogue {
-    let mut found = Catalogue::default();
-    for folder in entries.iter().flat_map(|entry| reached(root, entry)) {
-        let files = compose_files_in(root, &folder);
+/// Lists the stacks that a pattern reaches.
+pub(super) fn catalogue(config: &Config) -> Catalogue {
+    let (root, mut found) = (&config.repo.dir, Catalogue::default());
+    for path in config.discovery.entries.iter().flat_map(|entry| reached(root, entry)) {
+        let files = compose_files_in(config, &path);
         if !files.is_empty() {
-            found.folders.insert(folder, StackFolder { files, ..StackFolder::default() });
+            found.folders.insert(path, StackFolder { files, ..StackFolder::default() });
+        } else if config.selects_file(&path)
+            && Yaml::read(&text_or_empty(&root.join(&path), FILE_BYTES_MAX)).is_stack()
+        {
+            found.folders.insert(path, StackFolder::of_file());
         }
     }
     found
@@ -21,14 +28,19 @@ pub(super) fn catalogue(root: &Path, entries: &[Entry]) -> Catalogue {
 
 /// Lists a file that looks like a compose file for each folder that an entry selects, and in which
 /// compose finds none.
-pub(super) fn misnamed(root: &Path, entry: &Entry) -> Vec<String> {
+pub(super) fn misnamed(config: &Config, entry: &Entry) -> Vec<String> {
+    let root = &config.repo.dir;
     let is_meant = |path: &String| {
         let name = path.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
         let ending = name.rsplit('.').next().unwrap_or_default();
         name.contains("compose") && (ending.starts_with('y') || ending == "txt")
     };
     let (host, mut folders) = (env::hostname(), reached(root, entry));
-    folders.retain(|it| entry.selects(it, &host) && compose_files_in(root, it).is_empty());
+    folders.retain(|it| {
+        entry.selects(it, &host)
+            && entry.files.is_empty()
+            && compose_files_in(config, it).is_empty()
+    });
     folders.sort();
     folders.iter().filter_map(|it| paths_in(root, it).into_iter().filter(is_meant).min()).collect()
 }
@@ -43,9 +55,8 @@ fn reached(root: &Path, Entry { pattern, .. }: &Entry) -> Vec<String> {
     folders
 }
 
-fn compose_files_in(root: &Path, folder: &str) -> Vec<String> {
-    let files = compose_files_among(|name| root.join(folder).join(name).is_file());
-    files.into_iter().map(str::to_owned).collect()
+fn compose_files_in(config: &Config, folder: &str) -> Vec<String> {
+    config.files_of(folder, |name| config.repo.dir.join(folder).join(name).is_file())
 }
 
 fn paths_in(root: &Path, folder: &str) -> Vec<String> {

@@ -1,12 +1,13 @@
-//! Patterns of folders in the repository. `*` and `?` stay within one name, and `{host}` is the name
+//! Patterns of folders, or of YAML files, in the repository.
+//! `*` and `?` stay within one name, and `{host}` is the name
 //! of this host.
 
 use std::fmt;
 use std::path::Path;
 
-use super::glob::wildcard;
 use super::{ValueError, path};
 use crate::sys::path::is_yaml;
+use crate::text::glob::wildcard;
 
 const HOST: &str = "{host}";
 
@@ -18,7 +19,7 @@ impl FolderPattern {
     /// Checks a pattern.
     ///
     /// # Errors
-    /// A path outside the repository, a compose file, or a wildcard of another dialect.
+    /// A path outside the repository, or a wildcard of another dialect.
     pub fn parse(text: &str) -> Result<FolderPattern, ValueError> {
         let refuse =
             |what: &str, hint: &str| Err(ValueError::new(format!("{text:?} {what}"), hint));
@@ -31,14 +32,22 @@ impl FolderPattern {
                 "it may have \"*\", \"?\" and \"{host}\"",
             );
         }
-        if is_yaml(text) {
-            return refuse("names files", "name their folders, like \"apps/*\"");
-        }
         if Path::new(text) == Path::new(".") {
             return refuse("is the repository itself", "\"*\" stands for the folders in it");
         }
         let clean = path::in_repository(text.strip_suffix('/').unwrap_or(text))?;
         Ok(FolderPattern(clean.iter().map(|part| part.to_string_lossy().into_owned()).collect()))
+    }
+
+    /// Returns true if it matches files.
+    pub fn is_of_files(&self) -> bool {
+        self.0.last().is_some_and(|last| is_yaml(last.replace("y*ml", "yaml")))
+    }
+
+    /// Takes a fixed file name off its end, which leaves the pattern of that file's folders.
+    pub fn split_off_file(&mut self) -> Option<String> {
+        let has_folder = self.depth() > 1;
+        self.0.pop_if(|last| has_folder && is_yaml(&*last) && !last.contains(['*', '?', '{']))
     }
 
     /// The number of names in a matching path.
@@ -60,7 +69,11 @@ impl FolderPattern {
         let is_excluded = |other: &FolderPattern| match other.0.as_slice() {
             [only] => {
                 let mut pairs = self.0.iter().zip(folder.split('/'));
-                pairs.any(|(part, name)| part != name && fits(only, name, host))
+                pairs.any(|(part, name)| {
+                    part != name
+                        && (fits(only, name, host)
+                            || self.is_of_files() && fits(only, stem(name), host))
+                })
             }
             _ => other.depth() <= self.depth() && other.fits_so_far(folder, host),
         };
@@ -84,6 +97,18 @@ fn fits(part: &str, name: &str, host: &str) -> bool {
     let short = host.split('.').next().unwrap_or(host);
     let name = name.to_ascii_lowercase();
     [host, short].iter().any(|host| wildcard(&part.replace(HOST, host).to_ascii_lowercase(), &name))
+}
+
+/// The name of a compose file without its ending and the word `compose`. Any other name stays.
+pub(crate) fn stem(name: &str) -> &str {
+    let Some((stem, _)) = name.rsplit_once('.').filter(|_| is_yaml(name)) else { return name };
+    let rest = ["docker-compose", "compose"].iter().find_map(|word| {
+        let behind = stem.strip_prefix(word).and_then(|it| it.strip_prefix(['.', '-', '_']));
+        behind
+            .or_else(|| stem.strip_suffix(word)?.strip_suffix(['.', '-', '_']))
+            .or((stem == *word).then_some(""))
+    });
+    rest.unwrap_or(stem)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! in host names.
 
 use crate::config::value::ValueError;
+use crate::text::glob::wildcard;
 
 /// A checked pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,35 +36,6 @@ impl HostGlob {
     pub fn matches(&self, host: &str) -> bool {
         wildcard(&self.0, &host.to_ascii_lowercase())
     }
-}
-
-/// Returns true if `pattern` matches all of `text`. Linear in practice, quadratic at worst.
-pub(crate) fn wildcard(pattern: &str, text: &str) -> bool {
-    let (pattern, text) = (pattern.as_bytes(), text.as_bytes());
-    let (mut p, mut t) = (0, 0);
-    // The positions to resume at if the last star has to match one more character.
-    let mut retry: Option<(usize, usize)> = None;
-    while t < text.len() {
-        match pattern.get(p) {
-            Some(b'*') => {
-                retry = Some((p + 1, t));
-                p += 1;
-            }
-            Some(&c) if c == b'?' || c == text[t] => {
-                p += 1;
-                t += 1;
-            }
-            _ => match retry {
-                None => return false,
-                Some((after_star, taken)) => {
-                    p = after_star;
-                    t = taken + 1;
-                    retry = Some((after_star, taken + 1));
-                }
-            },
-        }
-    }
-    pattern[p..].iter().all(|&c| c == b'*')
 }
 
 #[cfg(test)]

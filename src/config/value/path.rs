@@ -64,6 +64,25 @@ pub(crate) fn file_name(text: &str) -> Result<String, ValueError> {
     Ok(text.to_owned())
 }
 
+/// Stands for the folder of a stack.
+pub(crate) const FOLDER: &str = "{folder}";
+
+/// A file of the repository, or one below [`FOLDER`].
+pub(crate) fn of_variables(text: &str) -> Result<PathBuf, ValueError> {
+    let path = in_repository(text)?;
+    let is_own = path.starts_with(FOLDER);
+    let rest = path
+        .strip_prefix(FOLDER)
+        .unwrap_or(&path)
+        .to_string_lossy()
+        .replace(super::name::NAME, "name");
+    if rest.is_empty() || rest.contains(['{', '*']) || text.contains(FOLDER) && !is_own {
+        let hint = "write a path like \"shared.env\" or \"{folder}/settings.env\"";
+        return Err(ValueError::new(format!("{text:?} is not the path of a file"), hint));
+    }
+    Ok(path)
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;

@@ -13,6 +13,8 @@ pub struct Leaving {
     pub(crate) removed: Vec<ServiceKey>,
     /// Their dependencies, in case they have to run again.
     pub(crate) depends_on: Dependencies,
+    /// Its named volumes, which stay.
+    pub(crate) volumes: Vec<String>,
     /// The reason why the removal may be a mistake.
     pub(crate) doubt: Option<&'static str>,
 }
@@ -31,6 +33,14 @@ impl Leaving {
 
     /// Describes the removal of one of its compose services.
     pub(super) fn detail(&self) -> String {
-        format!("the stack in {} has left git; volumes and untracked files stay", self.folder)
+        let named = if self.volumes.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", self.volumes.join(", "))
+        };
+        format!(
+            "the stack in {} has left git; volumes and untracked files stay{named}",
+            self.folder
+        )
     }
 }

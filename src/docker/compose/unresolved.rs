@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::options::Scope;
+use crate::problem::foreign::compose::missing_file;
 use crate::problem::foreign::compose::{
     is_remote_refused, missing_env_file, unset_variable, without_warnings,
 };
@@ -41,6 +42,15 @@ pub(super) fn problem(scope: &Scope, output: &str) -> Problem {
         let forms = [format!("${{{name}}}"), format!("${name}:")];
         texts.iter().any(|text| forms.iter().any(|form| text.contains(form)))
     });
+    if let (None, Some(path)) = (missing_env_file(complaint), missing_file(complaint)) {
+        let resolution =
+            format!("make {path} on this host, or push it if it belongs to the repository");
+        return Problem::setup(
+            Cause::ComposeConfig,
+            format!("{message}; that file is missing on this host"),
+            resolution,
+        );
+    }
     match missing_env_file(complaint) {
         Some(path) => Problem::setup(Cause::ComposeEnvFile, message, how_to_provide(path)),
         None if !unset.is_empty() => Problem::setup(

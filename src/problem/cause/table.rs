@@ -47,6 +47,8 @@ causes! {
         RemoteInclude = "remote_include" in Resolve: "Copy the file into the repository.";
         /// An `env_file:` of a compose file is missing.
         ComposeEnvFile = "compose_env_file" in Resolve: "Create it, commit it, or mark it `required: false`.";
+        /// The [`x-renew`](stacks.md#settings-beside-the-stack) of a compose file has a bad key or value.
+        StackSettings = "stack_settings" in Resolve: "Correct that line and push.";
         /// A variable is [newly missing](troubleshooting.md#an-unset-variable). renew does not see your shell's.
         UnsetVariable = "unset_variable" in Resolve: "Set it in `.env` or `env_file`, or give it a default.";
         /// The stack mounts a folder that renew cleans up.

@@ -81,3 +81,13 @@ pub fn recreated(dry_run: &str) -> Vec<String> {
 pub(crate) fn cannot_print_ssh_key(output: &str) -> bool {
     output.contains("MarshalJSON") && output.contains("SSHKey")
 }
+
+/// The words of the system for a file that is missing.
+pub(crate) const NO_SUCH_FILE: &str = ": no such file or directory";
+
+/// Returns the path in `open PATH: no such file or directory`, or after `stat`.
+pub(crate) fn missing_file(output: &str) -> Option<&str> {
+    let (before, _) = output.split_once(NO_SUCH_FILE)?;
+    let at = ["open /", "stat /"].iter().filter_map(|call| before.rfind(call)).max()?;
+    Some(&before[at + "open ".len()..])
+}

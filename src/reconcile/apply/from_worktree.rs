@@ -19,6 +19,7 @@ use crate::reconcile::model::{Model, variables};
 use crate::reconcile::observe::local_image::{is_here, local_id};
 use crate::reconcile::preflight::is_own;
 use crate::reconcile::resolve::spec::DEADLINE;
+use crate::reconcile::resolve::spec::env_files;
 use crate::reconcile::stack::Stack;
 use crate::state::ServiceRecord;
 use crate::sys::exec::Done;
@@ -152,11 +153,11 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     if apply.service.contained.is_some() {
         return None;
     }
-    // Naming any env file turns compose's own `.env` off.
-    let own = Some(directory.join(".env")).filter(|own| own.is_file());
-    let configured = apply.stacks.env.path().map(PathBuf::from);
-    let env_files =
-        configured.map_or_else(Vec::new, |path| own.into_iter().chain([path]).collect());
+    let env_files = env_files(
+        stack.spec.variables_in(&apply.top),
+        &directory,
+        apply.stacks.env.path().map(PathBuf::from),
+    );
     let scope = Scope {
         project: Some(stack.project().to_owned()),
         directory,

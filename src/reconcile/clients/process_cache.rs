@@ -2,6 +2,7 @@
 //! registries that must not be asked.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 #[derive(Debug, Default)]
 pub struct ProcessCache {
     pub(super) remote: Arc<RemoteRequests>,
+    /// The last output of each service's `env_command`.
+    pub(crate) env_outputs: Mutex<BTreeMap<String, EnvOutput>>,
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,
     answers: Mutex<BTreeMap<String, CachedDigest>>,
     silences: Mutex<Silences>,
@@ -66,6 +69,24 @@ struct CachedDigest {
     /// The id of the image that had the tag on this host then.
     here: Option<String>,
     asked: Duration,
+}
+
+/// What an `env_command` has printed.
+#[derive(Clone)]
+pub(crate) struct EnvOutput {
+    pub command: Vec<String>,
+    /// The newest commit that it is known to hold for.
+    pub commit: String,
+    /// The monotonic time at which the command began.
+    pub asked: Duration,
+    pub text: Vec<u8>,
+}
+
+/// Leaves out the secrets.
+impl fmt::Debug for EnvOutput {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("EnvOutput").finish_non_exhaustive()
+    }
 }
 
 #[derive(Debug)]

@@ -1,11 +1,21 @@
 //! Finds the service that creates a network, volume or container which another service needs.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use super::Context;
 use crate::config::Service;
+use crate::config::value::name::normalised_project;
+use crate::reconcile::resolve::env_file::BYTES_MAX;
+use crate::reconcile::resolve::inputs::included::with_included;
+use crate::reconcile::resolve::spec::StackSpec;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::providers::{containers_of, made_by};
+use crate::sys::fs::text_or_empty;
+use crate::text::yaml::Yaml;
+
+/// Stands among the resources of a service whose target does not resolve.
+const UNRESOLVED: &str = "unresolved";
 
 impl Context<'_> {
     /// Returns the other service of this host that creates `resource`, and true if the service
@@ -15,6 +25,49 @@ impl Context<'_> {
         let provider = others.find(|other| self.provides(other, resource))?.name.to_string();
         let can_wait = self.queue.is_pending(&provider) && !self.queue.is_deadlocked(name);
         Some((provider, can_wait))
+    }
+
+    /// Returns a service that does not resolve, and whose compose files seem to declare a network or volume.
+    pub fn unresolved_provider(&self, resource: &str) -> Option<&Service> {
+        self.config
+            .here()
+            .find(|it| self.provides(it, UNRESOLVED) && self.seems_to_declare(it, resource))
+    }
+
+    /// Searches the text of a service's compose files for a resource.
+    pub fn seems_to_declare(&self, service: &Service, resource: &str) -> bool {
+        let (Ok(export), Some((kind, name))) = (self.resolver.export(), resource.split_once(' '))
+        else {
+            return false;
+        };
+        let read = |file: &Path| {
+            let file = export
+                .provide(self.git, &[self.git.top().join(file)])
+                .and_then(|_| export.links().inside(file));
+            file.map(|file| text_or_empty(&export.root().join(file), BYTES_MAX)).unwrap_or_default()
+        };
+
+        service.stacks.iter().map(|files| StackSpec::new(service, files, self.git.base())).any(
+            |spec| {
+                let files: Vec<Yaml> = with_included(&spec.files, &read)
+                    .iter()
+                    .map(|(_, text)| Yaml::read(text))
+                    .collect();
+                let folder = normalised_project(
+                    &spec
+                        .folder_in(self.git.top())
+                        .file_name()
+                        .unwrap_or_default()
+                        .to_string_lossy(),
+                );
+                let project = spec
+                    .project
+                    .as_deref()
+                    .or(files.iter().find_map(|it| it.value(&["name"])))
+                    .unwrap_or(&folder);
+                files.iter().any(|yaml| may_declare(yaml, project, &format!("{kind}s"), name))
+            },
+        )
     }
 
     fn provides(&self, service: &Service, resource: &str) -> bool {
@@ -28,8 +81,30 @@ impl Context<'_> {
             resources.extend(made_by(stack));
             resources.extend(containers_of(stack.model()));
         }
+        resources.extend(
+            stacks.ok().is_none_or(|it| it.fallen_back.is_some()).then(|| UNRESOLVED.to_owned()),
+        );
         let provides = resources.contains(resource);
         self.provided.borrow_mut().insert(service.name.to_string(), resources);
         provides
     }
+}
+
+/// Returns true if a compose file would create this entry of a section. A variable may have any value.
+fn may_declare(yaml: &Yaml, project: &str, section: &str, name: &str) -> bool {
+    let keys =
+        yaml.keys(&[section]).into_iter().chain((section == "networks").then_some("default"));
+    let mut own = keys.filter(|key| {
+        !yaml.keys(&[section, key]).contains(&"external")
+            || yaml.value(&[section, key, "external"]) == Some("false")
+    });
+    own.any(|key| {
+        let written = yaml
+            .value(&[section, key, "name"])
+            .map_or_else(|| format!("{project}_{key}"), str::to_owned);
+        written.split_once('$').map_or(written == name, |(before, rest)| {
+            name.starts_with(before)
+                && rest.rsplit_once('}').is_none_or(|(_, after)| name.ends_with(after))
+        })
+    })
 }

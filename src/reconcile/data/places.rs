@@ -71,9 +71,10 @@ pub fn contexts_with_copies(
     found
 }
 
-/// Returns true if `snapshot` was written for several stacks, of which each mounts only some entries.
-fn is_shared(service: &Service) -> bool {
-    service.snapshot.is_inherited || service.discovered.is_some()
+/// Returns true if an entry of `snapshot` was written for several stacks, so that this one may lack it.
+fn is_shared(service: &Service, entry: &String) -> bool {
+    (service.snapshot.is_inherited || service.discovered.is_some())
+        && !service.snapshot.required.contains(entry)
 }
 
 /// Resolves the entries of `snapshot` in the stacks of a commit, which may not be checked out yet.
@@ -95,8 +96,11 @@ pub fn find(service: &Service, stacks: &[Stack], git: &Git<'_>) -> Result<Places
         }
     });
     let (stacks, mut places) = (Vec::from_iter(stacks), Places::new());
-    for found in service.snapshot.data.iter().map(|entry| resolve(entry, &stacks)) {
-        for (data, key) in if is_shared(service) { found.unwrap_or_default() } else { found? } {
+    for entry in &service.snapshot.data {
+        let found = resolve(entry, &stacks);
+        for (data, key) in
+            if is_shared(service, entry) { found.unwrap_or_default() } else { found? }
+        {
             places.entry(data).or_default().insert(key);
         }
     }
@@ -112,7 +116,9 @@ pub(crate) fn unmounted_entries(
     config: &Config,
     service: &Service,
 ) -> Result<Vec<Problem>, Problem> {
-    if is_shared(service) {
+    let own: Vec<&String> =
+        service.snapshot.data.iter().filter(|entry| !is_shared(service, entry)).collect();
+    if own.is_empty() {
         return Ok(Vec::new());
     }
     let resolved = in_working_tree(clients, config, service)?;
@@ -122,7 +128,7 @@ pub(crate) fn unmounted_entries(
         Searched { model: Model::new(model), folder: folder.clone(), texts: Box::new(texts) }
     });
     let stacks = Vec::from_iter(stacks);
-    Ok(service.snapshot.data.iter().filter_map(|entry| resolve(entry, &stacks).err()).collect())
+    Ok(own.iter().filter_map(|entry| resolve(entry, &stacks).err()).collect())
 }
 
 fn resolve(entry: &str, stacks: &[Searched<'_>]) -> Result<Vec<(Data, ServiceKey)>, Problem> {

@@ -1,5 +1,7 @@
 //! `renew accept`: stores accepted dangers for the next run. Changes no container.
 
+use std::sync::Arc;
+
 use crate::config::Service;
 use crate::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
 use crate::problem::{Cause, Problem};
@@ -87,7 +89,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     if let Some(problem) = &target.stacks.fallen_back {
         return Err(problem.clone());
     }
-    let observation = target.observe(scope, &record, &[].into())?;
+    let service = Arc::clone(&target.service);
+    let observation = target.observe(scope.with(&service), &record, &[].into())?;
     let memory = target.stacks.memory(&observation.record);
     let actions = wanted(&target.desired, &memory, &observation.observed);
     let mut found = dangers(&target.desired, &memory, &observation.observed);

@@ -1,5 +1,6 @@
 //! Resolves every stack for `renew doctor`. Asks no registry and changes nothing.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -31,6 +32,8 @@ pub struct Inspection {
     pub refused: Option<Problem>,
     /// The services of this host, with their names.
     pub services: Vec<(String, Result<ServiceFacts, Problem>)>,
+    /// For each external resource that a service would create if it resolved, that service.
+    pub providers: BTreeMap<String, String>,
 }
 
 /// A service whose stacks resolve.
@@ -68,11 +71,32 @@ pub struct StackFacts {
 /// # Errors
 /// Fails if the repository, the state or compose is not available.
 pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Problem> {
-    with_preview_context(clients, &PassRequest::for_all(config), |cx, fetch_error| Inspection {
-        commits: cx.commits(),
-        fetch_error,
-        refused: cx.worktree.choice.refused.clone(),
-        services: config.here().map(|one| (one.name.to_string(), facts(cx, one))).collect(),
+    with_preview_context(clients, &PassRequest::for_all(config), |cx, fetch_error| {
+        let services =
+            Vec::from_iter(config.here().map(|one| (one.name.to_string(), facts(cx, one))));
+        let unresolved = Vec::from_iter(
+            config.here().zip(&services).filter(|(_, (_, facts))| facts.is_err()).map(|(it, _)| it),
+        );
+        let taken: BTreeSet<&String> = services
+            .iter()
+            .flat_map(|(_, facts)| facts)
+            .flat_map(|it| &it.stacks)
+            .flat_map(|it| &it.takes)
+            .collect();
+        let provider = |resource: &String| {
+            Some((
+                resource.clone(),
+                unresolved.iter().find(|it| cx.seems_to_declare(it, resource))?.name.to_string(),
+            ))
+        };
+        let providers = taken.into_iter().filter_map(provider).collect();
+        Inspection {
+            commits: cx.commits(),
+            fetch_error,
+            refused: cx.worktree.choice.refused.clone(),
+            services,
+            providers,
+        }
     })
 }
 
@@ -101,6 +125,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     if let Some(problem) = stacks.fallen_back {
         return Err(problem.without_secrets());
     }
+    let service = &service.with_settings(stacks.settings.as_ref().map_or(&[], |it| &it.blocks));
     // A cached model does not show that the key is still there.
     for file in stacks.list.iter().flat_map(|stack| &stack.resolved.decrypted) {
         decrypt(service, (file, Use::Mount), &cx.resolver, cx.clients)?;

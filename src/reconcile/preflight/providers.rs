@@ -32,6 +32,8 @@ pub(super) fn find(preflight: &Preflight<'_>, kind: &str, name: &str) -> Option<
         return Some(ResourceProvider { name: format!("project {}", stack.project()), is_in_time });
     }
     let (cx, own) = preflight.among?;
-    let (other, is_in_time) = cx.provider(own, &resource)?;
+    let (other, is_in_time) = cx
+        .provider(own, &resource)
+        .or_else(|| Some((cx.unresolved_provider(&resource)?.name.to_string(), false)))?;
     Some(ResourceProvider { name: format!("service {other}"), is_in_time })
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::Resolver;
 use super::env_file::{BYTES_MAX, Env, MEANWHILE};
 use super::export::Export;
+use super::kept_output;
 use crate::config::Service;
 use crate::docker::dotenv::assignments;
 use crate::git::EntryKind;
@@ -40,7 +41,9 @@ pub fn env_of(
     let printer = EnvPrinter { field: Cause::EnvCommand, words: &service.env_command };
     let mut outputs = resolver.memory.env_outputs.borrow_mut();
     let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
-        printer.variables(printer.output(clients.exec.run(&printer.job(service, resolver)?))?)
+        kept_output::or_ask(service, resolver, clients, || {
+            printer.variables(printer.output(clients.exec.run(&printer.job(service, resolver)?))?)
+        })
     });
     Env::from_command(output.clone()?)
 }

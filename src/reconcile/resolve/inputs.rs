@@ -15,6 +15,8 @@
 //! - [`detour`] points variables at the export, where they would lead compose to the working tree.
 //! - [`host_files`] joins the answers into the list of untracked files whose change outdates a cached model.
 
+pub(crate) mod included;
+
 pub(crate) mod detour;
 mod host_files;
 pub(crate) mod mounted;

@@ -60,6 +60,7 @@ impl<'a> PlainFiles<'a> {
         let export = resolver.export()?;
         // The variables of `.env` may name the other files, and so may those of an included project.
         plain.open(export, &spec.folder().join(".env"))?;
+        spec.variable_files.iter().try_for_each(|file| plain.open(export, &file.path))?;
         loop {
             let named = match plain.named_by(export, spec, env) {
                 Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),

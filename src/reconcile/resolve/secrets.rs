@@ -6,10 +6,16 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::docker::dotenv::assignments;
+use crate::problem::foreign::compose::NO_SUCH_FILE;
 use crate::secrets::{self, Secrets};
+use crate::sys::path::is_yaml;
+use crate::text::yaml::Yaml;
 
 /// The length limit of a variable's name. A line of a key or certificate is longer.
 const NAME_CHARS_MAX: usize = 40;
+
+/// What renew says around an error of compose.
+const OWN_WORDS: &str = " compose cannot resolve; nothing sets; that file is missing on this host";
 
 /// The secrets of an env file, even a malformed one: the values as compose parses them, the raw
 /// text after each `NAME=`, and every line without a name.
@@ -41,23 +47,38 @@ pub fn of_env_file(text: &str) -> Secrets {
 /// splits a value before it rejects it. Text that is `written` in compose files is not secret.
 pub fn hide_in_error(message: &str, env_files: &[(PathBuf, String)], written: &str) -> String {
     let mut values = Secrets::default();
-    env_files.iter().for_each(|(_, text)| values.join(of_env_file(text)));
-    let hidden = values.hide_all_pieces(message, written);
+    env_files
+        .iter()
+        .filter(|it| !is_compose_file(it))
+        .for_each(|(_, text)| values.join(of_env_file(text)));
+    let hidden = values.hide_all_pieces(message, &[written, OWN_WORDS, NO_SUCH_FILE].concat());
     secrets::know(values);
     hidden
 }
 
 /// The secrets that occur in a model. They are stored with it, because the env files may have
 /// changed by the time a message quotes the model.
-pub fn in_model(model: &Value, texts: &[(PathBuf, String)]) -> BTreeSet<String> {
+pub fn in_model(
+    model: &Value,
+    texts: &[(PathBuf, String)],
+    variable_files: &[PathBuf],
+) -> BTreeSet<String> {
     for (path, text) in texts {
         // Only env files supply variables; the other files are read by containers.
         let name = path.file_name().unwrap_or_default();
-        if name.to_string_lossy().to_lowercase().contains("env") {
+        if name.to_string_lossy().to_lowercase().contains("env") || variable_files.contains(path) {
             secrets::know(of_env_file(text));
         }
     }
     secrets::known_in(model)
+}
+
+fn is_compose_file((path, text): &(PathBuf, String)) -> bool {
+    is_yaml(path)
+        && Yaml::read(text)
+            .keys(&[])
+            .iter()
+            .any(|key| ["services", "include", "networks", "volumes"].contains(key))
 }
 
 #[cfg(test)]

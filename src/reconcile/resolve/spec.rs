@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::config::Service;
+use crate::config::VariableFile;
 use crate::docker::compose::Scope;
 use crate::key_text::KeyText;
 use crate::state::Resolved;
@@ -22,11 +23,14 @@ pub struct StackSpec {
     pub profiles: Vec<String>,
     /// The project, when the configuration names it.
     pub project: Option<String>,
+    /// The files that feed its variables before `.env`, relative to the root of the working tree.
+    pub(crate) variable_files: Vec<VariableFile>,
 }
 
 impl KeyText for StackSpec {
     fn key_text(&self) -> String {
-        let StackSpec { files, profiles, project } = self;
+        // The stack stays the same with other variables.
+        let StackSpec { files, profiles, project, variable_files: _ } = self;
         format!(
             "StackSpec {{ files: {}, profiles: {}, project: {} }}",
             files.key_text(),
@@ -40,11 +44,26 @@ impl StackSpec {
     /// The stack of a service with these `files`, which are relative to the folder `base` of the
     /// working tree.
     pub fn new(service: &Service, files: &[PathBuf], base: &Path) -> StackSpec {
+        let mut variable_files = service.variable_files_in(
+            files.first().and_then(|file| file.parent()).unwrap_or(Path::new("")),
+        );
+        variable_files.iter_mut().for_each(|file| file.path = base.join(&file.path));
         StackSpec {
+            variable_files,
             files: files.iter().map(|file| base.join(file)).collect(),
             profiles: service.profiles.clone(),
             project: service.compose_project_name.clone(),
         }
+    }
+
+    /// The paths of its variable files below `root`, existing or not.
+    pub fn variables_in(&self, root: &Path) -> Vec<PathBuf> {
+        self.variable_files.iter().map(|file| root.join(&file.path)).collect()
+    }
+
+    /// Its variable files as a part of a key; empty if it has none.
+    pub fn variables_key(&self) -> String {
+        self.variable_files.iter().map(|file| file.path.key_text()).collect()
     }
 
     /// The folder compose takes for the project directory: that of the first file, relative to the
@@ -67,18 +86,30 @@ pub fn scope_in_tree(
     here: &Path,
     env_file: Option<PathBuf>,
 ) -> Scope {
+    let variables = StackSpec::new(service, files, Path::new("")).variables_in(here);
     let files: Vec<PathBuf> = files.iter().map(|file| here.join(file)).collect();
     let directory = files.first().and_then(|file| file.parent()).unwrap_or(here).to_path_buf();
-    // Naming any env file turns compose's own `.env` off.
-    let own = Some(directory.join(".env")).filter(|own| own.is_file() && env_file.is_some());
     Scope {
         project: service.compose_project_name.clone(),
-        env_files: own.into_iter().chain(env_file).collect(),
+        env_files: env_files(variables, &directory, env_file),
         profiles: service.profiles.clone(),
         directory,
         files,
         ..Scope::default()
     }
+}
+
+/// The values of `--env-file` for a stack in `directory`, of which the last wins: its variable files, its
+/// `.env`, and the `secret` file. Naming any file turns compose's own `.env` off.
+pub fn env_files(
+    mut files: Vec<PathBuf>,
+    directory: &Path,
+    secret: Option<PathBuf>,
+) -> Vec<PathBuf> {
+    if !files.is_empty() || secret.is_some() {
+        files.push(directory.join(".env"));
+    }
+    files.into_iter().filter(|file| file.is_file()).chain(secret).collect()
 }
 
 /// SHA-256 of the files and arguments that compose resolved a stack from. If the model changes
@@ -93,7 +124,7 @@ pub fn inputs(resolved: &Resolved, spec: &StackSpec) -> String {
         resolved.env_sha256.key_text(),
     ];
     let decryption = if resolved.decrypted.is_empty() { "" } else { &resolved.decryption };
-    sha256(&(parts.join(" ") + decryption))
+    sha256(&(parts.join(" ") + decryption + &spec.variables_key()))
 }
 
 /// The size limit for hashing a file. A larger one is identified by its size and times.
@@ -117,6 +148,7 @@ mod tests {
     #[test]
     fn the_stored_keys_of_a_stack_are_pinned() {
         let spec = StackSpec {
+            variable_files: Vec::new(),
             files: vec!["a.yaml".into(), "b.yaml".into()],
             profiles: vec!["x".into()],
             project: Some("shop".into()),

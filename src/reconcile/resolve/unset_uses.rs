@@ -2,9 +2,10 @@
 //! resolves the stack again with stand-ins for them, and the models are compared. That covers
 //! includes, templates, overrides and env files alike.
 
+mod forms;
 mod places;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -16,11 +17,6 @@ use crate::reconcile::model::{Model, parse, values};
 use crate::state::UnsetVariable;
 use crate::sys::sha256::sha256;
 use places::{BlankPlace, StandIns};
-
-/// Stand-ins for a variable in a place that takes no path: a name, a port, an address.
-const OTHER_FORMS: [&str; 3] = ["renewunsetx", "61", "127.61.61.61"];
-/// The most models that are made for one stack.
-const PROBES_MAX: usize = 64;
 
 /// The places of each variable, by compose service.
 type Uses<'n> = BTreeMap<String, BTreeMap<&'n str, Vec<BlankPlace>>>;
@@ -66,31 +62,18 @@ impl UnsetSearch<'_> {
         Ok(found)
     }
 
-    /// Tries all variables at once, and halves a group that compose rejects.
-    fn trace<'n>(&self, names: Vec<&'n str>) -> Result<Uses<'n>, Problem> {
+    /// Tries all variables at once. If compose rejects that, it tries those that it is sure to take.
+    fn trace<'n>(&self, mut untraced: Vec<&'n str>) -> Result<Uses<'n>, Problem> {
         let mut uses = Uses::new();
-        let mut untraced: BTreeSet<&str> = names.iter().copied().collect();
-        let paths = (0..).map(|number| format!("/renewunset{number}x"));
-        let mut open: Vec<StandIns<'n>> = vec![names.into_iter().zip(paths).collect()];
-        for _ in 0..PROBES_MAX {
-            let Some(mut group) = open.pop() else { break };
-            group.retain(|(name, _)| untraced.contains(name));
-            if group.is_empty() {
-                continue;
-            }
-            match (self.resolve_with(&group), group.as_slice()) {
-                (Ok(other), _) => {
+        for group in forms::guesses(&untraced, self.texts) {
+            match self.resolve_with(&group) {
+                Ok(other) => {
                     untraced.retain(|name| group.iter().all(|(traced, _)| traced != name));
                     self.compare(Model::new(&other), &group, &mut uses);
+                    break;
                 }
-                (Err(problem), _) if problem.trouble == Trouble::Interrupted => {
-                    return Err(problem);
-                }
-                (Err(_), [(name, form)]) if form.starts_with('/') => {
-                    open.extend(OTHER_FORMS.map(|form| vec![(*name, form.to_owned())]));
-                }
-                (Err(_), [_]) => {}
-                (Err(_), _) => open.extend([group.split_off(group.len() / 2), group]),
+                Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+                Err(_) => {}
             }
         }
         for (service, _) in self.model.services() {
@@ -128,7 +111,13 @@ impl UnsetSearch<'_> {
     /// Drops the uses that are written `${NAME:-}`. A stand-in fills them like any other, so only
     /// the model without interpolation tells them apart.
     fn drop_blank_defaults(&self, uses: &mut Uses<'_>) {
-        if uses.len() < 2 || !self.texts.iter().any(|(_, text)| text.contains("-}")) {
+        let mut forms = uses
+            .values()
+            .flat_map(BTreeMap::keys)
+            .flat_map(|name| [format!("{{{name}:-}}"), format!("{{{name}-}}")]);
+        if uses.len() < 2
+            || !forms.any(|form| self.texts.iter().any(|(_, text)| text.contains(&form)))
+        {
             return;
         }
         let written = self.compose.as_written(self.scope, DEADLINE);
@@ -140,4 +129,9 @@ impl UnsetSearch<'_> {
             variables.retain(|name, _| !places::has_only_blank_defaults(&text, name));
         }
     }
+}
+
+/// Returns true if a text has a value that only a set variable brings out.
+pub(super) fn has_alternative(text: &str) -> bool {
+    text.split("${").skip(1).filter_map(|it| it.split('}').next()).any(|it| it.contains('+'))
 }

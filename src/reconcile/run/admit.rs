@@ -87,6 +87,7 @@ impl Admission {
                         }
                     };
                     plan.vetoes.add_services(Source::Preflight, impossible);
+                    succession::await_renamed(scope, plan, predict_run);
                     plan.vetoes.spare_updates(&plan.actions);
                 }
                 Check::BackOff => notes.extend(backoff::veto(scope, plan, record, tried)),

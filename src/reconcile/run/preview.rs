@@ -1,5 +1,7 @@
 //! The dry run behind `renew plan`: the steps of a run up to the admit step. Changes nothing.
 
+use std::sync::Arc;
+
 use super::admit::{Admission, Course, blocked, succession, way_back};
 use super::applied::Applied;
 use super::change::{ordered, overlap};
@@ -11,6 +13,7 @@ use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
 use super::target::Target;
+use super::target::settings;
 use crate::config::Service;
 use crate::config::risks::MOUNT_LESS;
 use crate::decide::plan::{ServiceKey, Step};
@@ -55,6 +58,8 @@ pub fn predict_run(cx: &Context<'_>, service: &Service) -> PredictedRun {
 /// Fails if the engine does not answer, a stack does not resolve, or the record is unusable.
 pub fn resolve_only(scope: RunScope<'_>) -> Result<(Target, Record), Problem> {
     let mut record = scope.load_record()?;
+    let recorded = settings::recorded(scope, &record);
+    let scope = scope.with(&recorded);
     probation::review(scope, &mut record)?;
     Ok((Target::resolve(scope, &mut record)?, record))
 }
@@ -66,10 +71,14 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         return Ok((report, Vec::new()));
     }
     let mut record = scope.load_record()?;
+    let recorded = settings::recorded(scope, &record);
+    let scope = scope.with(&recorded);
     succession::review(scope, &mut record, predict_run)?;
     ordered::rehearse(scope, &mut record)?;
     probation::review(scope, &mut record)?;
     let mut target = Target::resolve(scope, &mut record)?;
+    let service = Arc::clone(&target.service);
+    let scope = scope.with(&service);
     let mut report = summary::begin(scope, &target, &record);
     let observation = target.observe(scope, &record, &[].into())?;
     let mut plan = Plan::draft(scope, target, observation, &record);

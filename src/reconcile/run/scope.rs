@@ -16,8 +16,10 @@ use RunKind::*;
 pub struct RunScope<'a> {
     /// The context of the pass.
     pub cx: &'a Context<'a>,
-    /// The service.
+    /// The service, with the settings of its stacks as far as they are known.
     pub service: &'a Service,
+    /// The service as renew.json has it.
+    pub configured: &'a Service,
     /// The lock of the service. A preview has none, and so stores nothing.
     pub lock: Option<&'a ServiceLock>,
     /// The kind of run.
@@ -44,12 +46,17 @@ pub enum RunKind {
 impl<'a> RunScope<'a> {
     /// The scope of a run that may change the service.
     pub fn sync(cx: &'a Context<'a>, service: &'a Service, lock: &'a ServiceLock) -> Self {
-        RunScope { cx, service, lock: Some(lock), kind: Sync }
+        RunScope { cx, service, configured: service, lock: Some(lock), kind: Sync }
     }
 
     /// The scope of a run that only plans.
     pub fn preview(cx: &'a Context<'a>, service: &'a Service) -> Self {
-        RunScope { cx, service, lock: None, kind: Plan }
+        RunScope { cx, service, configured: service, lock: None, kind: Plan }
+    }
+
+    /// The same run under other settings.
+    pub fn with(self, service: &'a Service) -> Self {
+        RunScope { service, ..self }
     }
 
     /// The scope of the run that rolls this one back.

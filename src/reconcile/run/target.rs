@@ -2,11 +2,13 @@
 //! compose services that have to wait. Changes no container.
 
 pub mod fallback;
+mod folders;
 mod held_images;
 mod missing_file;
 mod mounted_images;
 pub mod sealed_env;
 pub mod sealed_files;
+pub mod settings;
 pub mod settled;
 pub mod shared_files;
 mod suspended;
@@ -14,8 +16,10 @@ mod unpulled;
 pub mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::scope::RunScope;
+use crate::config::Service;
 use crate::decide::plan::{
     Action, Changes, Desired, ImageFact, ServiceKey, Wait, Waits, plan, ties,
 };
@@ -39,6 +43,10 @@ use shared_files::HeldFiles;
 
 /// The resolved stacks of a service, with their fallback.
 pub struct Target {
+    /// The service with the settings of its stacks.
+    pub service: Arc<Service>,
+    /// The folders from which its containers may have been made.
+    directories: Arc<BTreeSet<String>>,
     /// The stacks as git declares them.
     pub stacks: Stacks,
     /// The same in the planner's terms.
@@ -78,12 +86,14 @@ impl Target {
     /// # Errors
     /// Fails if the engine does not answer, or a stack does not resolve and has no earlier release.
     pub fn resolve(scope: RunScope<'_>, record: &mut Record) -> Result<Target, Problem> {
-        let RunScope { cx, service, .. } = scope;
+        let RunScope { cx, configured: service, .. } = scope;
         let explain =
             |problem| sealed_env::explain(scope, missing_file::explain(scope, record, problem));
         let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients);
         let mut stacks = stacks.map_err(explain)?;
         stacks.fallen_back = stacks.fallen_back.map(explain);
+        let service = &Arc::new(settings::adopt(scope, &stacks, record));
+        let scope = scope.with(service);
         let mut stacks = stacks.with_renamed(service, record, cx.clients, scope.top())?;
         mounted_images::enter(scope, &mut stacks, record, &BTreeMap::new(), &BTreeSet::new())?;
         let (changes, clock_problem) = match (stacks.deferred_until(), &stacks.fallen_back) {
@@ -98,6 +108,8 @@ impl Target {
             (None, _) => window::changes(cx.clients, service, &stacks, record)?,
         };
         let mut target = Target {
+            service: Arc::clone(service),
+            directories: folders::with_former(scope, &stacks, record),
             exposures: exposure::exposures(cx, &stacks.list),
             stacks,
             desired: Desired::default(),
@@ -232,7 +244,7 @@ impl Target {
 
     fn set_desired(&mut self, scope: RunScope<'_>, changes: Changes) {
         self.desired = read_desired(&self.stacks, scope.service, scope.top(), &changes);
-        self.desired.directories = scope.cx.directories();
+        self.desired.directories = Arc::clone(&self.directories);
         exposure::enter(&self.exposures, &mut self.desired);
         if let Changes::Deferred(until) = changes {
             self.deferred_until = Some(until);
@@ -291,7 +303,7 @@ impl Target {
             })?;
             stacks.keep_secret(scope.top(), scope.top());
             let mut desired = read_desired(&stacks, scope.service, scope.top(), &self.changes());
-            desired.directories = scope.cx.directories();
+            desired.directories = Arc::clone(&self.directories);
             held_images::exempt(&held, &mut desired);
             self.fallback = Some(Fallback { stacks, desired, waits, held });
         }

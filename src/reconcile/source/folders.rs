@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::outlines::Outlines;
+use super::outlines::file_at;
 use super::target::TargetChoice;
 use crate::config::Config;
-use crate::config::default_files::compose_files_among;
+use crate::config::default_files;
+use crate::config::discover::file_in;
 use crate::config::discover::{Catalogue, Departure, Extent, Member, Moved, StackFolder, name_of};
 use crate::docker::engine::Container;
 use crate::git::{self, EntryKind, Git, Listing};
@@ -16,7 +18,9 @@ use crate::reconcile::model::data::{Data, is_anonymous, written_by};
 use crate::state::{Record, StateDir};
 use crate::sys::fs::real;
 use crate::sys::lock::Lock;
+use crate::sys::path::is_yaml;
 use crate::sys::path::normal;
+use crate::text::yaml::Yaml;
 
 /// Whether git could tell which folders were renamed.
 #[derive(Clone, Copy, PartialEq)]
@@ -72,11 +76,15 @@ impl Folders<'_> {
     fn after(&self, stored: Option<Catalogue>) -> Result<Catalogue, Problem> {
         let Folders { config, git, choice, .. } = self;
         let tree = if config.discovers() { choice.target.tree.as_str() } else { "" };
-        let is_current = stored.as_ref().is_some_and(|old| old.tree == tree);
+        let choice_of_files = config.choice_of_files();
+        let is_current = stored
+            .as_ref()
+            .is_some_and(|old| old.tree == tree && old.choice_of_files == choice_of_files);
         let old = stored.map(|old| Catalogue { members: config.matches(&old).members, ..old });
         let old = old.or_else(|| self.before_renew());
         let since = old.is_some().then(|| self.clients.clock.now());
-        let mut catalogue = Catalogue { dir: config.repo.dir.clone(), ..old.unwrap_or_default() };
+        let mut catalogue =
+            Catalogue { dir: config.repo.dir.clone(), choice_of_files, ..old.unwrap_or_default() };
         let listed;
         let listing = match &choice.listing {
             Some(listing) => listing.as_ref(),
@@ -87,6 +95,7 @@ impl Folders<'_> {
             }
         };
         let before = std::mem::replace(&mut catalogue.folders, self.stack_folders(listing)?);
+        catalogue.folders.extend(self.stack_files(listing, &before)?);
         let present: BTreeSet<String> = catalogue.folders.keys().cloned().collect();
         for (folder, stack) in &mut catalogue.folders {
             match before.get(folder) {
@@ -126,39 +135,71 @@ impl Folders<'_> {
 
     /// Lists the folders below `repo.dir` in which compose finds a stack.
     fn stack_folders(&self, listing: &Listing) -> Result<BTreeMap<String, StackFolder>, Problem> {
-        let mut found = BTreeMap::new();
-        for (folder, name) in listing.entries().filter_map(|entry| entry.path.rsplit_once('/')) {
-            if compose_files_among(|default| default == name).is_empty() {
-                continue;
-            }
-            let kind = |name: &str| kind_of(listing, &Path::new(folder).join(name));
-            let files = compose_files_among(|name| {
-                kind(name).is_some_and(|it| !matches!(it, EntryKind::Folder | EntryKind::Submodule))
-            });
-            // A stack that a sparse checkout has only in part is found, and then refused.
-            if files.iter().any(|name| kind(name) != Some(EntryKind::LeftOut)) {
-                found.insert(Path::new(folder).to_owned(), files);
-            }
-        }
+        let listed =
+            self.config.discovery.entries.iter().flat_map(|entry| &entry.files).map(String::as_str);
+        let mut names: BTreeSet<&str> = default_files::names().collect();
+        names.extend(listed);
+        let files = listing.entries().filter_map(|entry| entry.path.rsplit_once('/'));
+        let found: BTreeSet<&Path> = files
+            .filter(|(_, name)| names.contains(name))
+            .map(|(folder, _)| Path::new(folder))
+            .collect();
         // A folder for each host is often made of links to shared stacks.
         let links =
             if self.config.discovers() { self.git.links(listing)? } else { BTreeMap::new() };
         let mut linked = Vec::new();
         for (link, target) in &links {
             let target = normal(&Path::new(link).with_file_name(target));
-            for (folder, files) in &found {
+            for &folder in &found {
                 let below = folder.strip_prefix(&target).ok();
-                linked.extend(below.map(|below| (normal(&Path::new(link).join(below)), files)));
+                linked.extend(below.map(|below| (normal(&Path::new(link).join(below)), folder)));
             }
         }
         let mut folders = BTreeMap::new();
-        for (path, files) in found.iter().map(|(path, files)| (path.clone(), files)).chain(linked) {
-            if let Some(folder) = self.below_dir(&path).filter(|folder| !folder.is_empty()) {
-                let files = files.iter().map(|name| (*name).to_owned()).collect();
+        for (path, place) in found.iter().map(|&path| (path.to_owned(), path)).chain(linked) {
+            let Some(folder) = self.below_dir(&path).filter(|folder| !folder.is_empty()) else {
+                continue;
+            };
+            let kind = |name: &str| kind_of(listing, &place.join(name));
+            let files = self.config.files_of(&folder, |name| {
+                kind(name).is_some_and(|it| !matches!(it, EntryKind::Folder | EntryKind::Submodule))
+            });
+            // A stack that a sparse checkout has only in part is found, and then refused.
+            if files.iter().any(|name| kind(name) != Some(EntryKind::LeftOut)) {
                 folders.insert(folder, StackFolder { files, ..StackFolder::default() });
             }
         }
         Ok(folders)
+    }
+
+    /// Lists the selected files that are stacks. One that was a stack `before` stays one, so that a
+    /// typing error takes nothing down.
+    fn stack_files(
+        &self,
+        listing: &Listing,
+        before: &BTreeMap<String, StackFolder>,
+    ) -> Result<Vec<(String, StackFolder)>, Problem> {
+        if self.config.discovery.entries.iter().all(|entry| !entry.pattern.is_of_files()) {
+            return Ok(Vec::new());
+        }
+        let (links, mut found) = (self.git.links(listing)?, Vec::new());
+        for path in
+            listing.entries().map(|entry| Path::new(entry.path)).filter(|path| is_yaml(path))
+        {
+            let Some(file) = self.below_dir(path).filter(|file| self.config.selects_file(file))
+            else {
+                continue;
+            };
+            let is_stack = match file_at(path, listing, &links) {
+                _ if before.contains_key(&file) => true,
+                Some(entry) => {
+                    Yaml::read(&String::from_utf8_lossy(&self.git.content(entry)?)).is_stack()
+                }
+                None => false,
+            };
+            found.extend(is_stack.then(|| (file, StackFolder::of_file())));
+        }
+        Ok(found)
     }
 
     fn below_dir(&self, path: &Path) -> Option<String> {
@@ -191,12 +232,18 @@ impl Folders<'_> {
         for (name, member) in gone {
             let record = StateDir::at(&self.config.state_dir).record(&name).ok();
             let Some(moved) = self.origin(&member, record.as_ref()) else { continue };
-            let from = self.git.base().join(&moved.folder).join(&moved.file);
+            let from = self.git.base().join(file_in(&moved.folder, &moved.file));
             // Of a linked folder, git sees only the link move.
             let to = from
                 .ancestors()
                 .find_map(|above| Some(renamed.get(above)?.join(from.strip_prefix(above).ok()?)));
-            let to = to.and_then(|to| self.below_dir(to.parent()?));
+            let to = to.and_then(|to| {
+                normal(&to)
+                    .ancestors()
+                    .take(2)
+                    .filter_map(|it| self.below_dir(it))
+                    .find(|it| new.contains_key(it))
+            });
             match to.filter(|to| new.remove(to).is_some()).and_then(|to| folders.get_mut(&to)) {
                 Some(stack) => stack.moved = Some(moved),
                 None if moved.had_data => unexplained.extend(record.map(|record| (record, moved))),
@@ -254,17 +301,14 @@ impl Folders<'_> {
             .collect();
         for member in matched.values() {
             in_use.extend(self.config.entry_of(&member.folder));
-            let name_stays = |moved: &&Moved| {
-                Path::new(&moved.folder).file_name() == Path::new(&member.folder).file_name()
-            };
-            let earlier = member.continues().or(member.moved.as_ref().filter(name_stays));
-            continued.extend(earlier.map(|moved| moved.folder.clone()));
+            continued.extend(member.moved.iter().map(|moved| moved.folder.clone()));
         }
         let is_gone = |member: &Member| !folders.contains_key(&member.folder);
         let n_leaving =
             members.values().filter(|it| is_gone(it) && !continued.contains(&it.folder)).count();
         for member in members.values_mut() {
             let extent = match self.config.entry_of(&member.folder) {
+                _ if continued.contains(&member.folder) => Extent::Few,
                 Some(entry) if !in_use.contains(&entry) => Extent::All,
                 _ if n_leaving > Extent::FEW_MAX => Extent::Many,
                 _ => Extent::Few,
@@ -273,8 +317,8 @@ impl Folders<'_> {
             let earlier = member.departure.unwrap_or_default();
             let extent = extent.max(earlier.extent);
             let path = self.git.base().join(&member.folder);
-            let folder_remains =
-                kind_of(listing, &path).is_some() || is_below(listing, &path, EntryKind::Link);
+            let folder_remains = !continued.contains(&member.folder)
+                && (kind_of(listing, &path).is_some() || is_below(listing, &path, EntryKind::Link));
             let may_have_moved = earlier.may_have_moved
                 || moves == Moves::Unknown && member.departure.is_none()
                 || stranded.contains(&member.folder);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::config::discover::StackFolder;
+use crate::config::discover::file_in;
 use crate::decide::plan::ServiceKey;
 use crate::git::{EntryKind, Git, Listing, TreeEntry};
 use crate::problem::Problem;
@@ -37,7 +38,7 @@ impl Outlines {
         let links = git.links(listing)?;
         for (folder, stack) in folders {
             let outline = outlines.0.entry(folder.clone()).or_default();
-            for file in stack.files.iter().map(|name| git.base().join(folder).join(name)) {
+            for file in stack.files.iter().map(|name| git.base().join(file_in(folder, name))) {
                 let Some(entry) = file_at(&file, listing, &links) else { continue };
                 let text = String::from_utf8_lossy(&git.content(entry)?).into_owned();
                 let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));
@@ -77,7 +78,7 @@ fn program((key, past): (ServiceKey, &ServiceRecord)) -> String {
 }
 
 /// The readable file at which a path of the tree ends.
-fn file_at<'l>(
+pub(super) fn file_at<'l>(
     path: &Path,
     listing: &'l Listing,
     links: &BTreeMap<String, PathBuf>,

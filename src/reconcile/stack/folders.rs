@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::config::Service;
+use crate::config::default_files;
 use crate::config::default_files::compose_files_among;
 use crate::config::discover::Member;
+use crate::config::discover::file_in;
 use crate::problem::Problem;
 use crate::reconcile::resolve::Resolver;
 use crate::state::folder_files::FolderFiles;
@@ -32,7 +34,7 @@ impl TargetFiles {
         if let Some(Member { folder, .. }) = &service.discovered
             && let Some(newer) = resolver.memory.newer_folders.get(folder)
         {
-            let files = newer.files.iter().map(|name| Path::new(folder).join(name)).collect();
+            let files = newer.files.iter().map(|name| file_in(folder, name)).collect();
             return TargetFiles { stacks: vec![files], ..TargetFiles::default() };
         }
         if !service.may_have_folders() {
@@ -75,7 +77,13 @@ impl TargetFiles {
             (Path::new(&member.folder), state.record(service.name.as_str()).ok()?);
         let was_used =
             |name: &str| record.paths.contains(&*base.join(folder).join(name).to_string_lossy());
-        Some(compose_files_among(was_used).into_iter().map(|name| folder.join(name)).collect())
+        let mut names: Vec<&str> = member.files.iter().map(String::as_str).collect();
+        if names.iter().all(|name| default_files::names().any(|it| it == *name)) {
+            names = compose_files_among(was_used);
+        }
+        Some(
+            names.into_iter().filter(|name| was_used(name)).map(|name| folder.join(name)).collect(),
+        )
     }
 
     /// Stores the answers, once the stacks have resolved. A failure must not prevent healing.

@@ -50,7 +50,13 @@ pub(super) fn stacks(
         let spec = StackSpec { project: Some(project.clone()), ..spec.clone() };
         list.push(Stack::with_hashed_inputs(spec, resolved));
     }
-    let leaving =
-        Leaving { folder: member.folder.clone(), removed, depends_on, doubt: departure.doubt() };
+    let volumes = Vec::from_iter(record.volumes());
+    let leaving = Leaving {
+        folder: member.folder.clone(),
+        removed,
+        depends_on,
+        volumes,
+        doubt: departure.doubt(),
+    };
     Ok(Some((list, leaving)))
 }

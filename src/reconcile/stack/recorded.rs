@@ -91,7 +91,15 @@ impl Stacks {
         let Stacks { env, fallen_back, renamed, .. } = self;
         let (env, fallen_back, renamed) = (env.clone(), fallen_back.clone(), renamed.clone());
         let contained = self.contained.as_ref().map(|contained| contained.healing(&list));
-        Ok(Stacks { list, env, fallen_back, renamed, contained, leaving: self.leaving.clone() })
+        Ok(Stacks {
+            list,
+            env,
+            fallen_back,
+            renamed,
+            contained,
+            leaving: self.leaving.clone(),
+            settings: None,
+        })
     }
 }
 

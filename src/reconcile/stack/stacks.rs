@@ -7,11 +7,13 @@ use std::path::Path;
 use super::containment::Contained;
 use super::folders::TargetFiles;
 use super::secrets::of_stack;
+use super::settings::DeclaredSettings;
 use super::{Stack, leaving};
 use crate::config::Service;
 use crate::decide::plan::{Leaving, Memory, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
+use crate::problem::Cause;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::difference;
@@ -41,12 +43,22 @@ pub struct Stacks {
     pub contained: Option<Contained>,
     /// Set if the service is to be taken down.
     pub leaving: Option<Leaving>,
+    /// The settings in the compose files, if the target has usable stacks.
+    pub(crate) settings: Option<DeclaredSettings>,
 }
 
 impl Stacks {
     /// Stacks that have resolved, and have no limits.
     pub fn new(list: Vec<Stack>, env: Env) -> Stacks {
-        Stacks { list, env, fallen_back: None, renamed: Vec::new(), contained: None, leaving: None }
+        Stacks {
+            list,
+            env,
+            fallen_back: None,
+            renamed: Vec::new(),
+            contained: None,
+            leaving: None,
+            settings: None,
+        }
     }
 
     /// Resolves every stack of a service.
@@ -112,17 +124,35 @@ impl Stacks {
         if fallen_back.is_none() {
             target.store(state, lock);
         }
+        Stacks { fallen_back, ..Stacks::new(list, env) }
+            .with_rules(service, resolver, state, clients)
+    }
+
+    /// Adds the limits of the host and the settings of the stacks.
+    fn with_rules(
+        mut self,
+        service: &Service,
+        resolver: &Resolver<'_>,
+        state: &StateDir,
+        clients: &Clients<'_>,
+    ) -> Result<Stacks, Problem> {
         let git = resolver.git();
-        let mut contained =
+        self.contained =
             Contained::for_service(service, git.top(), [git.git_dir(), state.root()], clients);
-        if let Some(contained) = &mut contained {
-            list.iter().for_each(|stack| contained.learn(stack.model()));
-            contained.disown(&list, (service, resolver.all_services()), state, clients)?;
+        if let Some(contained) = &mut self.contained {
+            self.list.iter().for_each(|stack| contained.learn(stack.model()));
+            contained.disown(&self.list, (service, resolver.all_services()), state, clients)?;
         }
-        let stacks = Stacks { fallen_back, contained, ..Stacks::new(list, env) };
-        let top = git.top();
-        stacks.keep_secret(top, top);
-        Ok(stacks)
+        if self.fallen_back.is_none() {
+            let settings = DeclaredSettings::read(
+                service,
+                &Vec::from_iter(self.list.iter().map(Stack::declaration)),
+            );
+            self.fallen_back = settings.problem();
+            self.settings = self.fallen_back.is_none().then_some(settings);
+        }
+        self.keep_secret(git.top(), git.top());
+        Ok(self)
     }
 
     /// Registers the secrets of the stacks for redaction. Reads repository files below `place`,
@@ -233,7 +263,9 @@ impl Stacks {
 
     /// The condition that changes wait for, if the target does not resolve.
     pub fn deferred_until(&self) -> Option<&'static str> {
-        self.fallen_back.as_ref()?;
+        if self.fallen_back.as_ref()?.cause == Cause::StackSettings {
+            return Some("its x-renew is valid");
+        }
         Some(if self.env.is_lost() { "the env file can be read" } else { "the target resolves" })
     }
 

@@ -4,17 +4,24 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use serde_json::json;
 
+use super::settings::{Declaration, DeclaredSettings};
+use crate::config::stack_settings::KEY;
 use crate::config::{Config, Service, tree_top};
 use crate::git::{Tracked, tracked};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
+use crate::reconcile::resolve::env_file::BYTES_MAX;
+use crate::reconcile::resolve::inputs::included::with_included;
 use crate::reconcile::resolve::inputs::survey::{Authors, NamedFiles, Reached, Survey};
+use crate::reconcile::resolve::settings_places;
 use crate::reconcile::resolve::spec::{DEADLINE, scope_in_tree};
 use crate::reconcile::source::open::open;
 use crate::sys;
 use crate::sys::fs::real;
+use crate::sys::fs::text_or_empty;
 
 /// The resolution for a stack that may need its encrypted files to resolve.
 const NOT_DECRYPTED: &str = "`renew validate` decrypts nothing; `renew plan` shows what is refused";
@@ -82,4 +89,55 @@ fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> R
         }
     }
     reached
+}
+
+/// Reads the settings of a service's stacks. Runs compose only if a file may have some.
+///
+/// # Errors
+/// Fails if compose is missing or cannot read a block.
+pub(crate) fn settings_in_working_tree(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<DeclaredSettings, Problem> {
+    let (here, mut stacks) = (real(&config.repo.dir), Vec::new());
+    for (files, first) in service.stacks.iter().filter_map(|files| Some((files, files.first()?))) {
+        let text = |file: &Path| text_or_empty(&here.join(file), BYTES_MAX);
+        let texts = with_included(files, &text)
+            .into_iter()
+            .map(|(file, text)| (file.display().to_string(), text));
+        let places =
+            settings_places::find(texts, |file| files.iter().any(|own| own == Path::new(file)));
+        let mut model = Value::Null;
+        if let Some((file, _)) = places.as_ref().and_then(|it| it.blocks.last()) {
+            let alone = Service { stacks: vec![files.clone()], ..service.clone() };
+            model =
+                match in_working_tree(clients, config, &alone).ok().and_then(|mut all| all.pop()) {
+                    Some(stack) => stack.model,
+                    // The stack may need files or secrets that only its host has.
+                    None => {
+                        let (compose, temp, scope) = (
+                            clients.compose()?,
+                            sys::trust::temp_dir(),
+                            scope_in_tree(service, files, &here, None),
+                        );
+                        let survey = Survey {
+                            compose: &compose,
+                            scope,
+                            root: here.clone(),
+                            temp: &temp,
+                            on_lead: &|_| (),
+                        };
+                        json!({ KEY: survey.document(&here.join(file))?[KEY] })
+                    }
+                };
+        }
+        stacks.push((model, first, places));
+    }
+    let stacks = stacks.iter().map(|(model, file, places)| Declaration {
+        model,
+        file,
+        places: places.as_ref(),
+    });
+    Ok(DeclaredSettings::read(service, &Vec::from_iter(stacks)))
 }

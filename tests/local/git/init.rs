@@ -81,21 +81,21 @@ fn the_default_branch_and_the_stacks_are_found() {
     assert!(!said.contains("hunter2x9"), "{said}");
 }
 
-const APP: &str = "services:\n  web:\n    image: web:1\n";
-const SEALED: &str = "KEY=ENC[AES256_GCM,data:eA==,type:str]\nsops_version=3.9.0\n";
+pub const APP: &str = "services:\n  web:\n    image: web:1\n";
+pub const SEALED: &str = "KEY=ENC[AES256_GCM,data:eA==,type:str]\nsops_version=3.9.0\n";
 
 /// The outcome of `init` on a repository.
-struct Drafted {
-    config: Value,
+pub struct Drafted {
+    pub config: Value,
     lines: usize,
     /// The output as one line.
-    said: String,
+    pub said: String,
     /// The output of `validate --json`.
-    valid: String,
+    pub valid: String,
 }
 
 /// A repository with [`APP`] in each of the `folders`, and these other files.
-fn repository(folders: &[&str], files: &[(&str, &str)]) -> World {
+pub fn repository(folders: &[&str], files: &[(&str, &str)]) -> World {
     let stacks: Vec<String> = folders.iter().map(|it| format!("{it}/compose.yaml")).collect();
     let stacks = stacks.iter().map(|file| (file.as_str(), APP));
     World::with(&stacks.chain(files.iter().copied()).collect::<Vec<_>>())
@@ -103,7 +103,7 @@ fn repository(folders: &[&str], files: &[(&str, &str)]) -> World {
 
 /// Runs `init` in a new folder, and returns its output as one line.
 #[track_caller]
-fn try_init(world: &World, options: &[&str], code: i32) -> String {
+pub fn try_init(world: &World, options: &[&str], code: i32) -> String {
     let dir = world.root.path().join("new");
     let _ = fs::remove_dir_all(&dir);
     let args = [&["init", world.remote.to_str().unwrap(), "--dir", "clone"], options].concat();
@@ -113,7 +113,7 @@ fn try_init(world: &World, options: &[&str], code: i32) -> String {
 }
 
 #[track_caller]
-fn init(world: &World, options: &[&str]) -> Drafted {
+pub fn init(world: &World, options: &[&str]) -> Drafted {
     let (said, dir) = (try_init(world, options, 0), world.root.path().join("new"));
     let lines = fs::read_to_string(dir.join("renew.json")).unwrap().lines().count();
     Drafted { config: config(&dir), lines, said, valid: renew(&dir, &["validate", "--json"], 0) }
@@ -121,7 +121,7 @@ fn init(world: &World, options: &[&str]) -> Drafted {
 
 impl Drafted {
     #[track_caller]
-    fn has(&self, services: Value, words: &[&str]) -> &Drafted {
+    pub fn has(&self, services: Value, words: &[&str]) -> &Drafted {
         assert_eq!(self.config["services"], services, "{}", self.said);
         for word in words {
             assert!(self.said.contains(word), "no `{word}` in: {}", self.said);
@@ -204,7 +204,10 @@ fn the_parts_of_an_include_are_no_stacks_whether_on_or_off() {
             "compose calls its project clone",
         ],
     );
-    assert!(!drafted.said.contains("parts/db") && drafted.config.get("defaults").is_none());
+    assert!(
+        !drafted.said.contains("parts/db")
+            && drafted.config["defaults"]["decrypt_command"].is_null()
+    );
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod fixture;
 mod http_server;
 mod init;
 mod interrupted_checkout;
+mod layouts;
 mod local_work;
 mod locks;
 mod ownership;

@@ -42,7 +42,12 @@ impl Export {
         if !fits(&wanted, BESIDE) {
             wanted.clear();
         }
-        for file in spec.files.iter().chain([&spec.folder().join(".env")]) {
+        for file in spec
+            .files
+            .iter()
+            .chain([&spec.folder().join(".env")])
+            .chain(spec.variable_files.iter().map(|it| &it.path))
+        {
             wanted.extend(self.follow(&self.top.join(file)));
         }
         self.write_more(git, &wanted).map(drop)

@@ -11,7 +11,9 @@ use crate::docker::dotenv::assignments;
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
 use crate::reconcile::resolve::export::{Export, Opened};
+use crate::reconcile::resolve::settings_places;
 use crate::reconcile::resolve::spec::StackSpec;
+use crate::state::settings::SettingsPlaces;
 use crate::sys::fs::{Stamp, read_bounded, text_or_empty};
 use crate::sys::path::{is_yaml, normal};
 
@@ -92,6 +94,7 @@ impl Resolver<'_> {
         let set = assignments(&dotenv).into_iter().chain(assignments(&env.text()));
         let variables = set.map(|assignment| (assignment.key, assignment.value)).collect();
         let mut paths = surveyed.all.clone();
+        paths.extend(spec.variables_in(self.git.top()));
         for tracked in opened.tracked.iter().filter(|path| is_yaml(path)) {
             let text = text_or_empty(&export.root().join(tracked), BYTES_MAX);
             let real = self.git.top().join(tracked);
@@ -100,6 +103,24 @@ impl Resolver<'_> {
             paths.extend(named.iter().map(|path| export.surroundings().to_host_path(path)));
         }
         paths
+    }
+
+    /// Searches the tracked compose files of a stack for `x-renew`.
+    pub(crate) fn settings_places(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+        opened: &Opened,
+        named: &BTreeSet<PathBuf>,
+    ) -> Option<SettingsPlaces> {
+        let parts = opened.tracked.iter().map(PathBuf::from).filter(|it| {
+            is_yaml(it) && named.contains(&self.git.top().join(it)) && !spec.files.contains(it)
+        });
+        let files = spec.files.iter().cloned().chain(parts);
+        let texts = files.map(|file| {
+            (file.display().to_string(), text_or_empty(&export.root().join(file), BYTES_MAX))
+        });
+        settings_places::find(texts, |file| spec.files.iter().any(|own| own == Path::new(file)))
     }
 
     /// The path and text of each compose file that the configuration lists for a stack.

@@ -132,6 +132,21 @@ impl Survey<'_> {
         self.run(Authors::Contained)
     }
 
+    /// Has compose parse one file of the stack, without looking at what it names.
+    pub(crate) fn document(&self, file: &Path) -> Result<Value, Problem> {
+        let (part, mut texts) =
+            (Part { files: vec![file.to_owned()], ..Part::of_stack(&self.scope) }, Texts::new());
+        if !self.load_documents(std::slice::from_ref(&part), &mut texts)? {
+            // A variable may be required and not set.
+            self.load_documents(&[Part { has_own_variables: true, ..part }], &mut texts)?;
+        }
+        texts
+            .into_values()
+            .flatten()
+            .last()
+            .ok_or_else(|| inconclusive(&self.scope, "compose cannot parse them"))
+    }
+
     /// Follows the files. Those of trusted authors are followed only as far as compose parses them.
     fn run(&self, authors: Authors) -> Result<NamedFiles, Problem> {
         let (mut found, mut texts, mut seen) =

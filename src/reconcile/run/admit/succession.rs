@@ -3,9 +3,14 @@
 
 use crate::config::Service;
 use crate::decide::plan::Action;
+use crate::decide::plan::Step;
+use crate::problem::Cause;
 use crate::problem::Problem;
+use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::PredictedRun;
+use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::run::admit::handover::PredictRun;
+use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 use crate::state::succession::{Succession, Successor};
@@ -48,10 +53,8 @@ pub fn review(
         {
             return true;
         }
-        let was_preview = cx.previews_partner.replace(true);
-        let PredictedRun { actions, .. } = predict_run(cx, service);
-        cx.previews_partner.set(was_preview);
-        let is_put_off = actions.is_empty() || actions.iter().any(|it| it.reason.puts_off());
+        let actions = foreseen(cx, service, predict_run);
+        let is_put_off = is_put_off(&actions);
         failed = failed.take().or(is_put_off.then(|| successor.service.clone()));
         is_put_off || actions.iter().any(Action::makes)
     });
@@ -61,6 +64,55 @@ pub fn review(
     succession.stands_in_for = failed;
     record.succession = Some(succession).filter(|it| !it.successors.is_empty());
     scope.lock.map_or(Ok(()), |lock| cx.state.store(lock, record))
+}
+
+/// Makes a renamed stack the successor of its old self, although they may share no port. The old
+/// containers stay while the new ones cannot be made.
+pub fn await_renamed(scope: RunScope<'_>, plan: &mut Plan, predict_run: PredictRun) {
+    let RunScope { cx, service, .. } = scope;
+    let Some(own) = service
+        .discovered
+        .as_ref()
+        .filter(|_| service.is_leaving() && !scope.is_inner() && !cx.previews_partner.get())
+    else {
+        return;
+    };
+    let comes_from_here = |other: &&Service| {
+        other.discovered.iter().flat_map(|it| &it.moved).any(|it| it.folder == own.folder)
+    };
+    let Some(heir) = cx.config.here().find(comes_from_here).filter(|it| !it.is_leaving()) else {
+        return;
+    };
+    let (name, actions) = (heir.name.to_string(), foreseen(cx, heir, predict_run));
+    if is_put_off(&actions) {
+        let problem = Problem::engine(
+            Cause::NotReached,
+            format!("it runs on until {name} can start in its place"),
+            format!("`renew why {name}` shows what it waits for"),
+        );
+        let removed = plan.actions.iter().filter(|it| it.step == Step::Remove);
+        return plan.vetoes.add_services(
+            Source::Preflight,
+            removed.map(|it| (it.key(), problem.clone())).collect(),
+        );
+    }
+    for key in actions.iter().filter(|it| it.makes()).map(Action::key) {
+        if plan.successors.iter().all(|it| it.key != key) {
+            plan.successors.push(Successor { service: name.clone(), key, takes_data: false });
+        }
+    }
+}
+
+/// The actions of a successor, if all others release what it needs.
+fn foreseen(cx: &Context<'_>, service: &Service, predict_run: PredictRun) -> Vec<Action> {
+    let was_preview = cx.previews_partner.replace(true);
+    let PredictedRun { actions, .. } = predict_run(cx, service);
+    cx.previews_partner.set(was_preview);
+    actions
+}
+
+fn is_put_off(actions: &[Action]) -> bool {
+    actions.is_empty() || actions.iter().any(|it| it.reason.puts_off())
 }
 
 fn bring_back(record: &mut Record, succession: &Succession) {

@@ -36,6 +36,7 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
         matches!(scope.service.for_compose_service(name).planner.files, FilesAction::Signal(_))
     };
     record.data.due.extend(order.copies.clone());
+    record.settings.released = release.settings;
     *record = Record {
         projects: restored_projects(&record.projects, &release.projects, scope.top(), signals),
         commit: release.commit,

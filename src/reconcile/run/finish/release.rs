@@ -62,6 +62,16 @@ pub fn store(
         let level = if entry.stopped_by.is_some() { log::Level::Info } else { log::Level::Warn };
         log::log!(level, "{}: {}", scope.name(), entry.describe());
     }
+    // A service that is at rest on the target has its settings, also while no window is open.
+    let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
+        && applied.tried.is_empty()
+        && unmoved.0.is_empty();
+    if deployment.arrived && new.attempts.is_empty()
+        || is_at_rest && !scope.is_inner()
+        || !old.is_release()
+    {
+        new.settings.released.clone_from(&new.settings.latest);
+    }
     new.local_url_answered = plan.gate(scope).answered();
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);

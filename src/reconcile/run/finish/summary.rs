@@ -15,6 +15,7 @@ use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::images::skipped_updates;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::target::settings;
 use crate::reconcile::run::target::{Target, sealed_env, sealed_files};
 use crate::reconcile::run::verify::own_url;
 use crate::reconcile::scripts::Scripts;
@@ -32,6 +33,7 @@ pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceRe
     if target.stacks.fallen_back.is_none() {
         warn_of_values(scope, target, &mut report);
     }
+    report.notes.extend(settings::note(scope, record));
     for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
         report.notes.push(format!("per_service has {name}, which is in no compose file"));
     }
@@ -123,9 +125,9 @@ pub fn finish(
 /// Adds the warnings that hold from run to run, and that the status shows too.
 pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let Plan { target, observation, .. } = plan;
-    for warning in
-        sealed_files::warnings(scope, &target.stacks, &target.desired, &observation.containers)
-    {
+    let sealed =
+        sealed_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
+    for warning in sealed.into_iter().chain(settings::warnings(scope, &target.stacks)) {
         report.notes.push(warning.to_string());
         report.warnings.push(warning);
     }

@@ -249,7 +249,8 @@ fn running_dependents<'c>(
             && other.created <= replaced.created
             && definition.is_some_and(|(_, definition)| {
                 other.project == key.project && definition["depends_on"].get(&key.service).is_some()
-                    || calls(definition, replaced)
+                    // A database names its client as a user, not as a host.
+|| calls(definition, replaced) && !plan.target.dependencies_of(key).contains(&other.key())
             })
     })
 }

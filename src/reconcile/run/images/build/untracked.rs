@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::docker::dockerignore;
 use crate::git;
 use crate::reconcile::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::builds::Source;
+use crate::text::dockerignore;
 
 /// The most files that a note names.
 const NAMED_MAX: usize = 8;

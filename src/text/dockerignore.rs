@@ -1,6 +1,6 @@
 //! Matches a path against a `.dockerignore`. Classes such as `[a-z]` count as plain text.
 
-use crate::config::value::glob::wildcard;
+use crate::text::glob::wildcard;
 
 /// Returns true if the `rules` keep a relative path out of a build context. The last one that matches
 /// the path or a folder above it decides.

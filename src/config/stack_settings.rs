@@ -1,0 +1,79 @@
+//! `x-renew`: the settings that a stack has in its compose file. They have the keys and the parser of
+//! renew.json, and the field table says which of them a commit may have.
+
+mod origins;
+mod overlay;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+pub(crate) use crate::decide::settings::Block;
+pub use origins::HostSettings;
+pub(crate) use origins::{Origin, Setting};
+
+use super::Service;
+use super::diagnostic::{Diagnostic, Sink};
+use super::fields::CommitMay;
+use super::json::{self, Node};
+use super::unknown_keys::{self, Shape, join};
+use super::value::ValueError;
+
+/// The key of the settings at the top of a compose file.
+pub(crate) const KEY: &str = "x-renew";
+
+/// The keys that a block may have.
+pub(super) fn allowed() -> &'static Shape {
+    static SHAPE: LazyLock<Shape> =
+        LazyLock::new(|| unknown_keys::of_service(|field| field.commit_may != CommitMay::NotSet));
+    &SHAPE
+}
+
+impl Block {
+    /// Lays the settings over a service. Returns the errors and the warnings, with their key paths only.
+    pub(crate) fn apply_to(&self, service: &mut Service) -> (Vec<Diagnostic>, Vec<Diagnostic>) {
+        let (text, mut sink) = (self.settings.to_string(), Sink::default());
+        match json::parse(&text) {
+            Ok(mut root) => {
+                let document = unknown_keys::document();
+                let entry = document.keys["services"].items.as_deref().unwrap_or(document);
+                for known in [entry, document] {
+                    refuse_forbidden(&mut root, KEY, (known, allowed()), &mut sink);
+                }
+                unknown_keys::walk(allowed(), &mut root, KEY, &mut sink);
+                overlay::read(&root, self.only_for.as_ref(), service, &mut sink);
+            }
+            Err(error) => sink.error(0, KEY, error),
+        }
+        sink.finish(Path::new(""), &text)
+    }
+}
+
+/// Reports and removes the keys that renew.json knows and a commit may not have.
+fn refuse_forbidden(
+    node: &mut Node,
+    path: &str,
+    (known, allowed): (&Shape, &Shape),
+    sink: &mut Sink,
+) {
+    let json::Value::Object(members) = &mut node.value else { return };
+    members.retain_mut(|member| {
+        let path = join(path, &member.key);
+        match (known.below(&member.key), allowed.below(&member.key)) {
+            (Some(known), Some(allowed)) => {
+                refuse_forbidden(&mut member.node, &path, (known, allowed), sink)
+            }
+            (Some(_), None) => {
+                sink.error(
+                    member.offset,
+                    path,
+                    ValueError::new("a commit may not set this", "move it to renew.json"),
+                );
+                return false;
+            }
+            (None, _) => {}
+        }
+        true
+    });
+}

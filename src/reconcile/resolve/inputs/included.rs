@@ -1,0 +1,32 @@
+//! Follows `include` in the text of compose files, for a stack that compose cannot resolve.
+
+use std::collections::VecDeque;
+use std::path::Path;
+use std::path::PathBuf;
+
+use crate::sys::path::normal;
+use crate::text::yaml::Yaml;
+
+/// No more files of one stack are read.
+const FILES_MAX: usize = 200;
+
+/// Reads some compose files, and then those that they include.
+pub(crate) fn with_included(
+    files: &[PathBuf],
+    read: &dyn Fn(&Path) -> String,
+) -> Vec<(PathBuf, String)> {
+    let (mut unread, mut all) = (VecDeque::from(files.to_vec()), Vec::<(PathBuf, String)>::new());
+    while let Some(file) = unread.pop_front().filter(|_| all.len() < FILES_MAX) {
+        if file.is_relative()
+            && !file.starts_with("..")
+            && all.iter().all(|(known, _)| *known != file)
+        {
+            let text = read(&file);
+            unread.extend(
+                Yaml::read(&text).included().iter().map(|part| normal(&file.with_file_name(part))),
+            );
+            all.push((file, text));
+        }
+    }
+    all
+}

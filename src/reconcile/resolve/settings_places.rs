@@ -1,0 +1,57 @@
+//! Searches the text of compose files for `x-renew`. The model has no lines, and lacks the blocks that
+//! compose drops. Pure.
+
+use crate::config::stack_settings::KEY;
+use crate::state::settings::SettingsPlaces;
+use crate::text::yaml::{Scalar, Yaml};
+
+/// Searches files, given by name and text. `is_own` tells those of the stack from the ones that they
+/// include or extend.
+pub fn find(
+    files: impl Iterator<Item = (String, String)>,
+    is_own: impl Fn(&str) -> bool,
+) -> Option<SettingsPlaces> {
+    let mut places = SettingsPlaces::default();
+    for (file, text) in files.filter(|(_, text)| text.to_ascii_lowercase().contains(KEY)) {
+        let (yaml, mut last_block) = (Yaml::read(&text), None);
+        for Scalar { keys, value, line } in yaml.scalars() {
+            let label = Some(value).filter(|_| keys.last().is_some_and(|key| key == "labels"));
+            let Some(depth) = keys.iter().chain(label).position(|key| is_meant(key)) else {
+                continue;
+            };
+            let is_new = last_block.replace(keys.get(..=depth)) != Some(keys.get(..=depth));
+            if keys[0] == KEY && is_own(&file) {
+                places.blocks.extend(is_new.then(|| (file.clone(), *line)));
+                for length in 1..=keys.len() {
+                    places.lines.entry(keys[..length].join(".")).or_insert(*line);
+                }
+            } else if is_new {
+                places.dropped.insert((file.clone(), *line));
+            }
+        }
+    }
+    Some(places).filter(|places| *places != SettingsPlaces::default())
+}
+
+fn is_meant(key: &str) -> bool {
+    key.split(['.', '=']).next().is_some_and(|first| first.eq_ignore_ascii_case(KEY))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_top_of_an_own_file_counts() {
+        let own = "# x-renew: no\r\n'x-renew':\r\n  verify: {soak: 1s}\nservices:\n  web:\n    x-renew:\n      heal: none\n    \
+                   labels: [x-renew.heal=none]\n    command: x-renew\nx-Renew: {a: 1, b: 2}\n";
+        let files = [("own", own), ("part", "x-renew:\n  heal: none\n")]
+            .map(|(name, text)| (name.to_owned(), text.to_owned()));
+        let places = find(files.into_iter(), |name| name == "own").unwrap();
+        assert_eq!(
+            (places.blocks, places.lines["x-renew.verify.soak"]),
+            (vec![("own".to_owned(), 2)], 3)
+        );
+        assert_eq!(Vec::from_iter(places.dropped.iter().map(|(_, line)| *line)), [6, 8, 10, 1]);
+    }
+}

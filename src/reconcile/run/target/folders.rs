@@ -1,0 +1,35 @@
+//! The folders from which the containers of a service may have been made.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::Stacks;
+use crate::state::Record;
+use crate::sys::fs::real;
+use crate::sys::path::is_yaml;
+
+/// Adds the folders that the service's compose files have left, and notes new ones in the record. The
+/// containers name the old folder until they change.
+pub(super) fn with_former(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    record: &mut Record,
+) -> Arc<BTreeSet<String>> {
+    let files = stacks.list.iter().filter_map(|stack| stack.spec.files.first()?.to_str());
+    if files.into_iter().any(|file| !record.paths.contains(file)) {
+        let left = &record.paths - &stacks.paths();
+        record.former_folders.extend(
+            left.iter()
+                .filter(|it| is_yaml(it))
+                .filter_map(|it| Some(Path::new(it).parent()?.to_owned())),
+        );
+    }
+    let mut directories = scope.cx.directories();
+    for folder in &record.former_folders {
+        Arc::make_mut(&mut directories)
+            .insert(real(&scope.top().join(folder)).to_string_lossy().into_owned());
+    }
+    directories
+}

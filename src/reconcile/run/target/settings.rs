@@ -1,0 +1,59 @@
+//! Chooses the settings that a run goes by: those of the target, or those of the release.
+
+use crate::config::Service;
+use crate::problem::Cause;
+use crate::problem::Problem;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::settings::problem_of;
+use crate::state::Record;
+use crate::state::settings::StackSettings;
+
+/// The service under the settings of its last run.
+pub fn recorded(scope: RunScope<'_>, record: &Record) -> Service {
+    let StackSettings { latest, released } = &record.settings;
+    let mut service = scope.configured.with_settings(latest);
+    if latest != released {
+        let of_release = scope.configured.with_settings(released);
+        // A commit cannot drop a guard for its own change.
+        service.keep_guards_of(&of_release);
+        if scope.is_rollback() {
+            (service.verify, service.health) = (of_release.verify, of_release.health);
+        }
+    }
+    service
+}
+
+/// Enters the settings that hold from now on into the record, and returns the service under them.
+pub(super) fn adopt(scope: RunScope<'_>, stacks: &Stacks, record: &mut Record) -> Service {
+    let declared = stacks.settings.as_ref().map(|it| &it.blocks);
+    if record.hold.is_none() {
+        record.settings.latest = declared.unwrap_or(&record.settings.latest).clone();
+        return recorded(scope, record);
+    }
+    record.settings.latest.clone_from(&record.settings.released);
+    let mut service = recorded(scope, record);
+    // The commit that is taken back may have brought the snapshot.
+    service.keep_guards_of(&scope.configured.with_settings(declared.map_or(&[], Vec::as_slice)));
+    service
+}
+
+/// Warns of the settings in git that have no effect.
+pub fn warnings(scope: RunScope<'_>, stacks: &Stacks) -> Vec<Problem> {
+    let shown = stacks
+        .settings
+        .iter()
+        .filter(|_| !scope.cx.config.acknowledges(Some(scope.service), &Cause::NoEffect));
+    shown.flat_map(|it| &it.warnings).map(|it| problem_of(it, Cause::NoEffect)).collect()
+}
+
+/// Says which snapshot is taken although git no longer asks for it.
+pub fn note(scope: RunScope<'_>, record: &Record) -> Option<String> {
+    let StackSettings { latest, released } = &record.settings;
+    let declared = (latest != released).then(|| scope.configured.with_settings(latest))?;
+    let dropped =
+        scope.service.snapshot.data.iter().find(|it| !declared.snapshot.data.contains(it))?;
+    Some(format!(
+        "x-renew drops the snapshot of {dropped}; that counts only for changes after this commit"
+    ))
+}

@@ -1,0 +1,205 @@
+//! Checks the `x-renew` of a service's stacks, and names file and line of what is wrong. Pure.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use crate::config::stack_settings::{Block, KEY, Origin, Setting};
+use crate::config::value::ValueError;
+use crate::config::{Diagnostic, Extent, Service};
+use crate::problem::Cause;
+use crate::problem::Problem;
+use crate::reconcile::model::Model;
+use crate::reconcile::model::variables::plain;
+use crate::state::settings::SettingsPlaces;
+
+/// A stack whose settings are read.
+pub(crate) struct Declaration<'a> {
+    pub model: &'a Value,
+    /// Its first compose file.
+    pub file: &'a Path,
+    pub places: Option<&'a SettingsPlaces>,
+}
+
+/// The settings of all stacks of a service.
+#[derive(Clone, Default)]
+pub(crate) struct DeclaredSettings {
+    pub blocks: Vec<Block>,
+    /// Each value, with its file and line.
+    pub values: Vec<(Setting, (PathBuf, usize))>,
+    pub errors: Vec<Diagnostic>,
+    pub warnings: Vec<Diagnostic>,
+}
+
+impl DeclaredSettings {
+    /// Reads the settings that a service of the configuration gets from its stacks.
+    pub fn read(service: &Service, stacks: &[Declaration<'_>]) -> DeclaredSettings {
+        let mut read = DeclaredSettings::default();
+        for stack in stacks {
+            let has_block = !stack.model[KEY].is_null();
+            if service.host_settings.reads_stacks {
+                read.check_places(stack);
+                if has_block {
+                    let names = || {
+                        Model::new(stack.model).services().map(|(name, _)| name.clone()).collect()
+                    };
+                    let settings = serde_json::from_str(&plain(&stack.model[KEY].to_string()))
+                        .unwrap_or_default();
+                    read.add(
+                        service,
+                        stack,
+                        Block { settings, only_for: (stacks.len() > 1).then(names) },
+                    );
+                }
+            } else if has_block && service.contained.is_some() {
+                read.warnings.push(stack.finding(
+                    KEY,
+                    ValueError::new(
+                        "is not read under `contained`",
+                        "allow it with \"stack_settings\": true",
+                    ),
+                ));
+            }
+        }
+        read
+    }
+
+    /// The problem that keeps the stacks from changing, if there is one.
+    pub fn problem(&self) -> Option<Problem> {
+        let first = problem_of(self.errors.first()?, Cause::StackSettings);
+        let messages: Vec<String> = self.errors.iter().take(3).map(in_words).collect();
+        Some(first.with_message(messages.join("; ")))
+    }
+
+    fn check_places(&mut self, stack: &Declaration<'_>) {
+        let Some(SettingsPlaces { blocks, dropped, .. }) = stack.places else { return };
+        for (file, line) in dropped {
+            let hint = "write it as `x-renew` at the top of the stack's own compose file, with `per_service` for one compose service";
+            self.warnings.push(finding(
+                (file.as_ref(), *line),
+                KEY,
+                ValueError::new("has no effect in this place", hint),
+            ));
+        }
+        if let [(first, line), (file, second), ..] = &blocks[..] {
+            let problem = ValueError::new(
+                format!("stands in {first}:{line} too"),
+                "keep one block, since versions of compose merge them differently",
+            );
+            self.errors.push(finding((file.as_ref(), *second), KEY, problem));
+        }
+    }
+
+    fn add(&mut self, host: &Service, stack: &Declaration<'_>, block: Block) {
+        let (errors, warnings) = block.apply_to(&mut host.with_settings(&self.blocks));
+        let placed = |it: Diagnostic| {
+            stack.finding(&it.path, ValueError { message: it.message, hint: it.hint, within: None })
+        };
+        self.errors.extend(errors.into_iter().map(placed));
+        self.warnings.extend(warnings.into_iter().map(placed));
+        for setting in block.values() {
+            let path = format!("{KEY}.{}", setting.key);
+            let written = host
+                .host_settings
+                .values
+                .iter()
+                .find(|it| it.origin == Origin::WrittenEntry && it.overrules(&setting));
+            match written {
+                Some(written) if written.value == setting.value => {}
+                Some(_) => self.warnings.push(stack.finding(
+                    &path,
+                    ValueError::new(
+                        "has no effect, because the entry in renew.json sets it",
+                        "remove one of the two",
+                    ),
+                )),
+                None => self
+                    .errors
+                    .extend(self.fault_of(stack, &setting).map(|it| stack.finding(&path, it))),
+            }
+            let (file, line) = stack.place_of(&path);
+            self.values.push((setting, (file.to_owned(), line)));
+        }
+        self.blocks.push(block);
+    }
+
+    /// Checks what the parser cannot know of a value.
+    fn fault_of(
+        &self,
+        stack: &Declaration<'_>,
+        Setting { key, value, .. }: &Setting,
+    ) -> Option<ValueError> {
+        if key == "health.local_url"
+            && stack.model["services"].is_object()
+            && !is_published(Model::new(stack.model), value)
+        {
+            return Some(ValueError::new(
+                "must be on 127.0.0.1, at a port that this stack publishes",
+                "set any other address in renew.json",
+            ));
+        }
+        let is_for_all = key.starts_with("verify.") || key.starts_with("health.");
+        let (_, (file, line)) = self
+            .values
+            .iter()
+            .find(|(it, _)| is_for_all && it.key == *key && it.value != *value)?;
+        Some(ValueError::new(
+            format!("has another value in {}:{line}", file.display()),
+            "the stacks of one service share it",
+        ))
+    }
+}
+
+impl Declaration<'_> {
+    /// The place of a key, or of the nearest one above it.
+    fn place_of(&self, path: &str) -> (&Path, usize) {
+        let Some((places, (file, line))) = self.places.and_then(|it| Some((it, it.blocks.last()?)))
+        else {
+            return (self.file, 1);
+        };
+        let path = path.replace('"', "") + ".";
+        let mut above = path.rmatch_indices(['.', '[']).map(|(end, _)| &path[..end]);
+        (file.as_ref(), *above.find_map(|path| places.lines.get(path)).unwrap_or(line))
+    }
+
+    fn finding(&self, path: &str, problem: ValueError) -> Diagnostic {
+        finding(self.place_of(path), path, problem)
+    }
+}
+
+fn finding((file, line): (&Path, usize), path: &str, problem: ValueError) -> Diagnostic {
+    Diagnostic {
+        line,
+        path: path.to_owned(),
+        extent: Extent::Place,
+        ..Diagnostic::of_file(file, problem)
+    }
+}
+
+/// A finding as a run reports it.
+pub(crate) fn problem_of(finding: &Diagnostic, cause: Cause) -> Problem {
+    Problem::setup(cause, in_words(finding), finding.hint.as_deref().unwrap_or("correct it in git"))
+}
+
+fn in_words(Diagnostic { file, line, path, message, .. }: &Diagnostic) -> String {
+    format!("{}:{line}: {path}: {message}", file.display())
+}
+
+/// Returns true if an address leads to the stack itself. A commit must not make renew ask anybody else.
+fn is_published(model: Model<'_>, url: &str) -> bool {
+    let url = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
+    let Ok(uri) = url.parse::<ureq::http::Uri>() else { return false };
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let host = if host.eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { host };
+    let wanted = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
+    let mut ports = model.services().flat_map(|(_, service)| service["ports"].as_array()).flatten();
+    host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
+        && ports.any(|port| {
+            port["published"] == wanted.to_string()
+                && port["protocol"] != "udp"
+                && ["", "0.0.0.0", "::", host]
+                    .contains(&port["host_ip"].as_str().unwrap_or_default())
+        })
+}
