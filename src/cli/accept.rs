@@ -4,17 +4,14 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::audit::Actor;
-use super::clients::clients;
 use super::command::{Args, Command, JSON, Operands, Usage};
 use super::signals::Signals;
-use super::sync::{SyncArgs, incoming, load_config, pass_request};
 use super::{load, verb};
 use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
 use crate::problem::Problem;
-use crate::reconcile::{self, Accepted, Restart};
+use crate::reconcile::{self, Accepted};
 use crate::secrets::hide;
-use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 
 /// The `accept` command.
@@ -113,15 +110,7 @@ fn accept(
     stop: &Stop,
     actor: Actor<'_>,
 ) -> Result<Vec<AcceptedPart>, Vec<Problem>> {
-    let args = SyncArgs { services: vec![name.to_owned()], dry_run: true, ..SyncArgs::default() };
-    let first = load_config(file, &args)?;
-    let clock = SystemClock::default();
-    let clients = clients(&clock, &first.config, stop.clone());
-    let usable = incoming(&clients, first, &args);
-    let service = usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
-    let request = pass_request(&usable.config, &args, Restart::Done);
-    let accepted =
-        reconcile::accept(&clients, &request, service).map_err(|problem| vec![problem])?;
+    let (accepted, usable) = verb::with_incoming(file, name, stop, reconcile::accept)?;
     for danger in &accepted.now {
         actor.record(&usable.config, "accept", Some(name), &describe(danger));
     }

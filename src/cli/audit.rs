@@ -15,6 +15,14 @@ pub enum Actor<'a> {
 }
 
 impl Actor<'_> {
+    /// The name for the history.
+    pub fn name(self) -> String {
+        match self {
+            Actor::Local => format!("uid {}", caller()),
+            Actor::Fleet(name) => name.to_owned(),
+        }
+    }
+
     /// Records that this person applied `action` to a service, or else to the host.
     pub fn record(self, config: &Config, action: &str, service: Option<&str>, detail: &str) {
         let Actor::Fleet(name) = self else { return record_for(config, action, service, detail) };
@@ -31,8 +39,12 @@ pub fn record(config: &Config, action: &str, service: &str, detail: &str) {
 
 /// Like [`record`]; without a service the action concerns the host.
 pub fn record_for(config: &Config, action: &str, service: Option<&str>, detail: &str) {
-    let own = env::effective_uid();
-    let uid = env::sudo_user().filter(|_| own == 0).unwrap_or(own);
+    let uid = caller();
     let event = Event::Operator { action, service, uid, detail };
     events::publish(config, SystemClock::default().now(), None, event);
+}
+
+fn caller() -> u32 {
+    let own = env::effective_uid();
+    env::sudo_user().filter(|_| own == 0).unwrap_or(own)
 }

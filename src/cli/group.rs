@@ -5,6 +5,8 @@ use super::command::{Args, VERBOSE};
 
 /// Up to this many services are listed one by one.
 pub const FEW: usize = 4;
+/// Up to this many services are listed although all is well with them.
+const WELL_MAX: usize = 12;
 /// Up to this many lines of one kind are listed, if they concern few services.
 const LINES_MAX: usize = 20;
 
@@ -25,6 +27,11 @@ impl From<&Args> for Detail {
 }
 
 impl Detail {
+    /// Returns true if so many services are counted instead of listed, where all is well with them.
+    pub fn counts(self, services: usize) -> bool {
+        self == Detail::Brief && services > WELL_MAX
+    }
+
     /// Returns true if so many lines about so many services are not listed one by one.
     pub fn folds(self, services: usize, lines: usize) -> bool {
         self == Detail::Brief && (services > FEW || lines > LINES_MAX)

@@ -233,7 +233,14 @@ pub fn images(done: &PastAction) -> Option<String> {
         (Some(before), _, _) if before != declared => Some(format!("{before} -> {declared}")),
         (_, Some(running), Some(now)) if running != now => {
             let back = done.has_gone_back();
-            Some(if back { format!("back to {declared}") } else { format!("{declared} moved") })
+            Some(if back {
+                format!("back to {declared}")
+            } else {
+                image.step().map_or_else(
+                    || format!("{declared} moved"),
+                    |step| format!("{step} ({declared})"),
+                )
+            })
         }
         _ => None,
     }
@@ -250,8 +257,14 @@ mod tests {
         let some = |text: &str| Some(text.to_owned());
         let told = |before: &str, now: &str, detail: &str| {
             let (before, declared) = (some(before), some("web:2"));
-            let image =
-                ImageChange { before, declared, running: some("a"), now: some(now), tried: None };
+            let image = ImageChange {
+                before,
+                declared,
+                running: some("a"),
+                now: some(now),
+                tried: None,
+                versions: None,
+            };
             let (project, compose_service) = ("shop".to_owned(), "web".to_owned());
             let (action, reason) = ("recreate".into(), "image".into());
             let detail = detail.to_owned();

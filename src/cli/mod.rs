@@ -2,6 +2,7 @@
 //! command needs its own file and an entry in `COMMANDS`.
 
 mod accept;
+mod approve;
 mod args;
 mod audit;
 mod clients;
@@ -80,6 +81,7 @@ const COMMANDS: &[Command] = &[
     follow::COMMAND,
     retry::COMMAND,
     accept::COMMAND,
+    approve::COMMAND,
     restore::COMMAND,
     discard::COMMAND,
     unlock::COMMAND,

@@ -22,6 +22,7 @@ use crate::git::outgoing::LocalRepository;
 use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::random;
 use crate::push::pki::trust::is_name;
+use crate::push::protocol::Remedy;
 use crate::push::protocol::{FollowRequest, RollbackRequest};
 use crate::push::sender::delivery::{Errand, Shipment};
 use crate::push::sender::fleet::Fleet;
@@ -61,8 +62,8 @@ pub(super) const COMMAND: Command = Command {
 
 /// The words after `push` that are commands. A host may be named like one that is not reserved.
 const VERBS: &[&str] = &[
-    "rollback", "follow", "releases", "result", "why", "retry", "accept", "unlock", "pause",
-    "resume",
+    "rollback", "follow", "releases", "result", "why", "retry", "accept", "approve", "unlock",
+    "pause", "resume",
 ];
 /// Those of them that never name a host.
 pub const RESERVED: &[&str] = VERBS.split_at(4).0;
@@ -77,6 +78,7 @@ const HELP: &str = "Usage: renew push (HOST... | --all [--except HOST]...) [--co
                   [--dry-run | --plan [--exit-code]]
        renew push why|retry|accept|follow|resume HOST SERVICE [--json]
        renew push rollback HOST SERVICE [--to ID] [--json]
+       renew push approve HOST SERVICE [ID] [--json]
        renew push unlock HOST SERVICE [--holder ID] [--json]
        renew push pause HOST SERVICE [--for 2h] [--reason TEXT] [--json]
        renew push releases HOST [--json]
@@ -141,6 +143,12 @@ fn run(args: &Args) -> Usage<u8> {
             args.only(&[TIMEOUT, JSON])?;
             let order = FollowRequest { service: service.to_owned() };
             request.ask_one(host, Errand::Follow(&order), None)
+        }
+        ["approve", host, service] | ["approve", host, service, _] => {
+            args.only(&[TIMEOUT, JSON])?;
+            let remedy =
+                Remedy::Approve { service: service.to_owned(), id: args.operands.get(3).cloned() };
+            request.ask_one(host, Errand::Remedy(&remedy), None)
         }
         ["result", host, run] if is_name(run) => {
             args.only(&[TIMEOUT, JSON])?;

@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 
+use super::approve;
 use super::audit::Actor;
 use super::clients::clients;
 use super::command::ServiceChoice;
@@ -94,6 +95,9 @@ impl PushPasses for PushedSync {
                 Ok(said(format!("{service}: {}", retry::lift(config, service, actor)?)))
             }
             Remedy::Accept { service } => accept::remote(&self.file, service, stop, actor),
+            Remedy::Approve { service, id } => {
+                approve::remote(&self.file, (service, id.as_deref()), stop, actor)
+            }
             Remedy::Unlock { service, holder } => {
                 unlock::remote(&usable, service, holder.as_deref(), actor)
             }

@@ -252,7 +252,12 @@ pub enum LoggedDetail {
 ///
 /// # Errors
 /// Fails if `out` cannot be written.
-pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::Result<()> {
+pub fn sync(
+    out: &mut impl Write,
+    report: &Report,
+    logged: LoggedDetail,
+    detail: Detail,
+) -> io::Result<()> {
     let table = table(report, |action| needs_row(action, logged), attempted_step);
     if logged == LoggedDetail::Progress {
         commit_line(out, report)?;
@@ -260,7 +265,14 @@ pub fn sync(out: &mut impl Write, report: &Report, logged: LoggedDetail) -> io::
     if !table.is_empty() {
         write!(out, "{}", table.render(Screen::of_stdout().table_width()))?;
     }
-    for service in &report.services {
+    let is_well = |it: &&ServiceReport| {
+        it.result == Some(Outcome::Ok) && it.unasked().is_empty() && !it.actions.iter().any(is_news)
+    };
+    let n_well = Some(report.services.iter().filter(is_well).count()).filter(|n| detail.counts(*n));
+    if let Some(count) = n_well {
+        writeln!(out, "{count} services: ok (--verbose lists them)")?;
+    }
+    for service in report.services.iter().filter(|it| n_well.is_none() || !is_well(it)) {
         let result = service.result.map_or("not run", Outcome::name);
         let mut line = format!("{}: {result}", service.name);
         if service.result == Some(Outcome::Quarantined) && !service.tried.is_empty() {

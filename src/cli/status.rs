@@ -8,7 +8,9 @@ mod text;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
+use super::command::VERBOSE;
 use super::command::{ALL, Args, Command, Flag, JSON, Operands, Usage};
+use super::group::Detail;
 use super::load::{self, UsableConfig};
 use super::output::{self, EXIT_SETUP, EXIT_USAGE, exit_after};
 use super::screen::Screen;
@@ -27,6 +29,7 @@ pub(super) const COMMAND: Command = Command {
     options: &[
         CHECK,
         ALL.described("list everything, even if it does not fit the terminal"),
+        VERBOSE.described("the same"),
         JSON,
         WATCH,
     ],
@@ -38,7 +41,8 @@ const CHECK: Flag =
     Flag::switch("--check", "exit with 2 if something needs a human; for monitoring");
 const WATCH: Flag = Flag::switch("--watch", "refresh every 2 seconds, on a terminal, until Ctrl-C");
 
-const HELP: &str = "Usage: renew [--config PATH] status [NAME]... [--check] [--all] [--json]
+const HELP: &str = "Usage: renew [--config PATH] status [NAME]... [--check] [--all] [--verbose]
+                             [--json]
        renew [--config PATH] status [NAME]... --watch
 
 Shows when renew last ran, and each service as that run left it: its state, the
@@ -55,7 +59,7 @@ States:
   quarantined  the same, later: that change is not tried again by itself
   failed       something could not be done; the service may be down
   unverified   it was changed, and is not yet known to be healthy
-  deferred     a change waits for its window
+  deferred     a change waits for its window, or for `renew approve`
   refused      a change would not be safe now
   observed     it differs from git, and its `mode` is to change nothing
   held         `renew rollback` keeps it on an earlier release
@@ -67,6 +71,8 @@ Exit codes: 0; 1 if the configuration or the state cannot be read; with --check
 
 /// Exit code of `--check` if something needs a human: CRITICAL for Nagios and its kin.
 const EXIT_NEEDS_HUMAN: u8 = 2;
+/// The height of the status of many services, on any terminal and in a pipe.
+const LINES_MAX: usize = 30;
 /// Interval between two screens of `--watch`.
 const REFRESH: Duration = Duration::from_secs(2);
 /// Interval between two checks for Ctrl-C.
@@ -91,15 +97,19 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     if args.has(JSON) {
         return Ok(output::print_json(&status.document(), code));
     }
-    Ok(output::print_text(&text::text(&status, screen(args)), status.problems).max(code))
+    Ok(output::print_text(&shown(&status, args), status.problems).max(code))
 }
 
-fn screen(args: &Args) -> Screen {
+fn shown(status: &HostStatus, args: &Args) -> String {
+    let detail =
+        if args.has(ALL) || !args.operands.is_empty() { Detail::Full } else { Detail::from(args) };
     let mut screen = Screen::unwrapped_in_pipes();
-    if args.has(ALL) || !args.operands.is_empty() {
+    if detail == Detail::Full {
         screen.height = usize::MAX;
+    } else if detail.counts(status.services.len()) {
+        screen.height = screen.height.min(LINES_MAX);
     }
-    screen
+    text::text(status, screen, detail)
 }
 
 /// Refreshes the status until a signal comes, and returns the exit code.
@@ -111,8 +121,8 @@ fn watch(file: Option<&ConfigFile>, args: &Args, signals: &Signals) -> u8 {
     let clock = SystemClock::default();
     loop {
         let status = load_and_read(file, &args.operands);
-        let shown = text::text(&status, screen(args));
-        let written = write!(io::stdout(), "{CLEAR}{shown}").and_then(|()| io::stdout().flush());
+        let text = shown(&status, args);
+        let written = write!(io::stdout(), "{CLEAR}{text}").and_then(|()| io::stdout().flush());
         let code = output::print_text("", status.problems);
         if written.is_err() {
             return exit_after(written, code);

@@ -27,7 +27,13 @@ pub(super) const COMMAND: Command = Command {
     name: "sync",
     summary: "bring the stacks in step with the repository, once",
     help: HELP,
-    options: &[SERVICE, DRY_RUN, NOW, JSON, VERBOSE.described("with --dry-run, list everything")],
+    options: &[
+        SERVICE,
+        DRY_RUN,
+        NOW,
+        JSON,
+        VERBOSE.described("list every service; with --dry-run, everything"),
+    ],
     operands: Operands::Services,
     run: |file, args| Ok(run(file, &SyncArgs::from(args), &Signals::listen())),
 };
@@ -421,8 +427,13 @@ fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -
     let written = if args.dry_run {
         render::plan(&mut out, report, args.detail)
     } else if out.is_terminal() || !resolved.is_empty() || has_news(report) {
-        render::sync(&mut out, report, logging::logged())
-            .and_then(|()| resolved.iter().try_for_each(|line| writeln!(out, "{line}")))
+        render::sync(
+            &mut out,
+            report,
+            logging::logged(),
+            if args.services.is_empty() { args.detail } else { Detail::Full },
+        )
+        .and_then(|()| resolved.iter().try_for_each(|line| writeln!(out, "{line}")))
     } else {
         Ok(())
     };

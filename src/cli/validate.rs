@@ -31,7 +31,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "check renew.json, offline",
     help: HELP,
     options: &[JSON, SCHEMA, STACK_SCHEMA, VERBOSE],
-    operands: Operands::None,
+    operands: Operands::Services,
     run: |file, args| Ok(run_on_stdio(file, args)),
 };
 
@@ -39,12 +39,12 @@ const SCHEMA: Flag = Flag::switch("--schema", "print the JSON Schema of renew.js
 const STACK_SCHEMA: Flag =
     Flag::switch("--stack-schema", "print the JSON Schema of x-renew in a compose file");
 
-const HELP: &str = "Usage: renew [--config PATH] validate [OPTIONS]
+const HELP: &str = "Usage: renew [--config PATH] validate [NAME]... [OPTIONS]
 
 Checks renew.json offline: no git, no docker, no network. Shows how compose
 files group into stacks, each schedule with its next five times, and the
 warnings and errors by cause, with file, line and column. Also checks the x-renew of each stack;
---verbose shows where each of its settings comes from.
+--verbose, or the NAME of a service, shows where each of its settings comes from.
 
 {options}
 
@@ -107,9 +107,10 @@ fn run_on_stdio(file: Option<&ConfigFile>, args: &Args) -> u8 {
     }
     let options =
         ValidateOptions { config: file.cloned(), json: args.has(JSON), schema: args.has(SCHEMA) };
-    let layout = Layout { screen: Screen::of_stdout(), detail: Detail::from(args) };
+    let detail = if args.operands.is_empty() { Detail::from(args) } else { Detail::Full };
+    let layout = Layout { screen: Screen::of_stdout(), detail };
     let (out, err) = (&mut io::stdout().lock(), &mut io::stderr().lock());
-    run_in(layout, &options, SystemClock::default().now(), out, err)
+    run_in((layout, &args.operands), &options, SystemClock::default().now(), out, err)
 }
 
 /// The form of the text.
@@ -127,11 +128,11 @@ pub fn run(
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
 ) -> u8 {
-    run_in(Layout { screen: Screen::NARROW, detail: Detail::Brief }, options, now, out, err)
+    run_in((Layout { screen: Screen::NARROW, detail: Detail::Brief }, &[]), options, now, out, err)
 }
 
 fn run_in(
-    layout: Layout,
+    (layout, names): (Layout, &[String]),
     options: &ValidateOptions,
     now: DateTime<Utc>,
     out: &mut dyn io::Write,
@@ -145,6 +146,7 @@ fn run_in(
     };
     let path = &file.path;
     let mut report = report(file, now, &Local, &[env::hostname()]);
+    select(&mut report, names, path);
     if let Err(bad) = zone::check() {
         // Otherwise the report would silently show times in UTC.
         report.errors.push(Diagnostic::of_file(path, ValueError::from(bad.to_string())));
@@ -154,6 +156,22 @@ fn run_in(
         false => out.write_all(as_text(&report, path, layout).as_bytes()),
     };
     exit_after(written, if report.errors.is_empty() { 0 } else { EXIT_SETUP })
+}
+
+/// Keeps only the named services and their warnings, if any are named. Errors stay.
+fn select(report: &mut ValidationReport, names: &[String], file: &Path) {
+    if names.is_empty() || report.services.is_empty() {
+        return;
+    }
+    for name in names.iter().filter(|name| report.services.iter().all(|it| it.name != **name)) {
+        let problem = ValueError::new(
+            format!("has no service {name:?}"),
+            "`renew validate --verbose` lists them; another file is named with --config",
+        );
+        report.errors.push(Diagnostic::of_file(file, problem));
+    }
+    report.services.retain(|it| names.contains(&it.name));
+    report.warnings.retain(|it| it.service.as_ref().is_none_or(|name| names.contains(name)));
 }
 
 /// Resolves one configuration file into a report. `hostnames` are those of this host.
@@ -240,9 +258,21 @@ fn write_json(report: &ValidationReport, out: &mut dyn io::Write) -> io::Result<
 fn as_text(report: &ValidationReport, path: &Path, layout: Layout) -> String {
     let mut text = String::new();
     if !report.services.is_empty() {
-        for table in [stacks(report), schedules(report, layout.detail)] {
-            text += &(table.render(layout.screen.table_width()) + "\n");
-        }
+        let (shown, rest) =
+            report.services.split_at(if layout.detail.counts(report.services.len()) {
+                FEW
+            } else {
+                report.services.len()
+            });
+        text += &stacks(shown).render(layout.screen.table_width());
+        text.extend(
+            (!rest.is_empty())
+                .then(|| format!("not listed without --verbose: {} more services\n", rest.len())),
+        );
+        text += &format!(
+            "\n{}\n",
+            schedules(report, layout.detail).render(layout.screen.table_width())
+        );
         text.extend(
             classes(&report.services, |a, b| a.asks == b.asks)
                 .iter()
@@ -268,9 +298,9 @@ fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-fn stacks(report: &ValidationReport) -> Table {
+fn stacks(services: &[ValidatedService]) -> Table {
     let mut table = Table::new(&["SERVICE", "STACK", "PROJECT", "FILES"]);
-    for service in &report.services {
+    for service in services {
         let note = if service.here { "" } else { "\n(other hosts)" };
         for (index, files) in service.stacks.iter().enumerate() {
             let name = if index == 0 { format!("{}{note}", service.name) } else { String::new() };
@@ -295,18 +325,30 @@ fn origins(report: &ValidationReport) -> Table {
 fn schedules(report: &ValidationReport, detail: Detail) -> Table {
     let mut table = Table::new(&["SERVICE", "SCHEDULE", "NEXT"]);
     let rows = classes(&report.services, |a, b| a.schedule == b.schedule);
-    let fires = if detail == Detail::Brief && rows.len() > FEW { 1 } else { FIRES };
+    let fires = if detail == Detail::Brief
+        && (rows.len() > FEW || rows.len() > 1 && detail.counts(report.services.len()))
+    {
+        1
+    } else {
+        FIRES
+    };
     for services in rows {
-        let names = match detail.folds(services.len(), 1) {
-            true => count(services.len(), "service"),
-            false => names(&services).join("\n"),
+        // A name beside a later time would seem to have that time for itself.
+        let subject = if let [only] = services[..] {
+            only.name.clone()
+        } else {
+            count(services.len(), "service")
         };
         let ValidatedService { schedule, next, .. } = services[0];
         let next = match next.is_empty() {
             true => "never".to_owned(),
             false => next[..next.len().min(fires)].join("\n"),
         };
-        table.row(&[names.as_str(), schedule.as_str(), next.as_str()]);
+        table.row(&[subject.as_str(), schedule.as_str(), next.as_str()]);
+        if (2..report.services.len()).contains(&services.len()) && !detail.folds(services.len(), 1)
+        {
+            table.row(&[&format!("({})", names(&services).join(", ")), "", ""]);
+        }
     }
     table
 }

@@ -3,19 +3,24 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::clients::clients;
 use super::command::{Args, JSON, Usage};
 use super::load::{self, UsableConfig};
 use super::output::{self, EXIT_SETUP};
 use super::screen::Screen;
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
+use super::sync::{incoming, load_config, pass_request};
+use crate::config::Service;
 use crate::config::{Config, ConfigFile};
 use crate::decide::plan::Step;
 use crate::problem::Problem;
+use crate::reconcile::{Clients, PassRequest, Restart};
 use crate::reconcile::{Report, short};
 use crate::state::history::StoredProblem;
 use crate::state::pause;
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::stop::Stop;
 
 #[derive(Serialize)]
 struct Document<T> {
@@ -122,4 +127,22 @@ fn deployment(name: &str, plan: &Report) -> Vec<String> {
 
 fn text(lines: &[String]) -> String {
     Screen::unwrapped_in_pipes().say(lines)
+}
+
+/// Does some `work` on a service as the newest commit has it. Also returns that configuration.
+pub fn with_incoming<T>(
+    file: &ConfigFile,
+    name: &str,
+    stop: &Stop,
+    work: impl FnOnce(&Clients<'_>, &PassRequest<'_>, &Service) -> Result<T, Problem>,
+) -> Result<(T, UsableConfig), Vec<Problem>> {
+    let args = SyncArgs { services: vec![name.to_owned()], dry_run: true, ..SyncArgs::default() };
+    let first = load_config(file, &args)?;
+    let clock = SystemClock::default();
+    let clients = clients(&clock, &first.config, stop.clone());
+    let usable = incoming(&clients, first, &args);
+    let service = usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
+    let request = pass_request(&usable.config, &args, Restart::Done);
+    let done = work(&clients, &request, service).map_err(|problem| vec![problem])?;
+    Ok((done, usable))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::unknown_keys;
+use super::value::choice::Approval;
 use crate::config::read::{Found, Reader};
 use crate::config::value::choice::{
     EnvRestart, FilesAction, Heal, ImageCheck, Mode, OnFailure, Reason, UpdateOrder,
@@ -19,6 +20,8 @@ pub struct EffectivePolicy {
     pub mode: Mode,
     /// The source for the digest behind a tag.
     pub image_check: ImageCheck,
+    /// The changes that wait for a person.
+    pub approval: Approval,
     /// The reaction to a failed change; `None` for `auto`.
     pub on_failure: Option<OnFailure>,
     /// The order in which its replicas are replaced.
@@ -91,6 +94,7 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
             command: reader.command("drain_command").unwrap_or(base.drain.command),
             time: reader.optional("drain", duration::parse).unwrap_or(base.drain.time),
         },
+        approval: reader.optional("approval", Approval::parse).unwrap_or(base.approval),
         data: base.data,
         is_exempt_from_snapshots: base.is_exempt_from_snapshots,
         planner,

@@ -9,6 +9,7 @@ use super::discover::catalogue::Member;
 use super::lease::{self, Lease};
 use super::place::PlaceKind;
 use super::stack_settings::HostSettings;
+use super::value::choice::Approval;
 use super::value::choice::Mode;
 use super::value::privilege::Ask;
 use crate::config::policy::{self, EffectivePolicy};
@@ -160,6 +161,14 @@ impl Service {
     pub(crate) fn starts_first(&self) -> bool {
         let mut policies = self.per_service.values().chain([&self.policy]);
         policies.any(|policy| policy.update_order == UpdateOrder::StartFirst)
+    }
+
+    /// Returns true if any of its compose services may need approval.
+    pub(crate) fn asks_approval(&self) -> bool {
+        self.per_service
+            .values()
+            .chain([&self.policy])
+            .any(|policy| policy.approval != Approval::Never)
     }
 
     /// Gives it a name, which is also the default of its lease group.

@@ -33,7 +33,7 @@ const LIMITS: Limits = Limits {
 };
 
 const ROUTES: &str = "POST /hook/NAME needs listen.secret_file, GET /metrics needs listen.metrics, \
-                      GET / needs listen.page";
+                      GET / and GET /summary need listen.page";
 
 /// The state of the listener, which outlives a change of its settings.
 pub struct WebListener {
@@ -123,6 +123,10 @@ impl WebListener {
             ("GET" | "HEAD", ["", "metrics"]) if listen.metrics => {
                 check_host(head, listen)?;
                 Ok(ServerResponse::new(200, metrics::CONTENT_TYPE, self.queries.metrics()))
+            }
+            ("GET" | "HEAD", ["", "summary"]) if listen.page => {
+                check_host(head, listen)?;
+                Ok(ServerResponse::new(200, "application/json", self.queries.summary()))
             }
             ("GET" | "HEAD", [""]) if listen.page => {
                 check_host(head, listen)?;

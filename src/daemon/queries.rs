@@ -10,6 +10,7 @@ use crate::config::Config;
 use crate::state::history::ProblemSince;
 use crate::state::{StateDir, skipped};
 use crate::status::metrics::{self, DaemonCounters};
+use crate::status::summary::Summary;
 use crate::status::{HostStatus, page};
 use crate::sys::clock::Clock;
 use crate::sys::mutex::locked;
@@ -23,14 +24,15 @@ pub struct Queries {
     status: SharedAnswer,
     metrics: SharedAnswer,
     page: SharedAnswer,
+    summary: SharedAnswer,
 }
 
 impl Queries {
     /// Creates the reading side.
     pub fn new(shared: &Arc<SharedStatus>, clock: &Arc<dyn Clock>) -> Arc<Queries> {
-        let (status, metrics, page) = Default::default();
+        let (status, metrics, page, summary) = Default::default();
         let (shared, clock) = (Arc::clone(shared), Arc::clone(clock));
-        Arc::new(Queries { shared, clock, status, metrics, page })
+        Arc::new(Queries { shared, clock, status, metrics, page, summary })
     }
 
     /// The time since which the daemon has been healthy or unhealthy, and the reason if unhealthy.
@@ -58,6 +60,12 @@ impl Queries {
             let (config, counters) = (self.shared.config(), self.counters().clone());
             metrics::text(&config, &self.read(&config)) + &counters.text()
         })
+    }
+
+    /// The status for a dashboard, as JSON.
+    pub(crate) fn summary(&self) -> String {
+        self.summary
+            .get(|| serde_json::json!(Summary::of(&self.read(&self.shared.config()))).to_string())
     }
 
     /// The status page.

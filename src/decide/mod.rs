@@ -20,5 +20,6 @@ pub(crate) mod served;
 pub(crate) mod settings;
 pub mod supervisor;
 pub(crate) mod verdict;
+pub(crate) mod version;
 pub mod waves;
 pub mod window;

@@ -21,7 +21,7 @@ pub struct Lasting {
     pub message: String,
     /// Advice for the operator; may be empty.
     pub resolution: String,
-    /// The target that this run rolled back. Another target that fails in the same way is news.
+    /// The target that this run rolled back or asks about. Another target with the same words is news.
     pub undone: Option<String>,
 }
 

@@ -7,8 +7,10 @@ use chrono::{DateTime, Utc};
 use super::condition::Lasting;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::ServiceKey;
+use crate::decide::version::VersionChange;
 use crate::problem::Problem;
 use crate::state::ServiceLock;
+use crate::state::approvals::ApprovalRequest;
 use crate::state::history::{HistoryEntry, RunStatus, Sighting, StoredProblem, UncheckedImage};
 
 /// Something that happened. Publish it every time: the stream drops repetitions.
@@ -120,6 +122,12 @@ pub struct RunDetails<'a> {
     pub seen: Option<Sighting>,
     /// The warnings about its stacks that hold from run to run.
     pub warnings: Vec<StoredProblem>,
+    /// What runs, in a sentence, if it had an error or no verdict.
+    pub runs_now: Option<String>,
+    /// The versions of the images of the release, by id, if the run acted or adopted.
+    pub versions: BTreeMap<String, VersionChange>,
+    /// The change that waits for approval.
+    pub approval: Option<ApprovalRequest>,
 }
 
 impl<'a> RunEvent<'a> {

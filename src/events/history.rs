@@ -31,6 +31,7 @@ impl<'a> HistoryUpdate<'a> {
         if let Some((release, built)) = &details.release {
             after.record_release(*release, details.status.since);
             after.built.clone_from(built);
+            after.versions.clone_from(&details.versions);
         }
         if let Some(unchecked) = run.unchecked {
             after.record_unchecked(unchecked.to_vec());

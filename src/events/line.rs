@@ -56,6 +56,12 @@ pub struct EventLine {
     /// The operator: the caller on the control socket, or the user who typed the command or its `sudo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid: Option<u32>,
+    /// For a problem of a service: a sentence on what runs now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs_now: Option<String>,
+    /// True if it only gives the failure that it `closes` another name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub same_failure: bool,
     /// The actions of the run, as in the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<HistoryEntry>,

@@ -9,6 +9,7 @@ use super::line::{EventLine, EventName};
 use crate::config::Config;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
+use crate::events::EventLevel;
 use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
@@ -105,7 +106,24 @@ impl<'a> News<'a> {
         if run.problem.is_some() || !undecided {
             self.set(Concern::Service(run.service.to_owned()), run.problem.as_ref());
         }
-        if run.problem.is_none() && !undecided {
+        if let Some(request) = run.details.and_then(|it| it.approval.as_ref()) {
+            let message =
+                format!("change {} needs approval: {}", request.id, request.changes.join("; "));
+            let advice = format!("{} lets it go ahead", request.command(run.service));
+            let asked =
+                Lasting::new(EventName::Deferred, Cause::NeedsApproval.key(), &message, &advice);
+            // Its words get better once the image is pulled, and it is still one request.
+            let is_known = self.open.iter().any(|it| {
+                it.concern.service() == Some(run.service)
+                    && it.problem.undone.as_ref() == Some(&request.id)
+            });
+            if !is_known {
+                self.set(
+                    Concern::Pending(run.service.to_owned()),
+                    Some(&Lasting { undone: Some(request.id.clone()), ..asked }),
+                );
+            }
+        } else if run.problem.is_none() && !undecided {
             self.set(Concern::Pending(run.service.to_owned()), deferral(run).as_ref());
         }
         if let Some(change) = run.change {
@@ -116,6 +134,10 @@ impl<'a> News<'a> {
         }
         for line in &mut self.lines {
             line.result = Some(Known(run.result));
+            line.runs_now = run
+                .details
+                .filter(|_| line.level != EventLevel::Info)
+                .and_then(|it| it.runs_now.clone());
             line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
         }
         // Only a run that has observed the containers gets as far as the tags.
@@ -203,6 +225,8 @@ impl<'a> News<'a> {
             if topics.is_empty() && found.continues(&known.problem) {
                 return self.repeated.push(EventLine { since: Some(problem.since), ..line });
             }
+            line.same_failure =
+                found.name == EventName::Quarantined && found.continues(&known.problem);
             let known = self.open.remove(index);
             topics.extend_from_slice(&known.topics);
             if found.name != EventName::Deferred {
@@ -268,6 +292,8 @@ impl<'a> News<'a> {
             result: None,
             commit: None,
             uid: None,
+            runs_now: None,
+            same_failure: false,
             change: None,
         }
     }

@@ -89,7 +89,25 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
     doco_cd::remove_orphans(tree, draft);
     builds::configure(tree, draft);
     patterns::add(tree, draft);
+    note_strays(draft);
     Ok(())
+}
+
+/// Offers to leave out a single folder at the top, if all other stacks are in one place.
+fn note_strays(draft: &mut Draft) {
+    let [pattern] = &draft.patterns[..] else { return };
+    if let [stray] = Vec::from_iter(
+        draft.services.iter().map(DraftService::folder).filter(|it| !it.starts_with(&pattern.base)),
+    )[..]
+        && stray.iter().count() == 1
+        && draft.selection.only.is_empty()
+    {
+        let command = draft.selection.offer("--only", &[&pattern.base.to_string_lossy()]);
+        draft.notes.push(format!(
+            "{} lies apart from the other stacks. If it is not in use, start over with {command}",
+            stray.display()
+        ));
+    }
 }
 
 /// Notes the compose files of the repository that are in no service.

@@ -40,6 +40,10 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
             }
         }
     }
+    // A name counts in every folder.
+    own.retain(|name| {
+        !candidates.iter().any(|it| it.file_name() == name.file_name() && is_unrendered(tree, it))
+    });
     let mut shared = Vec::from_iter(shared);
     shared.sort_by_key(|file| file.iter().count());
     for service in draft.services.iter_mut().filter(|it| is_open(it)) {
@@ -92,7 +96,7 @@ fn feeding<'t>(
         near.map(|file| (file, &names_in(file) & &lacking)).filter(|(_, names)| !names.is_empty());
     let (samples, mut real): (Vec<_>, Vec<_>) =
         useful.partition(|(file, _)| is_called(file, SAMPLES));
-    real.retain(|(file, _)| !is_called(file, NOT_FOR_USE));
+    real.retain(|(file, _)| !is_called(file, NOT_FOR_USE) && !is_unrendered(tree, file));
     let mut found = Vec::new();
     for (file, names) in &real {
         let has_rival = real.iter().any(|(other, theirs)| {
@@ -134,4 +138,11 @@ fn variables_in(text: &str) -> Vec<String> {
             .collect()
     };
     code.split('$').skip(1).map(name).collect()
+}
+
+/// Returns true for a file whose values a secret manager has yet to fill in.
+fn is_unrendered(tree: &Tree, file: &Path) -> bool {
+    assignments(&tree.text(file))
+        .iter()
+        .any(|it| ["op://", "ref+", "{{"].iter().any(|lead| it.value.starts_with(lead)))
 }

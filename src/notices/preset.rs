@@ -5,10 +5,12 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use super::markup::Markup;
+use super::select::is_for_people;
 use super::text::{self, cut};
 use crate::config::{HttpUrl, Notify, NotifyKind, hints};
 use crate::events::{EventLevel, EventLine, EventName};
 use crate::sys::http::escape;
+use crate::text::sanitize::one_line;
 
 /// The flag of a Discord message that turns the previews of links off.
 const SUPPRESS_EMBEDS: u8 = 4;
@@ -134,7 +136,9 @@ impl Notice {
 
     /// The standard text, with commands that work in any directory.
     pub fn body(&self) -> String {
-        let body = text::body(&self.line, self.markup());
+        let first = self.line.runs_now.as_ref().filter(|_| is_for_people(&self.receiver));
+        let body = first.map(|it| one_line(it) + "\n").unwrap_or_default()
+            + &text::body(&self.line, self.markup());
         self.markup().disarm(&hints::with_path(&body, &self.config))
     }
 

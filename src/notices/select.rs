@@ -12,7 +12,14 @@ pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
     let hears_problems = receiver.on.iter().any(|on| !good_news.contains(on));
     let ends_unheard =
         line.is(EventName::Recovered) && hears_problems && !heard_opening(receiver, line);
-    subscribes(receiver, line) && !ends_unheard
+    let is_told = line.same_failure && is_for_people(receiver) && heard_opening(receiver, line);
+    subscribes(receiver, line) && !ends_unheard && !is_told
+}
+
+/// Returns true if a person reads what a receiver gets, and no program.
+pub(super) fn is_for_people(receiver: &Notify) -> bool {
+    use NotifyKind::{Alertmanager, Gitea, Github, Gitlab, Json, Pagerduty};
+    !matches!(receiver.kind, Json | Alertmanager | Pagerduty | Github | Gitea | Gitlab)
 }
 
 /// Returns true if the line raises an alert. Good news raises none, since nothing would end it.

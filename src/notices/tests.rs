@@ -335,3 +335,35 @@ fn commands_name_a_configuration_that_renew_would_not_find() {
     host.send(&[failed()]);
     assert!(body(&log.all()[0]).to_string().contains("why shop --config /etc/renew/lab.json`"));
 }
+
+#[test]
+fn a_person_hears_of_a_failure_once_and_first_what_runs() {
+    let host = Host::new(json!(
+        ["ntfy", "json"].map(|kind| json!({"kind": kind, "url": "http://127.0.0.1:1/topic"}))
+    ));
+    let (phone, program) = (&host.config.notify[0], &host.config.notify[1]);
+    let again =
+        line(json!({"event": "quarantined", "same_failure": true, "opened_as": ["failed"]}));
+    assert_eq!([phone, program].map(|it| super::is_wanted(it, &again)), [false, true]);
+
+    let mut failure = line(json!({"runs_now": "The old version serves."}));
+    let evidence = &mut failure.change.as_mut().unwrap().evidence[0];
+    (evidence.output, evidence.health) =
+        (["too new", "at line 3", "****"].map(String::from).into(), vec!["refused".into()]);
+    let body = |line| {
+        super::preset::Notice {
+            receiver: phone.clone(),
+            line,
+            context: Default::default(),
+            config: host.config.path.clone(),
+        }
+        .body()
+    };
+    let text = body(failure.clone());
+    assert!(
+        text.starts_with("The old version serves.\n")
+            && text.contains("web:\n| too new\n| at line 3\nHealth check of web: refused"),
+        "{text}"
+    );
+    assert!(!body(EventLine { level: events::EventLevel::Info, ..failure }).contains("too new"));
+}

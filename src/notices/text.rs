@@ -3,12 +3,17 @@
 
 use super::markup::Markup;
 use crate::config::notify::PLACEHOLDERS;
+use crate::events::EventLevel;
 use crate::events::{EventLine, EventName};
+use crate::state::history::ContainerEvidence;
 use crate::state::history::{HistoryEntry, ImageChange};
 use crate::text::sanitize::{one_line, short_id};
 
 /// Length at which the message is cut, so that the advice fits Discord's limit too.
 const MESSAGE_BYTES_MAX: usize = 1200;
+/// The most lines of a program that are quoted, and the length of each.
+const OUTPUT_LINES_MAX: usize = 5;
+const OUTPUT_BYTES_MAX: usize = 200;
 
 /// Host, instance, service and what happened.
 pub(super) fn title(line: &EventLine) -> String {
@@ -36,14 +41,19 @@ pub(super) fn body(line: &EventLine, markup: Markup) -> String {
     match (&line.change, &line.service) {
         (Some(change), Some(service)) => {
             lines.push(format!("Details: `renew why {service}`"));
-            describe_change(change, markup, &mut lines);
+            describe_change(change, line.level, markup, &mut lines);
         }
         _ => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id)))),
     }
     lines.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
 }
 
-fn describe_change(change: &HistoryEntry, markup: Markup, lines: &mut Vec<String>) {
+fn describe_change(
+    change: &HistoryEntry,
+    level: EventLevel,
+    markup: Markup,
+    lines: &mut Vec<String>,
+) {
     lines.extend(change.set_aside.iter().map(|line| format!("Data: {line}")));
     if !change.beside_git {
         let about = change.author.as_ref().zip(change.subject.as_ref());
@@ -55,26 +65,50 @@ fn describe_change(change: &HistoryEntry, markup: Markup, lines: &mut Vec<String
             short_id(change.cause_commit()),
             about.unwrap_or_default()
         ));
+    } else if level != EventLevel::Info {
+        lines.push(format!("At commit: {}", short_id(&change.commit)));
     }
     lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
-    for evidence in &change.evidence {
-        let last = evidence.health.last().or(evidence.output.last()).map(|it| markup.quote(it));
-        lines.extend(
-            last.map(|last| format!("Last output of {}: {last}", evidence.compose_service)),
-        );
+    // A good change has the output of the container that it replaced, which is an earlier failure's.
+    for evidence in change.evidence.iter().filter(|_| level != EventLevel::Info) {
+        quote_output(evidence, markup, lines);
     }
     for action in &change.actions {
         let images = image_change(&action.image);
         lines.extend(images.map(|images| format!("Image of {}: {images}", action.compose_service)));
+        lines.extend(action.image.releases().map(|address| format!("Releases: {address}")));
         let why = action.stopped_first.as_ref().map(|why| markup.quote(why));
         lines.extend(why.map(|why| format!("{} stopped first: {why}", action.compose_service)));
     }
+}
+
+/// Adds the last lines of the program, and then the last one of its health check.
+fn quote_output(
+    ContainerEvidence { compose_service: name, output, health, .. }: &ContainerEvidence,
+    markup: Markup,
+    lines: &mut Vec<String>,
+) {
+    let quoted = |line: &String| markup.quote(&cut(line, OUTPUT_BYTES_MAX));
+    let mut worded: Vec<String> =
+        output.iter().filter(|it| it.contains(char::is_alphanumeric)).map(quoted).collect();
+    match &worded.split_off(worded.len().saturating_sub(OUTPUT_LINES_MAX))[..] {
+        [] => {}
+        [only] => lines.push(format!("Last output of {name}: {only}")),
+        several => {
+            lines.push(format!("Last output of {name}:"));
+            lines.extend(several.iter().map(|line| format!("| {line}")));
+        }
+    }
+    lines.extend(health.last().map(|last| format!("Health check of {name}: {}", quoted(last))));
 }
 
 fn image_change(image: &ImageChange) -> Option<String> {
     let (before, declared) = (image.before.as_ref()?, image.declared.as_ref()?);
     if before != declared {
         return Some(format!("{before} → {declared}"));
+    }
+    if let Some(step) = image.step() {
+        return Some(format!("{declared} {step}"));
     }
     let (old, new) = (image.running.as_ref()?, image.tried.as_ref().or(image.now.as_ref())?);
     (old != new).then(|| format!("{declared} {} → {}", short_id(old), short_id(new)))

@@ -149,6 +149,14 @@ pub enum Remedy {
         /// The service.
         service: String,
     },
+    /// Approve the change that waits.
+    Approve {
+        /// The service.
+        service: String,
+        /// The ID of the change; by default the one that the last run has asked for.
+        #[serde(default)]
+        id: Option<String>,
+    },
     /// Free a lease slot.
     Unlock {
         /// The service.
@@ -178,6 +186,7 @@ impl Remedy {
     pub(crate) fn service(&self) -> &str {
         let (Remedy::Retry { service }
         | Remedy::Accept { service }
+        | Remedy::Approve { service, .. }
         | Remedy::Unlock { service, .. }
         | Remedy::Pause { service, .. }
         | Remedy::Resume { service }) = self;
@@ -188,7 +197,7 @@ impl Remedy {
     pub(crate) fn has_run(&self) -> bool {
         match self {
             Remedy::Retry { service } => service != SELF_LEASE,
-            Remedy::Accept { .. } | Remedy::Resume { .. } => true,
+            Remedy::Accept { .. } | Remedy::Approve { .. } | Remedy::Resume { .. } => true,
             Remedy::Unlock { .. } | Remedy::Pause { .. } => false,
         }
     }

@@ -59,6 +59,7 @@ pub use images::disk_space::bytes;
 pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub(crate) use observe::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};
+pub(crate) use operator::approve::approve;
 pub use operator::by_hand::ByHand;
 pub(crate) use operator::data::{discard, restore, rollback_with_data};
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};

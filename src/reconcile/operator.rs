@@ -2,6 +2,7 @@
 //! run changes the containers.
 
 pub mod accept;
+pub mod approve;
 pub mod by_hand;
 pub mod data;
 pub mod inspect;

@@ -2,6 +2,7 @@
 //! A compose service that is neither settled nor acted on keeps its old record.
 
 pub mod attempt;
+pub mod downtime;
 mod elsewhere;
 pub mod explanation;
 pub mod history;
@@ -53,6 +54,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     let stopped = deployment.observation.record.stopped.clone();
     let left_down = deployment.observation.record.left_down.clone();
     let mut record = Record { projects, attempts, stopped, left_down, ..old.clone() };
+    record.approvals.clone_from(&deployment.observation.record.approvals);
     let seen = &deployment.observation.record.images;
     record.images.tags.clone_from(&seen.tags);
     record.images.from_registry.clone_from(&seen.from_registry);

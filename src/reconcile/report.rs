@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use crate::decide::outcome::{Gate, Outcome};
+use chrono::DateTime;
+use chrono::Utc;
+
 use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
 use crate::events::{EventName, Lasting};
 use crate::lease::SlotOutlook;
@@ -75,6 +78,8 @@ pub struct ServiceReport {
     pub unbuilt: BTreeMap<ServiceKey, String>,
     /// The order of each change that was meant to start first.
     pub orders: BTreeMap<ServiceKey, Order>,
+    /// The beginning of the downtime of each compose service, where the run has seen it.
+    pub outages: BTreeMap<ServiceKey, Outage>,
     /// The data that a restore has set aside, in words.
     pub set_aside: Vec<String>,
     /// The last output of containers that failed.
@@ -83,6 +88,17 @@ pub struct ServiceReport {
     pub remarks: Option<Remarks>,
     /// In the plan of a push, the state of the lease.
     pub lease: Option<SlotOutlook>,
+}
+
+/// The time without a running container that a run has caused or ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Outage {
+    /// The end of the old container; `None` while that still runs.
+    pub(crate) since: Option<DateTime<Utc>>,
+    /// The start of the old container.
+    pub(crate) old_start: Option<DateTime<Utc>>,
+    /// The first start after its end.
+    pub(crate) first_start: Option<DateTime<Utc>>,
 }
 
 /// The order of a change under `update_order: "start_first"`.
@@ -125,6 +141,9 @@ pub struct Baseline {
     pub images: BTreeMap<ServiceKey, String>,
     /// Compose services of which more containers are declared than before, or that a restore has undone.
     pub grown: BTreeSet<ServiceKey>,
+    /// The compose services that may still have the container of a change that failed at another commit, each
+    /// with the id of that image.
+    pub left_by_failure: BTreeMap<ServiceKey, String>,
 }
 
 /// Findings of a run that lead to no action.
@@ -216,7 +235,8 @@ impl ServiceReport {
     #[must_use]
     pub fn without_secrets(self) -> ServiceReport {
         // Paths are for git, and evidence was hidden before its lines were cut.
-        let Baseline { from, commit, used, untracked, edited, images, grown } = self.baseline;
+        let Baseline { from, commit, used, untracked, edited, images, grown, left_by_failure } =
+            self.baseline;
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
         let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures }| {
             let unasked = unasked.into_iter().map(|(image, failure)| {
@@ -235,7 +255,16 @@ impl ServiceReport {
             notes: self.notes.iter().map(|note| hide(note)).collect(),
             warnings: self.warnings.into_iter().map(Problem::without_secrets).collect(),
             obstacles: self.obstacles.into_iter().map(Problem::without_secrets).collect(),
-            baseline: Baseline { from, commit, used, untracked, edited, images, grown },
+            baseline: Baseline {
+                from,
+                commit,
+                used,
+                untracked,
+                edited,
+                images,
+                grown,
+                left_by_failure,
+            },
             tried: self.tried.into_iter().map(action_without_secrets).collect(),
             failed_builds: self.failed_builds.into_iter().map(action_without_secrets).collect(),
             undecided: self.undecided.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
@@ -243,6 +272,7 @@ impl ServiceReport {
             orders: self.orders.into_iter().map(|(key, it)| (key, it.without_secrets())).collect(),
             set_aside: self.set_aside.iter().map(|line| hide(line)).collect(),
             evidence: self.evidence,
+            outages: self.outages,
             lease: self.lease,
             remarks,
         }
@@ -253,8 +283,9 @@ impl ServiceReport {
 fn action_without_secrets(action: Action) -> Action {
     let Action { project, compose_service, step, pull, reason, detail, gist, image, containers } =
         action;
-    let ImagePair { running, declared, builder } = image;
-    let image = ImagePair { running, declared: declared.map(|image| hide(&image)), builder };
+    let ImagePair { running, declared, builder, versions } = image;
+    let image =
+        ImagePair { running, declared: declared.map(|image| hide(&image)), builder, versions };
     let detail = hide(&detail);
     let gist = match gist {
         Gist::Disconnected(names) => Gist::Disconnected(names.iter().map(|it| hide(it)).collect()),

@@ -19,6 +19,7 @@ use super::stored_key::StoredKey;
 pub use super::unchecked_images::UncheckedImage;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{DetailKind, Reason, ServiceKey, Step, changed_keys_in};
+use crate::decide::version::VersionChange;
 use crate::problem::Problem;
 use crate::secrets::hide;
 
@@ -56,6 +57,9 @@ pub struct History {
     /// The build time of each image of the current release that has one, by image id.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub built: BTreeMap<String, DateTime<Utc>>,
+    /// What each of those images says of its version.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: BTreeMap<String, VersionChange>,
     /// The time at which each of the latest releases first ran. The time in a record also moves
     /// when a container is healed or rolled back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -229,7 +233,7 @@ pub struct PastAction {
     pub detail: String,
     /// Its image.
     pub image: ImageChange,
-    /// Milliseconds from the end of the old container to the start of the new one; 0 if that started first,
+    /// Milliseconds from the stop of the old container to the start of the last; 0 if that started first,
     /// and `None` if unknown, as with several containers.
     pub down_ms: Option<u64>,
     /// The reason why the old container stopped first, although the new one was meant to start first.
@@ -273,6 +277,21 @@ pub struct ImageChange {
     /// Id of the image that failed and was rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<String>,
+    /// The [versions](updates.md#versions) of the old and the new image, if that tells any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub versions: Option<VersionChange>,
+}
+
+impl ImageChange {
+    /// `1.2 -> 1.3`, if both versions are known.
+    pub(crate) fn step(&self) -> Option<String> {
+        self.versions.as_ref()?.step()
+    }
+
+    /// The address of the release notes.
+    pub(crate) fn releases(&self) -> Option<&str> {
+        self.versions.as_ref()?.releases.as_deref()
+    }
 }
 
 impl HistoryEntry {

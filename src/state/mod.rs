@@ -2,6 +2,7 @@
 //! module each. Files are replaced atomically; a `Lock` parameter proves the right to write.
 
 pub mod anchors;
+pub(crate) mod approvals;
 mod attempt;
 pub mod backup;
 mod builds;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use super::approvals::Approvals;
 use super::attempt::Attempt;
 use super::checksum;
 use super::data::DataRecord;
@@ -99,6 +100,9 @@ pub struct Record {
     /// The new stacks that take over, if this one has left git.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Succession>,
+    /// The changes that wait for a person, or have been approved.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub approvals: Approvals,
     /// The settings from its compose files.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub settings: StackSettings,
@@ -379,10 +383,14 @@ mod tests {
     }
 
     #[test]
-    fn ports_successors_and_opened_files_are_part_of_the_first_format() {
-        let golden = include_str!("../../tests/golden/service-record-v1-successor.json");
-        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
-        let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();
-        assert_eq!(json(&record.render()), json(golden.as_bytes()));
+    fn later_fields_are_part_of_the_first_format() {
+        for golden in [
+            include_str!("../../tests/golden/service-record-v1-successor.json"),
+            include_str!("../../tests/golden/service-record-v1-settings.json"),
+        ] {
+            let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+            let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();
+            assert_eq!(json(&record.render()), json(golden.as_bytes()));
+        }
     }
 }

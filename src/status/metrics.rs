@@ -14,6 +14,7 @@ use crate::decide::plan::Reason;
 use crate::decide::supervisor::SupervisedState;
 use crate::events::{self, ServiceTotals};
 use crate::problem::{Cause, Owner};
+use crate::state::DataCopy;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::history::PendingService;
@@ -57,6 +58,10 @@ const PER_SERVICE: &[ServiceMetric] = &[
         |facts| facts.host.next_of(facts.stored).map(seconds)),
     ("service_overdue_timestamp_seconds", "Third scheduled time after the last run.",
         |facts| facts.overdue_at().map(seconds)),
+    ("snapshot_bytes", "Size of the snapshots of its data.",
+        |facts| Some(facts.copy_bytes(|copy| copy.set_aside_at().is_none()))),
+    ("set_aside_bytes", "Size of the copies of its data that restores have set aside.",
+        |facts| Some(facts.copy_bytes(|copy| copy.set_aside_at().is_some()))),
     ("changes_total", "Changes that were made.",
         |facts| Some(facts.totals.changes as f64)),
     ("failures_total", "Failures, without their repetitions.",
@@ -179,6 +184,10 @@ impl Facts<'_> {
         let result = self.stored.history.last.as_ref().map(|last| &last.result);
         matches!(result, Some(Known(Outcome::Quarantined | Outcome::RolledBack)))
             || self.pending().iter().any(|pending| pending.reason == Known(Reason::Quarantined))
+    }
+
+    fn copy_bytes(&self, is_counted: fn(&&DataCopy) -> bool) -> f64 {
+        self.stored.record.data.listed().filter(is_counted).map(|it| it.bytes).sum::<u64>() as f64
     }
 
     fn lease_slots(&self) -> usize {

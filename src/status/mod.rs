@@ -15,6 +15,7 @@ mod runner;
 mod self_update;
 mod service;
 mod stray_copies;
+pub(crate) mod summary;
 pub mod time;
 mod unmanaged;
 

@@ -6,20 +6,26 @@ use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Local, Utc};
 use sha2::{Digest, Sha256};
 
+use super::time::took;
 use super::time::{ago, ahead, localize, minute};
 use super::{Attention, HostStatus, ServiceStatus};
 use crate::config::hints;
 use crate::config::{Config, Service};
 use crate::decide::outcome::Outcome;
 use crate::decide::window::{Opening, opening};
+use crate::problem::Cause;
 use crate::secrets::hide;
+use crate::state::DataCopy;
 use crate::state::history::{HistoryEntry, PastAction};
 use crate::sys::env::hostname;
 use crate::text::sanitize::{one_line, short_id};
+use crate::text::size::bytes;
 
 /// The media type of the page.
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
+/// The changes before the last one that a row lists.
+const EARLIER_MAX: usize = 4;
 const TEMPLATE: &str = include_str!("page/page.html");
 
 /// The content security policy, which allows exactly the style and the script of the template.
@@ -39,13 +45,16 @@ pub fn security_policy() -> String {
 /// Renders the page.
 pub fn html(config: &Config, status: &HostStatus) -> String {
     let unreadable: Vec<Attention> = status.problems.iter().cloned().map(Attention::from).collect();
+    let asking: Vec<Attention> = status.services.iter().filter_map(approval).collect();
     let (later, urgent): (Vec<_>, Vec<_>) =
         unreadable.iter().chain(&status.needs_human).partition(|part| part.can_wait());
     let (host, headline) =
-        (escape(&hostname()), headline(config, status, urgent.len(), later.len()));
+        (escape(&hostname()), headline(config, status, urgent.len(), later.len() + asking.len()));
     let mut main = format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
     main += &conditions(config, "Needs a human", "bad", &urgent, status.at);
     main += &conditions(config, "Can wait", "wait", &later, status.at);
+    main +=
+        &conditions(config, "Waits for your approval", "wait", &Vec::from_iter(&asking), status.at);
     main += "<h2>Services</h2>\n";
     if let Some(push) = &status.pushed {
         let (commit, when) = (short_id(&push.commit), ago(push.at, status.at));
@@ -53,11 +62,16 @@ pub fn html(config: &Config, status: &HostStatus) -> String {
         main += &format!("<article class=\"wait\"><p>{text}</p></article>\n");
     }
     main += "<div class=\"columns\"><span>Service</span><span>State</span>\
-             <span>Commit</span><span>Last change</span><span>Next run</span></div>\n";
+             <span>Version</span><span>Commit</span><span>Last change</span><span>Next run</span></div>\n";
     for stored in &status.services {
         let Some(service) = config.service(&stored.name) else { continue };
         let (name, row) = (escape(&stored.name), row(status, stored));
-        let details = details(config, service, stored, status.at);
+        let details = details(
+            config,
+            &service.with_settings(&stored.record.settings.latest),
+            stored,
+            status.at,
+        );
         main += &format!("<details id=\"service-{name}\">{row}\n<dl>{details}</dl></details>\n");
     }
     main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
@@ -126,13 +140,17 @@ fn row(status: &HostStatus, stored: &ServiceStatus) -> String {
         true => "none".to_owned(),
         false => format!("<code>{}</code> <small>{author}</small>", escape(short_id(commit))),
     };
+    let version = escape(&stored.version());
+    let went_back = stored.record.data.listed().any(|it| it.set_aside_at().is_some());
+    let aside = if went_back { " <small>data set aside</small>" } else { "" };
     let changed = stored.last_change().map_or("none".into(), |entry| ago(entry.last_at, status.at));
     let next = match status.live_of(&stored.name).is_some_and(|live| live.running.is_some()) {
         true => "running now".to_owned(),
         false => status.next_of(stored).map_or("none".into(), |at| ahead(at, status.at)),
     };
     format!(
-        "<summary><b>{}</b><strong class=\"{}\">{}</strong>\
+        "<summary><b>{}{aside}</b><strong class=\"{}\">{}</strong>\
+         <span data-label=\"Version\">{version}</span>\
          <span data-label=\"Commit\">{commit}</span>\
          <span data-label=\"Last change\">{changed}</span>\
          <span data-label=\"Next run\">{next}</span></summary>",
@@ -162,12 +180,30 @@ fn details(
     html += &term("Pending", waits);
     html += &term("Down", stored.record.left_down.iter().map(|entry| escape(&entry.describe())));
     let images = stored.images().into_iter().map(|part| {
-        format!("{}: {}", escape(part.compose_service), image(&part.declared, Some(part.running)))
+        let shown = part.versions().map_or_else(
+            || image(&part.declared, Some(part.running)),
+            |it| with_version(&part.declared, &it),
+        );
+        format!("{}: {shown}{}", escape(part.compose_service), link(part.releases.as_deref()))
     });
     html += &term("Images", images);
+    html += &term(
+        "Building",
+        stored
+            .building
+            .iter()
+            .map(|it| escape(&format!("{}, begun {}", it.compose_service, ago(it.since, now)))),
+    );
+    html += &copies(config, stored);
     if let Some(entry) = stored.last_change() {
         html += &last_change(entry);
-        html += &term("History", [stored.history.entries.iter().map(tick).collect::<String>()]);
+        let earlier = stored.history.entries.iter().rev().skip(1).take(EARLIER_MAX).map(summary);
+        html += &term(
+            "History",
+            [stored.history.entries.iter().map(tick).collect::<String>()]
+                .into_iter()
+                .chain(earlier),
+        );
     }
     if !service.windows.is_empty() {
         let window = match opening(&service.windows, now, &Local) {
@@ -201,6 +237,8 @@ fn summary(entry: &HistoryEntry) -> String {
         let subject = entry.subject.as_deref().unwrap_or_default();
         causes.insert(0, format!("{} {subject}", short_id(entry.cause_commit())));
     }
+    causes.extend(entry.actions.iter().filter_map(|it| it.image.step()));
+    causes.extend((!entry.set_aside.is_empty()).then(|| "its data went back".to_owned()));
     let result = entry.result.to_string().replace('_', " ");
     escape(&format!("{}, {result}: {}", minute(entry.last_at), causes.join("; ")))
 }
@@ -213,13 +251,50 @@ fn tick(entry: &HistoryEntry) -> String {
 fn action(action: &PastAction) -> String {
     let change = &action.image;
     let new_id = change.tried.as_deref().or(change.now.as_deref());
-    let detail = match (&change.before, &change.declared) {
-        (Some(old), Some(new)) if old != new || change.running.as_deref() != new_id => {
+    let detail = match (&change.before, &change.declared, change.step()) {
+        (Some(old), Some(new), Some(step)) if old == new => with_version(new, &step),
+        (Some(old), Some(new), _) if old != new || change.running.as_deref() != new_id => {
             format!("{} &rarr; {}", image(old, change.running.as_deref()), image(new, new_id))
         }
         _ => with_code(&action.detail),
     };
-    escape(&format!("{} {}: ", action.action, action.compose_service)) + &detail
+    escape(&format!("{} {}: ", action.action, action.compose_service))
+        + &detail
+        + &action.down_ms.map(|ms| format!(", down for {}", took(ms))).unwrap_or_default()
+}
+
+fn with_version(reference: &str, version: &str) -> String {
+    format!("<b>{}</b> <small>{}</small>", escape(version), escape(reference))
+}
+
+fn link(releases: Option<&str>) -> String {
+    releases
+        .map(|it| format!(" <a href=\"{}\" rel=\"noreferrer\">releases</a>", escape(it)))
+        .unwrap_or_default()
+}
+
+fn approval(ServiceStatus { name, record, .. }: &ServiceStatus) -> Option<Attention> {
+    let request = record.approvals.request.as_ref()?;
+    Some(Attention::new(
+        Some(name),
+        Cause::NeedsApproval.key(),
+        request.changes.join("; "),
+        request.command(name),
+    ))
+}
+
+/// The snapshots of a service, and the data that restores have set aside.
+fn copies(config: &Config, ServiceStatus { name, record, .. }: &ServiceStatus) -> String {
+    let (mut snapshots, mut set_aside) = (Vec::new(), Vec::new());
+    for copy @ DataCopy { of, release, .. } in record.data.listed() {
+        let (id, taken, size) = (copy.id(), minute(copy.taken), bytes(copy.bytes));
+        match copy.set_aside_at().map(minute) {
+None => snapshots.push(escape(&format!("{of} has a snapshot of {taken}, for release {release} ({size})"))),
+Some(until) => set_aside.push(with_commands(config, &format!("{of} went back to {taken}. The data with the writes until {until} is set aside ({size}): \
+                     `renew restore {name} --copy {id}` brings it back"))),
+}
+    }
+    term("Set aside", set_aside) + &term("Snapshots", snapshots)
 }
 
 fn image(reference: &str, id: Option<&str>) -> String {

@@ -8,8 +8,11 @@ use crate::config::Service;
 use crate::config::value::name::ServiceName;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
+use crate::decide::version::VersionChange;
+use crate::decide::version::name_and_tag;
 use crate::decide::window::{self, Opening};
 use crate::problem::Problem;
+use crate::state::approvals::ApprovalRequest;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
@@ -62,6 +65,8 @@ pub struct ServicePart<'s> {
     gate: Option<&'s StoredKey<Gate>>,
     /// The compose services with a pending change.
     waits: &'s [PendingService],
+    /// The change that waits for [approval](updates.md#ask-before-an-update).
+    approval: Option<&'s ApprovalRequest>,
     /// The images whose registry [could not be asked](reconcile.md#asking-registries) in several passes.
     unasked: &'s [UncheckedImage],
     /// The compose services that run although [their profile is off](reconcile.md#inactive-profiles).
@@ -110,10 +115,25 @@ pub struct ImagePart<'s> {
     pub running: &'s str,
     /// Its digest in the registry, if that is known.
     digest: Option<&'s str>,
+    /// Its [version](updates.md#versions), if it tells one.
+    pub version: Option<String>,
+    /// The version of the image that it replaced, if that is known and differs.
+    pub previous_version: Option<String>,
+    /// The address of its release notes, if it names a known forge.
+    pub releases: Option<String>,
     /// Its build time, if it has one.
     pub built: Option<DateTime<Utc>>,
     /// Time at which renew deployed it, if the history reaches back so far.
     pub since: Option<DateTime<Utc>>,
+}
+
+impl ImagePart<'_> {
+    /// Its version, after the one before if that is known.
+    pub(crate) fn versions(&self) -> Option<String> {
+        let before =
+            self.previous_version.as_ref().map(|it| format!("{it} -> ")).unwrap_or_default();
+        Some(before + self.version.as_ref()?)
+    }
 }
 
 /// A compose service that runs although its profile is off.
@@ -273,7 +293,15 @@ impl ServiceStatus {
                 let with_it = actions
                     .take_while(|(_, done)| done.image.now.as_ref() == Some(&known.image_id));
                 let first = with_it.last().filter(|(_, done)| done.image.running != done.image.now);
+                // Only the comparison with the image before shows that a label is inherited.
+                let versions = first
+                    .and_then(|(_, done)| done.image.versions.as_ref())
+                    .or(self.history.versions.get(&known.image_id));
+                let VersionChange { from, to, releases } = versions.cloned().unwrap_or_default();
                 images.push(ImagePart {
+                    previous_version: from.filter(|it| to.as_ref().is_some_and(|to| to != it)),
+                    version: to,
+                    releases,
                     project,
                     compose_service: name,
                     declared: self.record.hide_secrets(&known.image),
@@ -297,12 +325,27 @@ impl ServiceStatus {
                 declared: seen.declared.clone(),
                 running: &seen.id,
                 digest: None,
+                version: None,
+                previous_version: None,
+                releases: None,
                 built: None,
                 since: made.last().map(|(entry, _)| entry.at),
             });
             images.insert(at.unwrap_or(images.len()), part);
         }
         images
+    }
+
+    /// The versions or else the tags of its images, each once.
+    pub(crate) fn version(&self) -> String {
+        let mut all = Vec::new();
+        for ImagePart { version, declared, .. } in self.images() {
+            let version = version.unwrap_or_else(|| name_and_tag(&declared).1.to_owned());
+            if !version.is_empty() && !all.contains(&version) {
+                all.push(version);
+            }
+        }
+        all.join(", ")
     }
 
     /// Returns the JSON form, with the time of the `next` tick.
@@ -318,6 +361,7 @@ impl ServiceStatus {
             gate: self.history.last.as_ref().map(|last| &last.gate),
             waits: self.history.last.as_ref().map_or(&[], |last| &last.waits),
             unasked: &self.history.unasked,
+            approval: self.record.approvals.request.as_ref(),
             inactive: inactive.collect(),
             left_down: &self.record.left_down,
             building: self.building.as_ref(),

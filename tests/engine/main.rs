@@ -21,6 +21,9 @@ mod build {
     pub mod shop;
 }
 mod change {
+    mod approval;
+    #[allow(dead_code, reason = "as above")]
+    pub mod asking;
     pub mod files;
     pub mod folders;
     pub mod oneshot;

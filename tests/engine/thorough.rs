@@ -24,6 +24,9 @@ mod build {
     pub mod sources;
 }
 mod change {
+    mod approval_cases;
+    #[allow(dead_code, reason = "as above")]
+    pub mod asking;
     pub mod commits;
     pub mod compose_services;
     pub mod definitions;
@@ -155,6 +158,7 @@ mod reporting {
     pub mod history;
     pub mod monitoring;
     pub mod output;
+    mod phone;
     pub mod status;
     pub mod status_page;
     pub mod unchanged_runs;

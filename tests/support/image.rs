@@ -79,9 +79,14 @@ impl Image {
 
     /// Declares a `VOLUME`.
     pub fn declare_volume(&mut self, path: &str) {
+        self.configure(|config| config["Volumes"] = json!({ path: {} }));
+    }
+
+    /// Changes what its containers inherit.
+    pub fn configure(&mut self, change: impl FnOnce(&mut Value)) {
         let config = self.blobs.pop().expect("a configuration");
         let mut config: Value = serde_json::from_slice(&config.bytes).expect("JSON of ours");
-        config["config"]["Volumes"] = json!({ path: {} });
+        change(&mut config["config"]);
         let config: Blob = config.to_string().into_bytes().into();
         self.manifest = manifest(&config, &self.blobs);
         self.blobs.push(config);

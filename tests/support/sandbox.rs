@@ -231,6 +231,17 @@ impl Sandbox {
         self.push(name_and_tag, |image| image.declare_volume(path))
     }
 
+    /// Pushes an image whose labels name a version and a forge.
+    pub fn publish_version(&self, name_and_tag: &str, version: &str) {
+        self.push(name_and_tag, |image| {
+            image.configure(|config| {
+                config["Labels"]["org.opencontainers.image.version"] = version.into();
+                config["Labels"]["org.opencontainers.image.source"] =
+                    "https://github.com/example/web".into();
+            })
+        });
+    }
+
     /// Pushes images that share a layer with a program.
     pub fn publish_program(&self, program: Program, names_and_tags: &[&str]) {
         let layer = program.layer();

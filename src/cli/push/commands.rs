@@ -7,7 +7,7 @@ use crate::text::sanitize::shell_word;
 
 /// The commands that `renew push` has too, with the host before the service.
 const SERVICE_VERBS: &[&str] =
-    &["why", "retry", "accept", "unlock", "pause", "resume", "rollback", "follow"];
+    &["why", "retry", "accept", "approve", "unlock", "pause", "resume", "rollback", "follow"];
 
 /// The programs that a host suggests for its own shell.
 const HOST_PROGRAMS: &[&str] = &[

@@ -1,8 +1,10 @@
 //! A status for a person, on one screen.
 
+use chrono::TimeDelta;
 use chrono::{DateTime, Utc};
 
 use super::headline;
+use crate::cli::group::Detail;
 use crate::cli::render::subject;
 use crate::cli::screen::{Screen, Tone};
 use crate::cli::table::Table;
@@ -20,17 +22,28 @@ use crate::text::size::bytes;
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
 /// their images, then their rows. The other images go last, if that helps. Problems always stay.
-pub fn text(status: &HostStatus, screen: Screen) -> String {
+pub fn text(status: &HostStatus, screen: Screen, detail: Detail) -> String {
+    let changed_at =
+        |it: &ServiceStatus| it.last_change().filter(|it| it.from.is_some()).map(|it| it.last_at);
+    let newest = status
+        .services
+        .iter()
+        .filter_map(changed_at)
+        .max()
+        .filter(|at| status.at - *at < TimeDelta::days(1));
+    let is_news = |it: &ServiceStatus| newest.is_some() && changed_at(it) == newest;
     let all: Vec<&ServiceStatus> = status.services.iter().collect();
-    let (well, others): (Vec<_>, Vec<_>) =
-        all.iter().copied().partition(|service| tone(status, service) == Tone::Good);
-    let mut text = page(status, screen, &all, &all, None);
+    let (well, others): (Vec<_>, Vec<_>) = all
+        .iter()
+        .copied()
+        .partition(|service| tone(status, service) == Tone::Good && !is_news(service));
+    let mut text = page(status, (screen, detail), &all, &all, None);
     let without_rows = format!("{} of {} services are ok and left out", well.len(), all.len());
     for (rows, omission) in
         [(&all, "Images of services that are ok are left out"), (&others, without_rows.as_str())]
     {
         if text.lines().count() >= screen.height && !well.is_empty() {
-            text = page(status, screen, rows, &others, Some(omission));
+            text = page(status, (screen, detail), rows, &others, Some(omission));
         }
     }
     if text.lines().count() < screen.height {
@@ -38,13 +51,13 @@ pub fn text(status: &HostStatus, screen: Screen) -> String {
     }
     let omission = format!("Images are left out, and {} services that are ok", well.len());
     let omission = if well.is_empty() { "Images are left out" } else { &omission };
-    let shortest = page(status, screen, &others, &[], Some(omission));
+    let shortest = page(status, (screen, detail), &others, &[], Some(omission));
     if shortest.lines().count() < screen.height { shortest } else { text }
 }
 
 fn page(
     status: &HostStatus,
-    screen: Screen,
+    (screen, detail): (Screen, Detail),
     rows: &[&ServiceStatus],
     with_images: &[&ServiceStatus],
     omission: Option<&str>,
@@ -58,10 +71,11 @@ fn page(
         images(with_images, screen) + &screen.say(omission.as_slice()),
         screen.say(status.pushed.as_ref().map(pushed).as_slice()),
         screen.say(&status.self_update.as_ref().map(UpdateStatus::lines).unwrap_or_default()),
+        screen.say(&release_notes(with_images, detail)),
         screen.say(&pending(status)),
         screen.say(&suspended(status)),
         screen.say(&inactive(status)),
-        screen.say(&copies(status)),
+        screen.say(&copies(status, rows, detail)),
         screen.say(&put_aside(&status.put_aside)),
         list("Warnings:\n", Tone::Waiting, &Vec::from_iter(&status.warnings), screen),
         list("Can wait:\n", Tone::Waiting, &later, screen),
@@ -71,7 +85,11 @@ fn page(
     let awaits_build =
         last_runs.flat_map(|last| &last.waits).any(|it| it.reason == Known(Reason::NeedsBuild));
     // This is only certain if all state could be read.
-    if status.needs_human.is_empty() && status.problems.is_empty() && !awaits_build {
+    if status.needs_human.is_empty()
+        && status.problems.is_empty()
+        && !awaits_build
+        && status.services.iter().all(|it| it.record.approvals.request.is_none())
+    {
         parts.push(screen.paint("Nothing needs a human.\n", Tone::Good));
     }
     parts.retain(|part| !part.is_empty());
@@ -145,7 +163,13 @@ fn next(status: &HostStatus, service: &ServiceStatus, now: DateTime<Utc>) -> Str
 
 /// A table of the images that the services run.
 fn images(services: &[&ServiceStatus], screen: Screen) -> String {
-    let mut table = Table::new(&["RUNNING", "IMAGE", "IMAGE ID", "DATE"]);
+    let has_versions = services.iter().flat_map(|it| it.images()).any(|it| it.version.is_some());
+    let mut table = Table::new(&[
+        "RUNNING",
+        "IMAGE",
+        if has_versions { "VERSION OR ID" } else { "IMAGE ID" },
+        "DATE",
+    ]);
     for service in services {
         for image in service.images() {
             if service.record.left_down.iter().any(|it| it.compose_service == image.compose_service)
@@ -161,12 +185,23 @@ fn images(services: &[&ServiceStatus], screen: Screen) -> String {
             table.row(&[
                 one_line(&format!("{}/{}", service.name, image.compose_service)),
                 one_line(&reference),
-                short_id(image.running).to_owned(),
+                image.versions().unwrap_or_else(|| short_id(image.running).to_owned()),
                 date.unwrap_or_default(),
             ]);
         }
     }
     if table.is_empty() { String::new() } else { table.render(screen.width) }
+}
+
+/// Names the release notes of the images; in brief, only of those whose version has changed.
+fn release_notes(services: &[&ServiceStatus], detail: Detail) -> Vec<String> {
+    let images = services
+        .iter()
+        .flat_map(|it| it.images())
+        .filter(|it| detail == Detail::Full || it.previous_version.is_some());
+    images
+        .filter_map(|it| Some(format!("Releases of {}: {}", it.compose_service, it.releases?)))
+        .collect()
 }
 
 /// Lists the changes that wait, each with its reason, and the pauses and back-offs.
@@ -184,6 +219,14 @@ fn pending(status: &HostStatus) -> Vec<String> {
                 ago(*since, status.at)
             ));
         }
+        lines.extend(
+            record
+                .approvals
+                .request
+                .iter()
+                .flat_map(|it| &it.changes)
+                .map(|it| format!("  {name} needs approval for {it}")),
+        );
         let waits = history.last.as_ref().map_or(&[][..], |last| &last.waits);
         for wait in waits {
             // A hold and a quarantine are explained among the problems.
@@ -196,6 +239,7 @@ fn pending(status: &HostStatus) -> Vec<String> {
         }
         let awaits_tool = record.left_down.iter().any(|entry| entry.stopped_by.is_some());
         if service.is_outside_windows
+            && record.approvals.request.is_none()
             && !awaits_tool
             && waits.iter().any(|wait| wait.reason == Known(Reason::Deferred))
         {
@@ -249,24 +293,34 @@ fn inactive(status: &HostStatus) -> Vec<String> {
     lines
 }
 
-/// Lists the snapshots, and the data that was set aside.
-fn copies(status: &HostStatus) -> Vec<String> {
+/// Lists the data that was set aside, and the snapshots of the services that have `rows`.
+fn copies(status: &HostStatus, rows: &[&ServiceStatus], detail: Detail) -> Vec<String> {
     let mut lines = Vec::new();
     for ServiceStatus { name, record, .. } in &status.services {
-        let all: Vec<&DataCopy> = record.data.listed().collect();
+        let has_row = rows.iter().any(|it| it.name == *name);
+        let all: Vec<&DataCopy> =
+            record.data.listed().filter(|it| has_row || it.set_aside_at().is_some()).collect();
         for parts in all.chunk_by(|one, other| one.is_beside(other)) {
-            let (first, id) = (parts[0], parts[0].id());
+            let (first, id, size) =
+                (parts[0], parts[0].id(), bytes(parts.iter().map(|it| it.bytes).sum()));
             lines.push(match first.set_aside_at() {
-                Some(until) => format!("{name}: copy {id}, set aside at {}", minute(until)),
-                None => format!("{name}: copy {id}, a snapshot for release {}", first.release),
+                Some(until) => {
+                    format!("{name}: copy {id}, set aside at {} ({size})", minute(until))
+                }
+                None => {
+                    format!("{name}: copy {id}, a snapshot for release {} ({size})", first.release)
+                }
             });
             lines.extend(
-                parts.iter().map(|it| format!("  {} ({})", it.path.display(), bytes(it.bytes))),
+                parts
+                    .iter()
+                    .filter(|_| detail == Detail::Full)
+                    .map(|it| format!("  {} ({})", it.path.display(), bytes(it.bytes))),
             );
-            if first.set_aside_at().is_some() {
-                lines.push(format!("  -> `renew restore {name} --copy {id}` brings it back"));
-                lines.push(format!("  -> `renew discard {name} --copy {id}` deletes it"));
-            }
+        }
+        if let Some(id) = all.iter().rfind(|it| it.set_aside_at().is_some()).map(|it| it.id()) {
+            lines.push(format!("  -> `renew restore {name} --copy {id}` brings it back"));
+            lines.push(format!("  -> `renew discard {name} --copy {id}` deletes it"));
         }
     }
     lines

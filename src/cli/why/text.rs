@@ -215,6 +215,7 @@ fn push_action(done: &PastAction, lines: &mut Vec<String>) {
         Some(tried) => format!("    {images} ({ran} -> {}, went back)", short_id(Some(tried))),
         None => format!("    {images} ({ran} -> {})", short_id(done.image.now.as_deref())),
     });
+    lines.extend(done.image.releases().map(|address| format!("    releases: {address}")));
     if done.reason == Known(Reason::Image) {
         // The detail of an image change repeats that line, except for the changed keys.
         lines.extend(done.keys_beside_image().map(|keys| format!("    changed: {keys}")));

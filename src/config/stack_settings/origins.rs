@@ -1,6 +1,7 @@
 //! The place from which each setting of a stack comes.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use super::{Block, allowed};
@@ -31,11 +32,18 @@ pub(crate) struct Setting {
 }
 
 /// What renew.json says of the settings that a stack may have too.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct HostSettings {
     /// `stack_settings`.
     pub(crate) reads_stacks: bool,
     pub(crate) values: Arc<[Setting]>,
+}
+
+/// Shows what has an effect, without the spelling of the values.
+impl fmt::Debug for HostSettings {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_tuple("HostSettings").field(&(self.reads_stacks, self.written(None))).finish()
+    }
 }
 
 impl HostSettings {

@@ -25,7 +25,7 @@ impl Service {
         service
     }
 
-    /// Adds what protects the data under `other` settings.
+    /// Adds the snapshots and approvals of `other` settings.
     pub(crate) fn keep_guards_of(&mut self, other: &Service) {
         for entry in &other.snapshot.data {
             if !self.snapshot.data.contains(entry) {
@@ -36,8 +36,10 @@ impl Service {
         for name in other.per_service.keys() {
             self.per_service.entry(name.clone()).or_insert_with(|| self.policy.clone());
         }
+        self.policy.approval = self.policy.approval.max(other.policy.approval);
         for (name, policy) in &mut self.per_service {
             let other_policy = other.for_compose_service(name);
+            policy.approval = policy.approval.max(other_policy.approval);
             policy.is_exempt_from_snapshots &=
                 other_policy.is_exempt_from_snapshots || other.snapshot.data.is_empty();
         }
@@ -91,6 +93,7 @@ pub(super) fn read(
 /// Takes back what is looser than the `host` allows.
 fn keep_limits(reader: &mut Reader, policy: &mut EffectivePolicy, host: &EffectivePolicy) {
     tighten(reader, "image_min_age", &mut policy.planner.image_min_age, host.planner.image_min_age);
+    tighten(reader, "approval", &mut policy.approval, host.approval);
     limited_time(reader, "drain");
 }
 

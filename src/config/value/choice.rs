@@ -366,6 +366,21 @@ fn unknown(word: &str, known: &[&str]) -> ValueError {
     ValueError::new(format!("{word:?} is not a choice here"), hint)
 }
 
+choices! {
+    /// The changes that wait for `renew approve`. Each choice has those of the ones before it.
+    Approval {
+        /// None.
+        #[default]
+        Never = "never",
+        /// A new major version of an image.
+        Major = "major",
+        /// Any new image.
+        Images = "images",
+        /// Every change.
+        Always = "always",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{FilesAction, Mode};

@@ -4,6 +4,7 @@ use super::gist::Gist;
 use super::key::ServiceKey;
 use super::policy::Builder;
 use crate::decide::named::named_enum;
+use crate::decide::version::VersionChange;
 
 /// One decision about one compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,6 +120,8 @@ pub struct ImagePair {
     pub declared: Option<String>,
     /// The one who builds the declared image.
     pub builder: Builder,
+    /// The versions of both, if they are on this host and tell any.
+    pub versions: Option<VersionChange>,
 }
 
 named_enum! {

@@ -57,6 +57,7 @@ pub fn action_for(
             running: containers.first().map(|c| c.image_id.clone()),
             declared: Some(service.image.clone()),
             builder: service.policy.builder,
+            versions: containers.first().and_then(|it| image.versions.get(&it.image_id)).cloned(),
         },
         containers: decision.containers,
     };
@@ -181,6 +182,8 @@ fn image_drift(
                 1 => format!("{} is another image than the one that runs", service.image),
                 n => format!("{stale} of {n} containers have another image than {}", service.image),
             };
+            let step = containers.iter().find_map(|it| image.versions.get(&it.image_id)?.step());
+            let detail = step.map_or(detail, |step| format!("{step} ({})", service.image));
             (stale > 0).then(|| Decision::new(Step::Recreate, Reason::Image, detail))
         }
     }

@@ -11,6 +11,7 @@ use super::mounts::{Mount, Mounts};
 use super::policy::{Changes, Policy};
 use super::sharing::{Join, Tie};
 use super::stop_tool::StopTool;
+use crate::decide::version::VersionChange;
 
 /// The state that git declares, resolved by compose.
 #[derive(Debug, Clone, Default)]
@@ -398,6 +399,8 @@ pub struct ImageFact {
     pub has_failed: bool,
     /// The compose services that keep their present image although the tag has moved.
     pub kept: BTreeMap<ServiceKey, KeptImage>,
+    /// The step to the local image from each other one that containers have, by the id of that.
+    pub versions: BTreeMap<String, VersionChange>,
 }
 
 /// The image that a compose service keeps.

@@ -271,6 +271,7 @@ impl From<Image> for types::Image {
             created: raw.created.as_str().and_then(time),
             architecture: Some(raw.architecture).filter(|text| !text.is_empty()),
             volumes: raw.config.volumes.into_keys().collect(),
+            versions: raw.config.env.into_iter().filter(|it| it.contains("_VERSION=")).collect(),
             labels: raw.config.labels,
             healthcheck: raw.config.healthcheck.known(),
         }

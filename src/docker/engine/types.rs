@@ -397,6 +397,8 @@ pub struct Image {
     pub volumes: BTreeSet<String>,
     /// The labels, which its containers inherit. Set by an inspection, not by a listing.
     pub labels: BTreeMap<String, String>,
+    /// Its variables that may name a version, as `NAME=VALUE`. Set by an inspection, not by a listing.
+    pub versions: Vec<String>,
     /// The health check that its containers inherit. Set by an inspection, not by a listing.
     pub healthcheck: Option<Healthcheck>,
 }

@@ -228,6 +228,7 @@ wire!(Image {
 });
 
 wire!(ImageConfig {
+    env: Vec<String>,
     volumes: BTreeMap<String, serde::de::IgnoredAny>,
     labels: BTreeMap<String, String>,
     healthcheck: Healthcheck,

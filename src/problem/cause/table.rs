@@ -49,6 +49,8 @@ causes! {
         ComposeEnvFile = "compose_env_file" in Resolve: "Create it, commit it, or mark it `required: false`.";
         /// The [`x-renew`](stacks.md#settings-beside-the-stack) of a compose file has a bad key or value.
         StackSettings = "stack_settings" in Resolve: "Correct that line and push.";
+        /// A change waits for [approval](updates.md#ask-before-an-update), or is no longer the one that was named.
+        NeedsApproval = "needs_approval" in Resolve: "`renew plan NAME`, then `renew approve NAME ID`";
         /// A variable is [newly missing](troubleshooting.md#an-unset-variable). renew does not see your shell's.
         UnsetVariable = "unset_variable" in Resolve: "Set it in `.env` or `env_file`, or give it a default.";
         /// The stack mounts a folder that renew cleans up.

@@ -41,6 +41,7 @@ const ROUTES: &[(&str, &str, Handler)] = &[
     ("POST", "/v1/follow", follow),
     ("POST", "/v1/retry", remedy),
     ("POST", "/v1/accept", remedy),
+    ("POST", "/v1/approve", remedy),
     ("POST", "/v1/unlock", remedy),
     ("POST", "/v1/pause", remedy),
     ("POST", "/v1/resume", remedy),

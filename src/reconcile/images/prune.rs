@@ -219,6 +219,7 @@ mod tests {
                 names: set(names),
             };
             let image = Image {
+                versions: Vec::new(),
                 id: ImageId("me".to_owned()),
                 repo_tags: set(tags).into_iter().collect(),
                 repo_digests: Vec::new(),

@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::aging::Aging;
+use super::local_image::claims_of;
 use super::local_image::{is_here, platform_of, suits};
 use super::origin::{self, Origin};
 use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
+use crate::decide::version::VersionChange;
 use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, Image};
 use crate::docker::reference::{Named, Reference};
@@ -65,9 +67,12 @@ impl ImageSurvey<'_> {
                     fact.containerd_tags = image.repo_tags.iter().cloned().collect();
                 }
             }
-            // The digest of a missing image matters only if it could be a quarantined one, or a base.
+            // The digest of a missing image matters only if it could be quarantined, a base, or approved.
             let ask = is_due
-                && (image.is_some() || !record.quarantine.is_empty() || bases.contains_key(name));
+                && (image.is_some()
+                    || !record.quarantine.is_empty()
+                    || bases.contains_key(name)
+                    || service.asks_approval());
             if let Some(named) =
                 reference.filter(|it| ask && it.is_moving()).and_then(Reference::named)
             {
@@ -89,10 +94,29 @@ impl ImageSurvey<'_> {
             {
                 fact.registry = Registry::Same;
             }
+            fact.versions = versions(clients, name, &fact, users());
             facts.insert(name.to_owned(), fact);
         }
         Ok(facts)
     }
+}
+
+/// The steps from the images of `containers` to the local one, unless a pull is to replace that.
+fn versions<'c>(
+    clients: &Clients<'_>,
+    reference: &str,
+    fact: &ImageFact,
+    containers: impl Iterator<Item = &'c Container>,
+) -> BTreeMap<String, VersionChange> {
+    let Some(new) = fact.local_id.as_ref().filter(|_| fact.registry != Registry::Newer) else {
+        return BTreeMap::new();
+    };
+    let old: BTreeSet<&String> = containers
+        .map(|it| &it.image_id.0)
+        .filter(|id| *id != new && !fact.aliases.contains(*id))
+        .collect();
+    let claims = |id| claims_of(clients, reference, id);
+    old.into_iter().filter_map(|id| Some((id.clone(), claims(new).after(claims(id))?))).collect()
 }
 
 /// The registry digests of an image. The classic store leaves the digest of an index with the

@@ -1,5 +1,6 @@
 //! Questions about the images that this host has. Changes nothing.
 
+use crate::decide::version::Claims;
 use crate::docker::engine::{ImageId, Platform};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
@@ -59,4 +60,14 @@ pub fn is_here(clients: &Clients<'_>, id: &str) -> Result<bool, Problem> {
 /// The `platform:` of a recorded compose service.
 pub fn platform_of(past: &ServiceRecord) -> Option<&str> {
     past.definition["service"]["platform"].as_str()
+}
+
+/// What the image with this id says of its version; nothing if it cannot be inspected.
+pub(crate) fn claims_of(clients: &Clients<'_>, reference: &str, id: &str) -> Claims {
+    let image = clients
+        .engine()
+        .ok()
+        .zip(parse(id).ok())
+        .and_then(|(engine, id)| engine.image(&id).ok()?);
+    image.map(|it| Claims::read(reference, &it.labels, &it.versions)).unwrap_or_default()
 }

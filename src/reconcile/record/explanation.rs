@@ -12,6 +12,16 @@ const FILES_MAX: usize = 3;
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
     for action in tried.iter().filter(|action| action.gist != Gist::AfterCopy) {
+        // A revert leaves the files as the release has them, and still replaces what has failed.
+        let failed = baseline.left_by_failure.get(&action.key());
+        if failed.is_some()
+            && failed == action.image.running.as_ref()
+            && action.gist != Gist::WentBack
+            && !action.pulls()
+        {
+            by_commit = true;
+            continue;
+        }
         let mut found = Vec::from_iter(beside_git(action, baseline));
         let is_unexplained = found.is_empty();
         // An action has one reason, but a moved tag may arrive together with a new definition.

@@ -4,16 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
+use super::downtime;
 use super::explanation::causes;
 use super::{publish, sighting};
-use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
-use crate::docker::engine::{ContainerEvent, EventKind, project_events};
+use crate::decide::plan::{Action, Gist, Reason, Step};
+use crate::decide::version::Claims;
+use crate::decide::version::VersionChange;
+use crate::docker::engine::Container;
 use crate::docker::reference::Reference;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
 use crate::git::outgoing::WORKING_TREE_AUTHOR;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::clients::Clients;
+use crate::problem::{Cause, Trouble};
 use crate::reconcile::context::Context;
+use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::report::{Baseline, Order, Outcome, Remarks, ServiceReport};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
@@ -56,9 +59,22 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
     let lasting_warnings =
         report.warnings.iter().filter(|it| matches!(it.cause, Cause::SealedFile | Cause::NoEffect));
+    let (seen, runs_now) =
+        seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
+    // A run that finds all in order reads its record only once.
+    let is_eventful = has_adopted || !report.actions.iter().all(Action::is_quiet);
+    let record =
+        is_eventful.then(|| cx.state.record(&report.name).ok()).flatten().unwrap_or_default();
     let details = RunDetails {
+        runs_now,
+        versions: if change.is_some() || has_adopted {
+            versions(cx, &record)
+        } else {
+            BTreeMap::new()
+        },
+        approval: record.approvals.request,
         warnings: lasting_warnings.map(StoredProblem::from).collect(),
-        seen: seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()),
+        seen,
         lock,
         status,
         release: (change.is_some() || has_adopted).then(|| release(cx, &report.name)),
@@ -116,6 +132,15 @@ fn release(cx: &Context<'_>, service: &str) -> (u64, BTreeMap<String, DateTime<U
         times.extend(built.map(|built| (id.to_owned(), built)));
     }
     (record.release, times)
+}
+
+/// What the images of the current release say of their versions, by id.
+fn versions(cx: &Context<'_>, record: &Record) -> BTreeMap<String, VersionChange> {
+    let own = |reference, id| claims_of(cx.clients, reference, id).after(Claims::default());
+    record
+        .image_pairs()
+        .filter_map(|(reference, id)| Some((id.to_owned(), own(reference, id)?)))
+        .collect()
 }
 
 /// The history's entry for an action whose change is pending.
@@ -188,37 +213,12 @@ fn entry(
     let about = about.inspect_err(|problem| log::debug!("{problem}")).ok();
     let (author, subject) = about.map(|(author, subject)| (hide(&author), hide(&subject))).unzip();
     let author = author.map(|author| sender_of(cx, &baseline.commit, &author).unwrap_or(author));
-    let effects = Effects::observe(cx.clients, &report.tried, began, status.since);
+    let containers = containers_after(cx, &report.tried);
     let record = cx.state.record(&report.name).unwrap_or_default();
-    let actions = report.tried.iter().map(|action| PastAction {
-        project: action.project.clone(),
-        compose_service: action.compose_service.clone(),
-        action: Known(action.step),
-        reason: Known(action.reason),
-        detail: action.detail.clone(),
-        went_back: Some(action.gist == Gist::WentBack),
-        changed_keys: if let Gist::Redefined(keys) = &action.gist {
-            Some(keys.clone())
-        } else {
-            None
-        },
-        image: ImageChange {
-            before: baseline.images.get(&action.key()).cloned(),
-            running: action.image.running.clone(),
-            declared: action.image.declared.clone(),
-            now: effects.images.get(&action.key()).cloned(),
-            tried: quarantined_image(&record, action, began),
-        },
-        down_ms: match report.orders.get(&action.key()) {
-            Some(Order::StartFirst) => report.error.is_none().then_some(0),
-            Some(Order::StopFirst(_)) | None => effects.down_ms.get(&action.key()).copied(),
-        },
-        stopped_first: report
-            .orders
-            .get(&action.key())
-            .and_then(Order::obstacle)
-            .map(str::to_owned),
-    });
+    let actions = report
+        .tried
+        .iter()
+        .map(|action| past_action(cx, report, action, (&record, &containers), began));
     HistoryEntry {
         id: record.release,
         at: status.since,
@@ -235,7 +235,7 @@ fn entry(
         error: status.error.clone(),
         actions: actions.collect(),
         quarantined: quarantined_since(&record, began),
-        causes: causes.iter().map(|cause| hide(cause)).collect(),
+        causes: causes.iter().map(|cause| hide(cause)).chain(approvals(&record, report)).collect(),
         beside_git: !by_commit,
         evidence: report.evidence.clone(),
         set_aside: report.set_aside.clone(),
@@ -267,65 +267,66 @@ fn quarantined_image(record: &Record, action: &Action, began: DateTime<Utc>) -> 
     Some(failed.target.image_id.clone()).filter(|id| !id.is_empty())
 }
 
-/// The image and the downtime of each changed compose service, as far as the engine reports them.
-#[derive(Debug, Default)]
-struct Effects {
-    images: BTreeMap<ServiceKey, String>,
-    down_ms: BTreeMap<ServiceKey, u64>,
+/// The present containers of the projects that a run has changed, as far as the engine answers.
+fn containers_after(cx: &Context<'_>, tried: &[Action]) -> Vec<Container> {
+    let projects: BTreeSet<&str> = tried.iter().map(|action| action.project.as_str()).collect();
+    projects
+        .into_iter()
+        .filter_map(|project| cx.clients.engine().ok()?.containers(project).ok())
+        .flatten()
+        .collect()
 }
 
-impl Effects {
-    fn observe(
-        clients: &Clients<'_>,
-        tried: &[Action],
-        began: DateTime<Utc>,
-        now: DateTime<Utc>,
-    ) -> Effects {
-        let mut effects = Effects::default();
-        let projects: BTreeSet<&str> = tried.iter().map(|action| action.project.as_str()).collect();
-        for project in projects {
-            if let Err(problem) = effects.add_project(clients, project, tried, began, now) {
-                log::debug!("{problem}");
+/// Describes an action of a run that `began` at this time, and has left this record and these containers.
+fn past_action(
+    cx: &Context<'_>,
+    report: &ServiceReport,
+    action: &Action,
+    (record, containers): (&Record, &[Container]),
+    began: DateTime<Utc>,
+) -> PastAction {
+    let (key, order) = (action.key(), report.orders.get(&action.key()));
+    let has_failed =
+        record.last_quarantine(&key).is_some_and(|it| it.since >= began && it.with.is_none());
+    let outage = report.outages.get_key_value(&key).filter(|_| record.attempt(&key).is_none());
+    PastAction {
+        project: action.project.clone(),
+        compose_service: action.compose_service.clone(),
+        action: Known(action.step),
+        reason: Known(action.reason),
+        detail: action.detail.clone(),
+        went_back: Some(action.gist == Gist::WentBack),
+        changed_keys: if let Gist::Redefined(keys) = &action.gist {
+            Some(keys.clone())
+        } else {
+            None
+        },
+        image: ImageChange {
+            before: report.baseline.images.get(&key).cloned(),
+            running: action.image.running.clone(),
+            declared: action.image.declared.clone(),
+            now: containers.iter().find(|it| it.belongs_to(&key)).map(|it| it.image_id.0.clone()),
+            tried: quarantined_image(record, action, began),
+            versions: action.image.versions.clone().filter(|_| action.makes()),
+        },
+        down_ms: match order {
+            Some(Order::StartFirst) => report.error.is_none().then_some(0),
+            Some(Order::StopFirst(_)) | None => {
+                outage.and_then(|it| downtime::total(cx.clients, containers, it, has_failed))
             }
-        }
-        effects
+        },
+        stopped_first: order.and_then(Order::obstacle).map(str::to_owned),
     }
+}
 
-    fn add_project(
-        &mut self,
-        clients: &Clients<'_>,
-        project: &str,
-        tried: &[Action],
-        began: DateTime<Utc>,
-        now: DateTime<Utc>,
-    ) -> Result<(), Problem> {
-        let engine = clients.engine()?;
-        let containers = engine.containers(project)?;
-        let events = project_events(engine, project, began, now)?;
-        for action in tried.iter().filter(|action| action.project == project) {
-            let name = &action.compose_service;
-            let own: Vec<_> = containers.iter().filter(|c| c.compose_service == *name).collect();
-            let Some(first) = own.first() else { continue };
-            self.images.insert(action.key(), first.image_id.0.clone());
-            if own.len() > 1 {
-                continue;
-            }
-            let own: Vec<&ContainerEvent> =
-                events.iter().filter(|event| event.compose_service == *name).collect();
-            let started = own.iter().rev().find(|event| event.kind == EventKind::Started);
-            let died = own.iter().find(|event| event.kind == EventKind::Died);
-            let down = match (died, started) {
-                (Some(died), Some(started)) => Some(started.at - died.at),
-                // The container was down before the run, and still has its last exit time.
-                (None, Some(started)) if action.containers == [first.id.0.clone()] => {
-                    let finished = engine.inspect(&first.id)?.and_then(|c| c.finished_at);
-                    finished.map(|finished| started.at - finished)
-                }
-                _ => None,
-            };
-            let down_ms = down.and_then(|down| u64::try_from(down.num_milliseconds()).ok());
-            self.down_ms.extend(down_ms.map(|down_ms| (action.key(), down_ms)));
-        }
-        Ok(())
-    }
+/// Says who has approved the changes among the `tried` actions.
+fn approvals(record: &Record, report: &ServiceReport) -> BTreeSet<String> {
+    let is_change = |it: &&Action| {
+        it.gist != Gist::WentBack
+            && !it.reason.is_repair()
+            && (it.step != Step::Start || !report.baseline.images.contains_key(&it.key()))
+    };
+    let given =
+        report.tried.iter().filter(is_change).filter_map(|it| record.approvals.of(&it.key()));
+    given.map(|it| format!("approved by {} ({})", it.by, it.id)).collect()
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::decide::plan::{Reason, ServiceKey};
 use crate::docker::engine::{Container, State};
 use crate::docker::temporary_name::is_temporary;
+use crate::problem::Cause;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::context::Context;
@@ -13,11 +14,14 @@ use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::history::{SeenImage, Sighting};
 
-/// Compares the containers of a service with its stored release.
+/// Compares the containers of a service with its stored release. Also says in a sentence what runs.
 ///
 /// # Errors
 /// Fails if the engine does not answer, or the record cannot be read.
-pub(super) fn look(cx: &Context<'_>, report: &ServiceReport) -> Result<Sighting, Problem> {
+pub(super) fn look(
+    cx: &Context<'_>,
+    report: &ServiceReport,
+) -> Result<(Sighting, String), Problem> {
     let record = cx.state.record(&report.name)?;
     let members = members(&record, report);
     let mut containers = Vec::new();
@@ -42,7 +46,45 @@ pub(super) fn look(cx: &Context<'_>, report: &ServiceReport) -> Result<Sighting,
             seen.down.insert(key);
         }
     }
-    Ok(seen)
+    Ok((seen, runs_now(&record, report, &containers)))
+}
+
+/// Says if users are hurt. They miss neither a one-shot nor a compose service that is new.
+fn runs_now(record: &Record, report: &ServiceReport, containers: &[Container]) -> String {
+    let (name, mut down, mut failing, mut new) = (&report.name, Vec::new(), Vec::new(), Vec::new());
+    for (key, past) in record.services().filter(|(_, past)| !past.completed && past.replicas > 0) {
+        let mut running =
+            containers.iter().filter(|it| it.belongs_to(&key) && it.state == State::Running);
+        match running.clone().find(|it| past.containers.contains(&it.id.0)).or(running.next()) {
+            None => down.push(key.service),
+            Some(one) if !works(one) => failing.push(key.service),
+            Some(one) if !past.containers.contains(&one.id.0) && record.attempt(&key).is_some() => {
+                new.push(key.service)
+            }
+            Some(_) => {}
+        }
+    }
+    // A container that keeps crashing runs for a moment each time.
+    let stays_bad = report.error.as_ref().is_some_and(|it| {
+        it.cause == Cause::RollbackFailed
+            || it.cause.speaks_against_target() && !record.went_back && record.attempts.is_empty()
+    });
+    if !record.is_release() {
+        format!("{name} is down: it has not had a good start yet.")
+    } else if !down.is_empty() {
+        format!("{name} is down: no container of {} runs.", down.join(", "))
+    } else if !failing.is_empty() {
+        format!("{name} is down or failing: the health check of {} fails.", failing.join(", "))
+    } else if !new.is_empty() {
+        format!(
+            "{name} may be down: the new version of {} runs, and is not known to work.",
+            new.join(", ")
+        )
+    } else if stays_bad {
+        format!("{name} may be down: its containers run, and are not known to work.")
+    } else {
+        "The old version serves.".to_owned()
+    }
 }
 
 /// The compose services of the release, and those that git adds and that have failed.

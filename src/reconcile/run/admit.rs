@@ -63,6 +63,13 @@ impl Admission {
                 Check::Gate => plan.ask_gate_again(scope, tried)?,
                 Check::Updates => skipped_updates::go_ahead(scope, plan, record, tried)?,
                 Check::Builds => build::veto_unbuilt(scope, plan),
+                Check::Approval => {
+                    if plan.target.approval.falls_due() {
+                        plan.observe_again(scope, record)?;
+                        plan.revise(scope, tried)?;
+                    }
+                    plan.target.approval.close();
+                }
                 Check::Job => snapshot_need::await_job(scope, plan, record, tried)?,
                 Check::Down => down::fall_back(scope, plan, record, tried)?,
                 Check::Lease if scope.service.lease.is_none() => {}

@@ -30,6 +30,7 @@ use crate::reconcile::images::tags;
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::record::attempt;
+use crate::reconcile::record::downtime;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::Resumable;
@@ -143,6 +144,14 @@ impl Applying {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
             applied.remember_addresses(&plan.observation, &self.todo.actions);
+            let is_well = |key: &ServiceKey| applied.outset.times(key).1.is_some();
+            downtime::before(
+                scope.cx.clients,
+                &plan.observation,
+                &self.todo.actions,
+                is_well,
+                &mut report.outages,
+            );
             while_retaining(scope, record, &outgoing, |record| {
                 let removed = remove_networks(scope, plan, record, &self.todo);
                 self.give_up(plan, removed, |action| !action.makes());
@@ -157,6 +166,12 @@ impl Applying {
             }
         }
         plan.observe_again(scope, record)?;
+        downtime::after(
+            scope.cx.clients,
+            &plan.observation,
+            &applied.ran_before,
+            &mut report.outages,
+        );
         restore_names(scope.cx.clients, &plan.observation);
         Ok(())
     }

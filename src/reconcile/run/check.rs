@@ -1,5 +1,7 @@
 //! The checks that a plan has to pass, and the kinds of run to which each applies. Pure.
 
+use self::Check::Approval;
+
 use super::scope::RunKind::{self, *};
 use Check::*;
 
@@ -9,6 +11,7 @@ pub enum Check {
     Gate,
     Updates,
     Builds,
+    Approval,
     Job,
     Down,
     Lease,
@@ -27,14 +30,14 @@ pub enum Check {
 impl Check {
     /// All checks in their order. Those up to the lease may plan again.
     pub const ALL: &[Check] = &[
-        Gate, Updates, Builds, Job, Down, Lease, Provider, Repository, Preflight, BackOff,
-        Handover, OldImages, Refusals, Files, WayBack, Script,
+        Gate, Updates, Builds, Approval, Job, Down, Lease, Provider, Repository, Preflight,
+        BackOff, Handover, OldImages, Refusals, Files, WayBack, Script,
     ];
 
     /// Returns true if a run of this kind has to pass the check.
     pub fn applies_to(self, kind: RunKind) -> bool {
         match self {
-            Preflight | Handover | Refusals | WayBack => match kind {
+            Approval | Preflight | Handover | Refusals | WayBack => match kind {
                 Sync | Plan | PushPlan | HealDuringBuild | Rollback | RollbackDuringBuild => true,
             },
             // A failed change may have left the service down, so its rollback waits for nobody.

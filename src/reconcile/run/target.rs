@@ -1,6 +1,7 @@
 //! The state that a run works towards: the stacks of the target commit, and the current release for
 //! compose services that have to wait. Changes no container.
 
+mod approval;
 pub mod fallback;
 mod folders;
 mod held_images;
@@ -57,6 +58,8 @@ pub struct Target {
     pub down_and_blocked: BTreeSet<ServiceKey>,
     /// Compose services that wait for a tool to start a container, each with that event.
     awaiting_tools: BTreeMap<ServiceKey, String>,
+    /// The changes that wait for a person.
+    pub approval: approval::Asking,
     /// The references of the mounted images that a dry run would pull.
     to_be_pulled: BTreeSet<String>,
     /// Mounts of renew's own directories.
@@ -116,6 +119,7 @@ impl Target {
             fallback: None,
             down_and_blocked: BTreeSet::new(),
             awaiting_tools: BTreeMap::new(),
+            approval: approval::Asking::default(),
             clock_problem,
             held: HeldFiles::default(),
             to_be_pulled: BTreeSet::new(),
@@ -177,7 +181,10 @@ impl Target {
         if waits_anew || !record.quarantine.is_empty() {
             self.choose_fallback(scope, record, Some(&observation.observed.images))?;
         }
-        if waits_anew || self.held_images() != held_before {
+        if waits_anew
+            || self.awaits_approval_anew(scope, record, &mut observation)?
+            || self.held_images() != held_before
+        {
             // The images of the fallback are not observed yet.
             return self.observe(scope, record, unpulled);
         }
@@ -185,6 +192,36 @@ impl Target {
         observation.observed.never_stopped =
             old.filter(|key| self.restores(key) && observation.is_still_served(key)).collect();
         Ok(observation)
+    }
+
+    /// Lets the changes wait that need approval. Returns true if some did not wait before.
+    fn awaits_approval_anew(
+        &mut self,
+        scope: RunScope<'_>,
+        record: &Record,
+        observation: &mut Observation,
+    ) -> Result<bool, Problem> {
+        let mut asking = std::mem::take(&mut self.approval);
+        let goes_forward = |key: &ServiceKey| {
+            scope.is_rollback()
+                && unfinished(scope, record, key).zip(self.desired.service(key)).is_some_and(
+                    |(goal, it)| goal.image == it.image && goal.definition_sha256 == it.definition,
+                )
+        };
+        let is_exempt = &|key: &ServiceKey| self.restores(key) || goes_forward(key);
+        let waits_anew = asking.review(&approval::Comparison {
+            scope,
+            stacks: &self.stacks,
+            desired: &self.desired,
+            observation,
+            is_exempt,
+        });
+        asking.enter(&mut observation.record);
+        self.approval = asking;
+        if !self.approval.waits.is_empty() {
+            self.choose_fallback(scope, record, Some(&observation.observed.images))?;
+        }
+        Ok(waits_anew)
     }
 
     /// Defers all changes if the window has closed since the run began. A window that has opened is
@@ -277,7 +314,7 @@ impl Target {
                 .entry(key.clone())
                 .or_insert(Wait::Deferred("it is no longer blocked".to_owned()));
         }
-        for (key, event) in &self.awaiting_tools {
+        for (key, event) in self.approval.waits.iter().chain(&self.awaiting_tools) {
             waits.by_service.entry(key.clone()).or_insert_with(|| Wait::Deferred(event.clone()));
         }
         if waits.is_empty() {
@@ -293,6 +330,7 @@ impl Target {
                 // The tag may name a newer image by now: one that was pulled before the lease or a
                 // check refused it, or one that is too young. Healing then goes by the id.
                 let may_have_pulled = scope.service.lease.is_some()
+                    || scope.service.asks_approval()
                     || !self.down_and_blocked.is_empty()
                     || record.images.tags.contains_key(&past.image)
                     || !scope.service.policy.planner.image_min_age.is_zero();

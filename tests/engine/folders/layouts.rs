@@ -108,7 +108,7 @@ fn production_files_and_variable_files_count_for_each_folder() {
     sandbox.renew(["compose", "a", "--", "config"]).expect(0).shows(&["hunter3x92 own here"]);
     sandbox.settled();
     sandbox.push_after("rm vars");
-    sandbox.renew(["sync"]).expect(1).shows(&["variable_files"]);
+    sandbox.sync_error(1, &[]).says("env_file_missing", &["vars"], "variable_files");
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn unset_variables_cost_few_calls_of_compose() {
     let actions = plan["services"][0]["actions"].as_array().expect("actions");
     let blocked: Vec<_> = actions
         .iter()
-        .filter(|it| it["reason"] == "blocked")
+        .filter(|it| it["reason"] == "refused")
         .map(|it| &it["compose_service"])
         .collect();
     assert_eq!(blocked, ["db"], "{plan}");
@@ -177,10 +177,12 @@ fn the_daemon_asks_for_secrets_only_when_it_has_to() {
     sandbox.wait_for_runs(3);
     assert_eq!(take_calls(&sandbox).lines().count(), 2);
     sandbox.push_stacks(&[("a", "    environment: [B=1]\n")]);
-    sandbox.wait_for_recreate("a");
+    wait_for("the change", 120, || {
+        sandbox.inspect("a").into_iter().find(|it| it["Config"]["Env"].to_string().contains("B=1"))
+    });
     sandbox.wait_for_runs(3);
     assert_eq!(take_calls(&sandbox), "echo A=a\n");
-    sandbox.control("POST /sync", r#"{"services": ["b"]}"#);
+    sandbox.control("POST /services/b/sync", "");
     assert_eq!(
         wait_for("a call", 60, || Some(take_calls(&sandbox)).filter(|it| !it.is_empty())),
         "echo A=b\n"

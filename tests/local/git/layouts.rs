@@ -57,6 +57,7 @@ fn variable_files_are_filled_in_unless_they_are_alternatives() {
         ("secrets.env", SEALED),
         ("apps/a/settings.env", "LEVEL=2\n"),
         ("apps/a/dev.env", "LEVEL=3\n"),
+        ("apps/ref.env", "KEY=op://vault/a\n"),
         ("eu.env", "REGION=eu\n"),
         ("us.env", "REGION=us\n"),
     ];

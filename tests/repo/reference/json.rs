@@ -15,6 +15,8 @@ const DOCUMENTS: &[(&str, &str, &str)] = &[
     ("doctor", "cli/doctor.rs", "Document"),
     ("validate", "cli/validate.rs", "ValidationReport"),
     ("accept: services", "cli/accept.rs", "AcceptedPart"),
+    ("approve: services", "cli/approve.rs", "ApprovedPart"),
+    ("GET /summary", "status/summary.rs", "Summary"),
     ("discard: services", "cli/discard.rs", "Discarded"),
     ("pause: services", "cli/pause.rs", "Paused"),
     ("resume: services", "cli/resume.rs", "Resumed"),

@@ -195,6 +195,11 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
             {
                 baseline.grown.insert(key.clone());
             }
+            let one_shot = record
+                .last_quarantine(&key)
+                .filter(|it| service.completed && it.commit != baseline.commit)
+                .map(|it| &it.target);
+            baseline.left_by_failure.extend(one_shot.map(|it| (key.clone(), it.image_id.clone())));
             baseline.images.insert(key, service.image.clone());
         }
     }

@@ -1,0 +1,109 @@
+//! `renew approve`: lets the next run make a change that waits for a person.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::audit::Actor;
+use super::command::{Args, Command, JSON, Operands, Usage};
+use super::signals::Signals;
+use super::{load, verb};
+use crate::config::ConfigFile;
+use crate::problem::Problem;
+use crate::reconcile;
+use crate::state::approvals::ApprovalRequest;
+use crate::sys::stop::Stop;
+
+/// The `approve` command.
+pub(super) const COMMAND: Command = Command {
+    name: "approve",
+    summary: "let the next run make a change that waits for approval",
+    help: HELP,
+    options: &[JSON],
+    operands: Operands::Services,
+    run,
+};
+
+const HELP: &str = "Usage: renew [--config PATH] approve NAME [ID] [--json]
+
+Approves the change of service NAME that `approval` keeps waiting. The notice,
+`renew status` and `renew plan` show its ID. Without an ID it is the change
+that the last run has asked for. The next run makes it.
+
+An approval is for one exact target: definition, image, files and env file.
+Any other target asks anew. Windows, the health gate and the lease still apply,
+and a refused change still needs `renew accept`.
+
+{options}
+
+Exit codes: 0, also if nothing waits; 1 if that change is no longer the target.
+
+Example:
+  renew approve shop 3f9c1a07be && renew sync shop
+";
+
+#[derive(Serialize)]
+struct ApprovedPart {
+    /// The name of the service.
+    name: String,
+    /// The change that this call has approved; `None` if none was waiting.
+    approved: Option<ApprovalRequest>,
+}
+
+fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
+    let ([name] | [name, _]) = &args.operands[..] else {
+        return Err("approve needs the name of a service, and at most one ID".to_owned());
+    };
+    let (signals, id) = (Signals::listen(), args.operands.get(1).map(String::as_str));
+    let approved =
+        load::require(file).and_then(|file| approve(file, (name, id), &signals.stop, Actor::Local));
+    let code = verb::answer(args, approved, |all| {
+        let next = all
+            .iter()
+            .filter(|it| it.approved.is_some())
+            .map(|it| format!("The next run makes the change, or `renew sync {}` now.", it.name));
+        summary(all).into_iter().chain(next).collect()
+    });
+    Ok(signals.exit_code().unwrap_or(code))
+}
+
+/// Carries the command out for an operator of the fleet.
+pub fn remote(
+    file: &ConfigFile,
+    change: (&str, Option<&str>),
+    stop: &Stop,
+    actor: Actor<'_>,
+) -> Result<Value, Problem> {
+    let approved = approve(file, change, stop, actor)
+        .map_err(|mut all| all.pop().unwrap_or_else(Problem::interrupted))?;
+    Ok(verb::remote_answer(approved, summary))
+}
+
+fn approve(
+    file: &ConfigFile,
+    (name, id): (&str, Option<&str>),
+    stop: &Stop,
+    actor: Actor<'_>,
+) -> Result<Vec<ApprovedPart>, Vec<Problem>> {
+    let (approved, usable) = verb::with_incoming(file, name, stop, |clients, request, service| {
+        reconcile::approve(clients, request, service, (id, &actor.name()))
+    })?;
+    if let Some(ApprovalRequest { id, changes }) = &approved {
+        actor.record(
+            &usable.config,
+            "approve",
+            Some(name),
+            &format!("{id}: {}", changes.join("; ")),
+        );
+    }
+    Ok(vec![ApprovedPart { name: name.to_owned(), approved }])
+}
+
+fn summary(services: &[ApprovedPart]) -> Vec<String> {
+    let line = |ApprovedPart { name, approved }: &ApprovedPart| match approved {
+        Some(ApprovalRequest { id, changes }) => {
+            format!("{name}: approved {id}: {}", changes.join("; "))
+        }
+        None => format!("{name}: nothing waits for approval"),
+    };
+    services.iter().map(line).collect()
+}

@@ -1,0 +1,96 @@
+//! `renew approve`: stores the approval of one exact target for the next run. Changes no container.
+
+use std::sync::Arc;
+
+use crate::config::Service;
+use crate::problem::Cause;
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::pass::PassRequest;
+use crate::reconcile::pass::with_preview_context;
+use crate::reconcile::run::resolve_only;
+use crate::reconcile::run::scope::RunScope;
+use crate::secrets;
+use crate::state::approvals::{ApprovalRequest, Approved};
+use crate::text::sanitize::one_line;
+
+/// Approves the change that waits, in the name of `by`, and returns it. Without an `id` that is the one
+/// which the last run has asked for.
+///
+/// # Errors
+/// Fails if the target is another by now, no plan can be made, or the state cannot be written.
+pub(crate) fn approve(
+    clients: &Clients<'_>,
+    request: &PassRequest<'_>,
+    service: &Service,
+    (id, by): (Option<&str>, &str),
+) -> Result<Option<ApprovalRequest>, Problem> {
+    let _run = secrets::SecretScope::open();
+    let approved = with_preview_context(clients, request, |cx, fetch_error| {
+        // The approval is for one target, so it does no harm if git has a newer one.
+        cx.report(fetch_error).problems.iter().for_each(|problem| log::warn!("{problem}"));
+        cx.state.prepare()?;
+        store(cx, service, id, by)
+    });
+    approved.flatten().map_err(Problem::without_secrets)
+}
+
+fn store(
+    cx: &Context<'_>,
+    service: &Service,
+    id: Option<&str>,
+    by: &str,
+) -> Result<Option<ApprovalRequest>, Problem> {
+    let (name, scope) = (service.name.as_str(), RunScope::preview(cx, service));
+    let lock = cx.state.lock(name)?;
+    let (mut target, resolved) = resolve_only(scope)?;
+    if let Some(problem) = &target.stacks.fallen_back {
+        return Err(problem.clone());
+    }
+    let service = Arc::clone(&target.service);
+    let mut approvals =
+        target.observe(scope.with(&service), &resolved, &[].into())?.record.approvals;
+    let mut record = cx.state.record(name)?;
+    let request = approvals.request.take();
+    let meant = id.or(record
+        .approvals
+        .request
+        .as_ref()
+        .filter(|_| request.is_some())
+        .map(|it| it.id.as_str()));
+    if let Some(meant) =
+        meant.map(str::to_lowercase).filter(|it| request.as_ref().is_none_or(|now| now.id != *it))
+    {
+        let is_given = request.is_none() && approvals.given.iter().any(|it| it.id == meant);
+        return if is_given { Ok(None) } else { Err(outdated(name, &meant, request.as_ref())) };
+    }
+    let Some(request) = request else { return Ok(None) };
+    approvals.given.retain(|it| target.approval.targets.iter().all(|new| new.key != it.target.key));
+    let given = target.approval.targets.drain(..).map(|target| Approved {
+        target,
+        id: request.id.clone(),
+        by: by.to_owned(),
+    });
+    approvals.given.extend(given);
+    record.approvals = approvals;
+    cx.state.store(&lock, &record).map(|()| Some(request))
+}
+
+fn outdated(service: &str, id: &str, now: Option<&ApprovalRequest>) -> Problem {
+    let (waits, resolution) = match now {
+        Some(now) => (
+            format!("this one does: {}", now.changes.join("; ")),
+            format!("{} approves that", now.command(service)),
+        ),
+        None => (
+            "nor does any other".to_owned(),
+            format!("`renew plan {service}` shows what the next run does"),
+        ),
+    };
+    Problem::setup(
+        Cause::NeedsApproval,
+        format!("the change {} of {service} does not wait; {waits}", one_line(id)),
+        resolution,
+    )
+}

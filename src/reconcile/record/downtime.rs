@@ -1,0 +1,94 @@
+//! Notes when the containers of a change go down and come up. The engine's events cannot tell
+//! afterwards: it keeps few, and health checks push them out.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use crate::decide::plan::Action;
+use crate::decide::plan::Gist;
+use crate::decide::plan::ServiceKey;
+use crate::decide::plan::Step;
+use crate::docker::engine::Container;
+use crate::docker::engine::ContainerId;
+use crate::docker::engine::Inspected;
+use crate::docker::engine::State;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::report::Outage;
+
+type Outages = BTreeMap<ServiceKey, Outage>;
+
+/// Looks at the old containers, right before `actions` change them. One that was failing already has
+/// been down for an unknown time, and so gets no figure.
+pub fn before(
+    clients: &Clients<'_>,
+    observation: &Observation,
+    actions: &[Action],
+    is_well: impl Fn(&ServiceKey) -> bool,
+    outages: &mut Outages,
+) {
+    for action in actions
+        .iter()
+        .filter(|it| matches!(it.step, Step::Start | Step::Recreate) && it.gist != Gist::WentBack)
+    {
+        let key = action.key();
+        let lasts = observation.record.service(&key).is_some_and(|it| !it.completed)
+            && !observation.unproven.contains(&key);
+        let Some(old) = only(clients, &observation.containers, &key).filter(|_| lasts) else {
+            continue;
+        };
+        if old.state == State::Exited || old.state == State::Running && is_well(&key) {
+            let since = old.finished_at.filter(|_| old.state == State::Exited);
+            outages.entry(key).or_insert(Outage {
+                since,
+                old_start: old.started_at,
+                first_start: None,
+            });
+        }
+    }
+}
+
+/// Looks at the containers after these actions, before a rollback can remove them.
+pub fn after(
+    clients: &Clients<'_>,
+    observation: &Observation,
+    ran_before: &BTreeSet<ContainerId>,
+    outages: &mut Outages,
+) {
+    for (key, outage) in outages.iter_mut().filter(|(_, it)| it.first_start.is_none()) {
+        let Some(now) = only(clients, &observation.containers, key)
+            .filter(|it| it.started_at != outage.old_start)
+        else {
+            continue;
+        };
+        // Compose stops the old container as soon as it has created the new one.
+        outage.since = outage.since.or(if ran_before.contains(&now.id) {
+            now.finished_at
+        } else {
+            now.created
+        });
+        outage.first_start = now.started_at;
+    }
+}
+
+/// The milliseconds until the start of the container that a run leaves. `has_failed` says that a change
+/// has failed in between; any other container in between has served for some of the time.
+pub(super) fn total(
+    clients: &Clients<'_>,
+    containers: &[Container],
+    (key, outage): (&ServiceKey, &Outage),
+    has_failed: bool,
+) -> Option<u64> {
+    let started =
+        only(clients, containers, key).filter(|it| it.state == State::Running)?.started_at;
+    let end = started.filter(|_| has_failed != (started == outage.first_start))?;
+    u64::try_from((end - outage.since?).num_milliseconds()).ok()
+}
+
+/// The container of a compose service that has exactly one.
+fn only(clients: &Clients<'_>, containers: &[Container], key: &ServiceKey) -> Option<Inspected> {
+    let [one] = Vec::from_iter(containers.iter().filter(|it| it.belongs_to(key)))[..] else {
+        return None;
+    };
+    clients.engine().ok()?.inspect(&one.id).ok()?
+}

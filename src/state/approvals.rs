@@ -1,0 +1,68 @@
+//! The changes of a service that wait for a person, and those that one has approved.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::decide::plan::ServiceKey;
+
+/// The approvals in a record.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Approvals {
+    /// What the last run has asked for.
+    pub(crate) request: Option<ApprovalRequest>,
+    /// At most one for each compose service. It lasts while git and the registry keep that target.
+    pub(crate) given: Vec<Approved>,
+}
+
+/// The changes of a service that need approval.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ApprovalRequest {
+    /// The ID for `renew approve`. Any other target has another.
+    pub id: String,
+    /// What would change, for people.
+    pub changes: Vec<String>,
+}
+
+/// The exact target of one compose service.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ExactTarget {
+    pub key: ServiceKey,
+    /// SHA-256 of its definition, image reference, files, env file and number of replicas.
+    pub sha256: String,
+    /// The digests, the id or the build key of its image; empty while none is known.
+    pub image: BTreeSet<String>,
+}
+
+/// A target that a person has approved.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Approved {
+    pub target: ExactTarget,
+    /// The ID of the request.
+    pub id: String,
+    pub by: String,
+}
+
+impl Approvals {
+    pub(crate) fn of(&self, key: &ServiceKey) -> Option<&Approved> {
+        self.given.iter().find(|it| it.target.key == *key)
+    }
+}
+
+impl ApprovalRequest {
+    /// The command that grants it, in backquotes.
+    pub(crate) fn command(&self, service: &str) -> String {
+        format!("`renew approve {service} {}`", self.id)
+    }
+}
+
+impl ExactTarget {
+    /// Returns true unless anything that is known of both differs.
+    pub fn is(&self, other: &ExactTarget) -> bool {
+        self.sha256 == other.sha256
+            && (self.image.is_empty()
+                || other.image.is_empty()
+                || !self.image.is_disjoint(&other.image))
+    }
+}

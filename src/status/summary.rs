@@ -1,0 +1,64 @@
+//! `GET /summary`: the status for a dashboard. It has counts, states and versions, and no message.
+
+use serde::Serialize;
+
+use super::{HostStatus, ServiceStatus};
+use crate::decide::outcome::Outcome;
+
+/// The whole answer.
+#[derive(Serialize)]
+pub(crate) struct Summary {
+    /// `needs_human` if a service or the host does, else `waiting` if a service is, else `ok`.
+    state: &'static str,
+    /// The number of services of this host.
+    total: usize,
+    /// Those that run as git declares.
+    ok: usize,
+    /// Those with a change that waits, as for a window or an approval.
+    waiting: usize,
+    /// Those with a problem.
+    needs_human: usize,
+    /// One entry for each.
+    services: Vec<ServiceSummary>,
+}
+
+#[derive(Serialize)]
+struct ServiceSummary {
+    /// The name of the service.
+    name: String,
+    /// As in `renew status`.
+    state: String,
+    /// The versions or else the tags of its images, separated by commas.
+    version: String,
+}
+
+impl Summary {
+    pub fn of(status: &HostStatus) -> Summary {
+        let has_problem = |service: &&ServiceStatus| {
+            service.state().parse() == Ok(Outcome::Failed)
+                || status.needs_human.iter().any(|it| it.service.as_ref() == Some(&service.name))
+        };
+        let (bad, others): (Vec<_>, Vec<_>) = status.services.iter().partition(has_problem);
+        let ok = others.iter().filter(|it| it.state().parse() == Ok(Outcome::Ok)).count();
+        let state = if !status.needs_human.is_empty() || !status.problems.is_empty() {
+            "needs_human"
+        } else if ok < others.len() {
+            "waiting"
+        } else {
+            "ok"
+        };
+        let services = status.services.iter().map(|it| ServiceSummary {
+            name: it.name.clone(),
+            state: it.state(),
+            version: it.version(),
+        });
+        Summary {
+            state,
+            total: status.services.len(),
+            ok,
+            waiting: others.len() - ok,
+            needs_human: bad.len(),
+            services: services.collect(),
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! `approval` together with other features.
+
+use chrono::{TimeDelta, Utc};
+use serde_json::json;
+
+use super::asking::{asked, configure, push, running, web};
+
+#[test]
+fn it_is_given_outside_a_window_survives_a_kill_and_outlasts_the_commit_that_drops_it() {
+    let Some(sandbox) = running(json!({}), &web("1", "x-renew: {approval: images}\n")) else {
+        return;
+    };
+    configure(
+        &sandbox,
+        json!({"windows": (Utc::now() + TimeDelta::days(3)).format("%a 01:00-02:00").to_string()}),
+    );
+    let before = sandbox.ids();
+    push(&sandbox, &web("1.1", ""));
+    let id = asked(&sandbox);
+    sandbox.renew(["approve", "app", &id]).expect(0);
+    sandbox.plan_then_sync(0).result("app", "deferred");
+    sandbox.only_changed(&before, &[]);
+    sandbox.kill_before_up(["sync", "--now"]);
+    sandbox.renew(["sync", "--now"]).expect(0);
+    assert!(sandbox.version("web").contains("web:1.1"));
+    push(&sandbox, &web("2", ""));
+    sandbox.renew(["sync", "--now"]).expect(0);
+    assert!(sandbox.version("web").contains("web:2"));
+}
+
+#[test]
+fn it_lifts_no_data_guard_and_rollbacks_do_not_ask() {
+    let stack = |folder: &str| {
+        web("1", &format!("    volumes: ['./{folder}:/data']\nx-renew: {{approval: never}}\n"))
+    };
+    let Some(sandbox) = running(json!({"approval": "always"}), &stack("one")) else { return };
+    sandbox.shell_in("web", "echo 1 >/data/row");
+    let before = sandbox.ids();
+    push(&sandbox, &stack("two"));
+    sandbox.renew(["approve", "app"]).expect(0).shows(&["approved"]);
+    sandbox.renew(["sync"]).expect(3);
+    sandbox.only_changed(&before, &[]);
+
+    push(
+        &sandbox,
+        &stack("one")
+            .replace("    volumes", "    command: 'false'\n    restart: always\n    volumes"),
+    );
+    asked(&sandbox);
+    sandbox.renew(["approve", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
+    push(&sandbox, &stack("one").replace("web:1", "web:2"));
+    sandbox.renew(["approve", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.renew(["rollback", "app"]).expect(0);
+    assert!(sandbox.version("web").contains("web:1"));
+}
+
+#[test]
+fn the_rollback_of_another_change_and_lost_state_leave_it_waiting() {
+    let other = |command: &str| {
+        format!("  other:\n    image: IMAGES/web:1\n    restart: always\n{command}")
+    };
+    let Some(sandbox) = running(
+        json!({"per_service": {"web": {"approval": "images"}}}),
+        &web("latest", &other("")),
+    ) else {
+        return;
+    };
+    let before = sandbox.ids();
+    sandbox.publish_version("web:latest", "1.5");
+    push(&sandbox, &web("latest", &other("    command: 'false'\n")));
+    sandbox.renew(["sync"]).expect(2);
+    push(&sandbox, &web("latest", &other("")));
+    asked(&sandbox);
+    std::fs::remove_dir_all(sandbox.state()).expect("a state");
+    asked(&sandbox);
+    sandbox.only_changed(&before, &["other"]);
+    sandbox.publish_version("web:latest", "1.6");
+    sandbox.renew(["approve", "app"]).expect(1);
+}
+
+#[test]
+fn a_dashboard_sees_it_and_an_operator_of_the_fleet_gives_it() {
+    let Some(sandbox) = running(json!({"approval": "major"}), &web("1", "")) else { return };
+    push(&sandbox, &web("2", ""));
+    let id = asked(&sandbox);
+    let (daemon, address) = sandbox.start_listening();
+    let get = |line| crate::support::http::ask(address, line, "", "");
+    let summary = json!({"state": "waiting", "total": 1, "ok": 0, "waiting": 1, "needs_human": 0, "services": [{"name": "app", "state": "deferred", "version": "1"}]});
+    assert_eq!(get("GET /summary").json(), summary);
+    assert!(get("GET /").body.contains(&format!("renew approve app {id}")));
+    daemon.terminate();
+    daemon.finish();
+    let _daemon = sandbox.start_enrolled();
+    sandbox.as_operator(&format!("push approve web1 app {id}")).expect(0);
+    assert!(sandbox.version("web").contains("web:2"));
+}
