@@ -1,6 +1,6 @@
 # Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs
+.PHONY: build test thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture
 PREFIX ?= /usr/local
 
 build:
@@ -68,6 +68,14 @@ unit:
 # Writes docs/reference/, docs/errors.md and renew.schema.json from the tables in the source.
 docs:
 	WRITE_DOCS=1 cargo test $(CARGO_FLAGS) --test repo -- --exact reference::the_generated_pages_are_current
+
+# The manual as a site with search, in target/book.
+book:
+	scripts/book
+
+# The picture of the README, from a run of the demo.
+picture:
+	scripts/demo 2>&1 | scripts/picture
 
 # --all-targets leaves out the suites with `test = false`.
 clippy:

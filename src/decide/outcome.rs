@@ -15,7 +15,7 @@ named_enum! {
         /// - exit code: 1 or 2, by its cause
         Failed = "failed",
         /// Changed, and left alone without a verdict: still starting or [at
-        /// work](troubleshooting.md#a-container-at-work) when `verify.timeout` was over, or stopped on
+        /// work](rules/failures.md#a-container-at-work) when `verify.timeout` was over, or stopped on
         /// purpose.
         /// - exit code: 0
         Unverified = "unverified",

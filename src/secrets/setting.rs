@@ -1,4 +1,4 @@
-//! The rule that separates harmless settings from secrets, as described in docs/configuration.md.
+//! The rule that separates harmless settings from secrets, as described in docs/rules/settings.md.
 //! It uses only the name and the value of a variable.
 
 /// Values that are harmless under any name.

@@ -87,12 +87,12 @@ pub struct Document<'s> {
     /// What can wait, such as `service_removed`, `new_stack`, and the risks `exposes_repository`,
     /// `remote_unprotected` and `env_file_open`. Mounts are those that the last run saw.
     warnings: &'s [Attention],
-    /// The [local work](reconcile.md#local-work-and-untracked-files) that syncs have saved, the oldest
+    /// The [local work](rules/drift.md#local-work-and-untracked-files) that syncs have saved, the oldest
     /// first.
     put_aside: &'s [SavedWorkEntry],
-    /// The [lease slots](fleet.md#failures) of this host.
+    /// The [lease slots](rules/fleet.md#lease-failures) of this host.
     leases: &'s [leases::SlotStatus],
-    /// The [push](push.md#a-push-and-the-branch) that is the target, if one is.
+    /// The [push](rules/fleet.md#a-push-and-the-branch) that is the target, if one is.
     pushed: Option<&'s PushStatus>,
     /// The state of [self-update](self-update.md); `None` if it was never used.
     self_update: Option<&'s UpdateStatus>,

@@ -55,7 +55,7 @@ pub struct ServiceStatus {
 pub struct ServicePart<'s> {
     /// The name of the service.
     name: &'s str,
-    /// As [STATE](commands.md#status); `never_run` before the first run.
+    /// As [STATE](internals/output.md#the-status); `never_run` before the first run.
     state: String,
     /// The beginning of that state, if it is known.
     since: Option<DateTime<Utc>>,
@@ -67,11 +67,11 @@ pub struct ServicePart<'s> {
     waits: &'s [PendingService],
     /// The change that waits for [approval](updates.md#ask-before-an-update).
     approval: Option<&'s ApprovalRequest>,
-    /// The images whose registry [could not be asked](reconcile.md#asking-registries) in several passes.
+    /// The images whose registry [could not be asked](internals/images.md#asking-registries) in several passes.
     unasked: &'s [UncheckedImage],
-    /// The compose services that run although [their profile is off](reconcile.md#inactive-profiles).
+    /// The compose services that run although [their profile is off](rules/drift.md#inactive-profiles).
     inactive: Vec<InactivePart<'s>>,
-    /// Containers that [a tool has stopped](reconcile.md#backups-and-sablier), and one-shots that failed
+    /// Containers that [a tool has stopped](rules/healing.md#backups-and-sablier), and one-shots that failed
     /// for somebody else.
     left_down: &'s [LeftDown],
     /// The [build](build.md) that is running for it.
@@ -82,7 +82,7 @@ pub struct ServicePart<'s> {
     commit: Option<&'s str>,
     /// The images of that release, or of a failed change that stays.
     images: Vec<ImagePart<'s>>,
-    /// The [copies of its data](snapshots.md#where-the-copies-are), the oldest first.
+    /// The [copies of its data](rules/snapshots.md#where-the-copies-are), the oldest first.
     data: Vec<DataPart>,
     /// Its last run since the boot.
     last_run: Option<LastRun>,
@@ -94,7 +94,7 @@ pub struct ServicePart<'s> {
     held: Option<&'s Hold>,
     /// A rollback or restore that no run has finished.
     order: Option<OrderPart>,
-    /// The [pause](commands.md#pause-and-resume) that holds now.
+    /// The [pause](maintenance.md#pause-a-service) that holds now.
     paused: Option<PausePart<'s>>,
     /// As in `renew.json`.
     schedule: &'s str,

@@ -1,7 +1,20 @@
 //! Reads the code blocks of the documentation.
 
-/// The pages in `docs` whose every block is used by a script in `tests/walkthroughs`.
-pub const WALKED_PAGES: [&str; 4] = ["quick-start", "migrating", "cookbook", "faq"];
+/// The pages in `docs` whose every `sh` block is run by a script in `tests/walkthroughs`.
+pub const WALKED_PAGES: [&str; 12] = [
+    "build",
+    "faq",
+    "maintenance",
+    "migrating",
+    "moving",
+    "quick-start",
+    "rollback",
+    "secrets",
+    "snapshots",
+    "stacks",
+    "troubleshooting",
+    "updates",
+];
 
 /// A fenced code block.
 pub struct Block {

@@ -24,6 +24,9 @@ for version in 1 2; do
     quiet_daemon
     renew sync
     shows needs_build renew plan
-    step faq/does-renew-build-images.1
+    case $version in
+        1) step faq/does-renew-build-images.1 ;;
+        2) step build/force-a-fresh-build.1 ;;
+    esac
     shows BUILT=$version docker exec shop-app-1 env
 done

@@ -96,13 +96,13 @@ set_page() {
     push
 }
 
-# repository NAME FOLDER: a repository at the forge with the cookbook's stack, and the author's clone.
+# repository NAME FOLDER: a repository at the forge with the stack of the guides, and the author's clone.
 repository() {
     git init -q --bare -b main "/srv/forge/ops/$1.git"
     git init -q -b main ~/"$1"
     git -C ~/"$1" remote add origin "/srv/forge/ops/$1.git"
     mkdir ~/"$1/$2"
-    block cookbook/cookbook.1 >~/"$1/$2/compose.yaml"
+    block moving/moving-data.1 >~/"$1/$2/compose.yaml"
     push "$1"
 }
 
@@ -113,7 +113,7 @@ deploy_key() {
     authorise "/etc/renew/$1.key"
 }
 
-# The host that the cookbook and the FAQ assume, with data in its volume.
+# The host that the guides assume, with data in its volume.
 shop_runs() {
     renew --config /etc/renew/renew.json init /srv/forge/ops/stacks.git --dir /srv/stacks
     configure '.services += [{name: "shop", compose_files: ["shop/compose.yaml"]}]'
@@ -123,8 +123,8 @@ shop_runs() {
     write_data shop
 }
 
-write_data() { docker exec "$1-db-1" sh -c 'echo Emma >/var/lib/db/book'; }
-has_data() { same "$(docker exec "$1-db-1" cat /var/lib/db/book)" Emma; }
+write_data() { docker exec "$1-db-1" sh -c 'echo atlas >/var/lib/db/book'; }
+has_data() { same "$(docker exec "$1-db-1" cat /var/lib/db/book)" atlas; }
 
 install_renew() {
     rm -rf /etc/renew/* /etc/systemd/system/{,*/}renew.service* /usr/local/bin/renew
@@ -158,8 +158,8 @@ start_forge() {
     ssh-keygen -q -t ed25519 -N '' -f /run/host-key
     systemd-run --quiet --service-type=notify /usr/sbin/sshd -D -f /dev/null -h /run/host-key \
         -o AuthorizedKeysFile=/srv/forge/keys -o StrictModes=no
-    git config --global user.name Ada
-    git config --global user.email ada@example.org
+    git config --global user.name ops
+    git config --global user.email ops@example.org
     repository stacks shop
 }
 

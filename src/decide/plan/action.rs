@@ -156,7 +156,7 @@ named_enum! {
         /// `env_file` changed since the container was created; applies by default to every compose service
         /// of the service, whether it reads the file or not, except completed one-shots.
         /// - actions: `recreate`
-        /// - what you can do: `env_restart: "changed"` narrows it, and nothing switches it off: see [the env file](reconcile.md#the-env-file)
+        /// - what you can do: `env_restart: "changed"` narrows it, and nothing switches it off: see [the env file](rules/drift.md#the-env-file)
         Env = "env",
         /// The resolved definition differs from the one last applied (the detail names the keys, never
         /// values), or somebody recreated the container from another one; with `remove`: git scaled the
@@ -165,22 +165,22 @@ named_enum! {
         /// - what you can do: leave `config` out of `recreate_on`
         Config = "config",
         /// A mounted file or folder of the repository, or a `configs:` or `secrets:` source in it, changed;
-        /// [`files_action`](reconcile.md#changed-files) selects the action.
+        /// [`files_action`](rules/drift.md#changed-files) selects the action.
         /// - actions: `recreate`, `signal`, `none`
         /// - what you can do: leave `files` out of `recreate_on`
         Files = "files",
         /// It shares something with a container that is replaced, gone, or was started later; or it asks to
         /// be restarted with that container; or it lost one of its networks. The detail says which.
         /// - actions: `recreate`, `start`
-        /// - what you can do: see [dependent containers](reconcile.md#dependent-containers)
+        /// - what you can do: see [dependent containers](internals/ordering.md#dependent-containers)
         Dependent = "dependent",
         /// There is no container, or fewer than declared; with `none` it is [left
-        /// alone](reconcile.md#healing).
+        /// alone](rules/healing.md#healing).
         /// - actions: `start`, `none`
         /// - what you can do: to keep it away, take it out of git, set its replicas to 0, or set `heal`
         Missing = "missing",
         /// A container that should run has exited; the detail has the code; with `none` it is [left
-        /// alone](reconcile.md#healing).
+        /// alone](rules/healing.md#healing).
         /// - actions: `start`, `none`
         /// - what you can do: the same as for `missing`
         Stopped = "stopped",
@@ -190,7 +190,7 @@ named_enum! {
         Unhealthy = "unhealthy",
         /// A container of the project whose compose service is in no compose file of any service any more.
         /// - actions: `remove`, `none`
-        /// - what you can do: removed with `remove_orphans`, but not while a service of `renew.json` does not resolve; and by [`on_removed`](configuration.md#a-folder-that-leaves)
+        /// - what you can do: removed with `remove_orphans`, but not while a service of `renew.json` does not resolve; and by [`on_removed`](rules/stacks.md#a-folder-that-leaves)
         Orphan = "orphan",
         /// Everything is as declared.
         /// - actions: `none`
@@ -198,7 +198,7 @@ named_enum! {
         /// Seen for the first time; recorded as it runs, not touched. The detail says how it differs from
         /// git, if it does.
         /// - actions: `none`
-        /// - what you can do: see [takeover](reconcile.md#takeover)
+        /// - what you can do: see [takeover](rules/drift.md#takeover)
         Adopted = "adopted",
         /// Everything else is as declared, and the registry lookup failed.
         /// - actions: `none`
@@ -218,34 +218,34 @@ named_enum! {
         Held = "held",
         /// renew does not make this change by itself; the detail says why.
         /// - actions: `none`
-        /// - what you can do: see [refused changes](troubleshooting.md#refused-changes)
+        /// - what you can do: see [refused changes](rules/refusals.md#refused-changes)
         Refused = "refused",
         /// `mode` is `observe`; the detail has the wanted action.
         /// - actions: `none`
         /// - what you can do: set `mode` to `apply`
         Observed = "observed",
-        /// No [window](reconcile.md#windows) is open, a moved tag is [too new](reconcile.md#minimum-age)
+        /// No [window](rules/healing.md#windows) is open, a moved tag is [too new](rules/images.md#minimum-age)
         /// (`image_too_new`), or the change failed for a temporary cause and is [retried
-        /// later](troubleshooting.md#quarantine); the detail has the time and the wanted action.
+        /// later](rules/failures.md#quarantine); the detail has the time and the wanted action.
         /// - actions: `none`
         /// - what you can do: wait; `renew sync --now` for a window or an age, `renew retry NAME` after a failure
         Deferred = "deferred",
         /// A person paused the service; it was not observed, and the action shows the recorded state.
         /// - actions: `none`
-        /// - what you can do: see [pausing](commands.md#pause-and-resume)
+        /// - what you can do: see [pausing](maintenance.md#pause-a-service)
         Paused = "paused",
-        /// This target [failed before](troubleshooting.md#quarantine), alone or together with another; with
+        /// This target [failed before](rules/failures.md#quarantine), alone or together with another; with
         /// `remove`: the failed compose service is not part of the current release.
         /// - actions: `none`, `remove`
         /// - what you can do: push a fix, or `renew retry NAME`
         Quarantined = "quarantined",
-        /// The change is impossible now, or is in [back-off](troubleshooting.md#back-off); the detail
+        /// The change is impossible now, or is in [back-off](rules/failures.md#back-off); the detail
         /// begins with an [error reason](errors.md) and ends with the wanted action.
         /// - actions: `none`
         /// - what you can do: follow the error's resolution; `renew retry NAME`
         Blocked = "blocked",
         /// Only among the `waits` of `renew status`: the change is [left
-        /// running](troubleshooting.md#a-container-at-work) without a verdict.
+        /// running](rules/failures.md#a-container-at-work) without a verdict.
         /// - actions: `none`
         /// - what you can do: a later run; `renew rollback NAME`
         Unverified = "unverified",

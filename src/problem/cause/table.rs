@@ -9,13 +9,13 @@ causes! {
         Exited = "exited", Restarting = "restarting" in Failed: "Read its output and push a fix.";
         /// The health check of a container fails.
         Unhealthy = "unhealthy" in Failed: "Fix the service. For a slow start, push a longer `start_period`; or raise `verify.timeout`, and then `renew retry NAME`.";
-        /// With [`verify.ports`](troubleshooting.md#a-version-that-never-listens), a new container does not listen where the old one did.
+        /// With [`verify.ports`](rules/failures.md#a-version-that-never-listens), a new container does not listen where the old one did.
         NotListening = "not_listening" in Failed: "Push a fix, or take the port out of the compose file. For a slow start, raise `verify.timeout` and then `renew retry NAME`.";
         /// `health.local_url` answered before the change, but not after it.
         LocalUrl = "local_url" in Failed: "Push a fix, or raise `verify.timeout` and then `renew retry NAME`.";
         /// The change was interrupted three times.
         CutOff = "cut_off" in Failed: "Look for out-of-memory kills in `journalctl -k`, then `renew retry NAME`";
-        /// A [`pre_start` hook](reconcile.md#lifecycle-hooks) of the new container failed.
+        /// A [`pre_start` hook](rules/healing.md#lifecycle-hooks) of the new container failed.
         HookFailed = "hook_failed" in Failed: "Read its output and push a fix.";
     }
     (Owner::Stack, Blame::Service, Retry::Later) {
@@ -51,14 +51,14 @@ causes! {
         StackSettings = "stack_settings" in Resolve: "Correct that line and push.";
         /// A change waits for [approval](updates.md#ask-before-an-update), or is no longer the one that was named.
         NeedsApproval = "needs_approval" in Resolve: "`renew plan NAME`, then `renew approve NAME ID`";
-        /// A variable is [newly missing](troubleshooting.md#an-unset-variable). renew does not see your shell's.
+        /// A variable is [newly missing](rules/refusals.md#an-unset-variable). renew does not see your shell's.
         UnsetVariable = "unset_variable" in Resolve: "Set it in `.env` or `env_file`, or give it a default.";
         /// The stack mounts a folder that renew cleans up.
         PrivatePath = "private_path" in Refused: "Mount another folder.";
         /// A compose service has a `provider`, and so no container to verify.
         UnsupportedProvider = "unsupported_provider" in Resolve: "Move it to a compose file that renew does not deploy.";
-        /// A container would get [ciphertext of sops](troubleshooting.md#an-encrypted-value).
-        EncryptedValue = "encrypted_value" in Resolve: "[Decrypt the file](cookbook.md#secrets-with-sops-or-age) that the message names.";
+        /// A container would get [ciphertext of sops](rules/refusals.md#an-encrypted-value).
+        EncryptedValue = "encrypted_value" in Resolve: "[Decrypt the file](secrets.md#secrets-with-sops-or-age) that the message names.";
         /// Two stacks of one project declare this compose service.
         DeclaredTwice = "declared_twice" in Blocked: "Remove one, or give it another `compose_project_name`.";
         /// Compose failed or timed out.
@@ -86,8 +86,8 @@ causes! {
         /// A discovered folder has a name that is taken, or that no service can have.
         FolderName = "folder_name" in Blocked: "Rename it, add it to `exclude`, or write an entry for it.";
         /// A pushed folder has a compose file, and no service has it.
-        NewStack = "new_stack" in Blocked: "Add an entry, or use [`discover`](configuration.md#stacks-by-folder).";
-        /// A [build](build.md#when-something-fails) failed or took too long, or its sources are not in git.
+        NewStack = "new_stack" in Blocked: "Add an entry, or use [`discover`](rules/stacks.md#stacks-by-folder).";
+        /// A [build](internals/images.md#failed-builds) failed or took too long, or its sources are not in git.
         BuildFailed = "build_failed" in Image: "Read its last lines and push a fix, or raise `timeouts.build`.";
     }
     (Owner::Commit, Blame::None, Retry::Later) {
@@ -215,7 +215,7 @@ causes! {
         ConfigInRepository = "config_in_repository" in Warning: "Move `renew.json` out of the repository.";
         /// A dependent with `restart: true` [is recreated after an overlap](start-first.md#a-proxy-that-restarts).
         RestartsProxy = "restarts_proxy" in Warning: "If it is the proxy, remove `restart: true`.";
-        /// A container gets a [file of sops](cookbook.md#sealed-files) as ciphertext.
+        /// A container gets a [file of sops](secrets.md#sealed-files) as ciphertext.
         SealedFile = "sealed_file" in Warning: "Set `decrypt_files`, unless the program decrypts the file itself.";
         /// A compose service with `start_first` [cannot run twice](start-first.md#when-a-change-stops-first).
         StopsFirst = "stops_first" in Warning: "Remove the obstacle, or give it the order `together`.";
@@ -303,7 +303,7 @@ causes! {
         PullRateLimited = "pull_rate_limited" in Image: "Wait; `docker login` may raise the limit.";
         /// Neither renew nor the engine can look a tag up, so it may have moved unnoticed. Also shown by `renew sync` and `renew doctor`.
         ImageUnknown = "image_unknown" in Image: "Check the network and the login; try `docker pull` by hand.";
-        /// A moved tag has not had its digest for [`image_min_age`](reconcile.md#minimum-age).
+        /// A moved tag has not had its digest for [`image_min_age`](rules/images.md#minimum-age).
         ImageTooNew = "image_too_new" in Image: "Wait, or `renew sync --now`. If the tag moves too often, lower the age.";
     }
     (Owner::Engine, Blame::None, Retry::Later) {
@@ -329,7 +329,7 @@ causes! {
         DiskLow = "disk_low" in Image: "Free space; see `docker system df` and `df -h`.";
     }
     (Owner::Host, Blame::None, Retry::Later) {
-        /// The data [cannot be copied](snapshots.md#when-a-change-is-blocked), or exceeds `snapshot_max_bytes`.
+        /// The data [cannot be copied](rules/snapshots.md#when-a-change-is-blocked), or exceeds `snapshot_max_bytes`.
         SnapshotImpossible = "snapshot_impossible", SnapshotTooLarge = "snapshot_too_large" in Blocked: "Remove the named obstacle, raise the limit, or list less data.";
         /// The copy failed, or a container started during it. The old containers run again.
         SnapshotFailed = "snapshot_failed" in Blocked: "Remove the cause that `cp` names; a later run tries again.";
@@ -387,7 +387,7 @@ causes! {
         HealthTls = "health_tls" in Refused: "Install `ca-certificates`.";
         /// A network must be recreated, but a foreign container uses it.
         NetworkInUse = "network_in_use" in Blocked: "Disconnect that container.";
-        /// The [command](cookbook.md#when-a-command-fails) failed or printed no variable.
+        /// The [command](secrets.md#when-a-command-fails) failed or printed no variable.
         EnvCommand = "env_command" in Resolve: "Run it by hand, and check its key.";
         /// The engine has [limits](install.md#engines).
         EnginePodman = "engine_podman", EngineRootless = "engine_rootless", EngineSnap = "engine_snap" in Doctor: "Check that your stacks stay within them.";
@@ -414,14 +414,14 @@ causes! {
         /// Another job or container deploys too, and would undo rollbacks.
         OldTimer = "old_timer", RivalUpdater = "rival_updater" in Doctor: "Turn it off.";
         /// `renew init` found no compose project in git, or several files to choose from.
-        NoStacks = "no_stacks" in Host: "Run it in a clone, give it a git address, or [choose](commands.md#init).";
+        NoStacks = "no_stacks" in Host: "Run it in a clone, give it a git address, or [choose](internals/host.md#choices).";
         /// Other hosts hold all slots.
         LeaseTaken = "lease_taken" in Refused: "Wait, or see [the brake](fleet.md#the-brake).";
         /// The lease server does not answer.
         LeaseUnreachable = "lease_unreachable" in Refused: "Repair it, or remove `lease`.";
         /// The address, group or certificate of the lease is wrong.
         LeaseMisconfigured = "lease_misconfigured" in Refused: "Correct `lease`.";
-        /// The [command](cookbook.md#when-a-command-fails) did not decrypt the file that the message names.
+        /// The [command](secrets.md#when-a-command-fails) did not decrypt the file that the message names.
         DecryptCommand = "decrypt_command" in Resolve: "Run it by hand, and check its key.";
         /// A file of a [receiver](notices.md#tokens) is unreadable, or its address is not allowed.
         NotifyAddress = "notify_address" in Daemon: "Correct the file, or set `allow_http`.";
@@ -437,7 +437,7 @@ causes! {
         ContainerMissing = "container_missing" in Blocked: "Start it.";
         /// The host lacks the runtime, device or driver.
         RuntimeMissing = "runtime_missing", DeviceMissing = "device_missing" in Blocked: "Install it, or restrict the service with `hosts`.";
-        /// The source of a mount does not exist or [has vanished](troubleshooting.md#a-disk-or-share-that-is-away), or a volume fails to mount.
+        /// The source of a mount does not exist or [has vanished](rules/refusals.md#a-disk-or-share-that-is-away), or a volume fails to mount.
         MountMissing = "mount_missing" in Blocked: "Bring its disk or share back. If it is new, create it on the host or commit it.";
     }
 }

@@ -164,7 +164,7 @@ fn check_seed(seed: u64) {
 }
 
 /// Removes the changes whose result depends on what ran before, and so differs from a fresh deployment.
-/// docs/reference.md lists those that also differ from the same change by hand.
+/// docs/rules/drift.md lists those that also differ from the same change by hand.
 fn comparable(mut before: Value, mut after: Value) -> [Value; 2] {
     for old in before["services"].as_object_mut().expect("services").values_mut() {
         let old = old.as_object_mut().expect("a service");

@@ -8,11 +8,11 @@ const INTRODUCTION: &str = "# Errors by symptom
 
 Every error has a stable key, its *reason*. Search this page for it, or find your symptom in the
 headings. The message itself names the file, port or container concerned, and `--json` always includes
-the reason. [troubleshooting.md](troubleshooting.md) explains the rules behind rollbacks and refusals.
+the reason. [Troubleshooting](troubleshooting.md) has steps for the usual symptoms.
 
 After most fixes the next run continues by itself. `renew sync` starts one now. If there is no error at all, see
-[nothing happens](troubleshooting.md#nothing-happens). The keys of [refusals](troubleshooting.md#refused-changes), such as
-`mount_moved`, and of [lease slots](fleet.md#failures), such as `lease_kept`, are explained with their rules.
+[nothing happens](troubleshooting.md#nothing-happens). The keys of [refusals](rules/refusals.md#refused-changes), such as
+`mount_moved`, and of [lease slots](rules/fleet.md#lease-failures), such as `lease_kept`, are explained with their rules.
 ";
 
 /// The sections: the name in the table, the heading, and where the user meets such an error.
@@ -25,7 +25,7 @@ const SYMPTOMS: &[(&str, &str, &str)] = &[
     ("Blocked", "A change is blocked",
         "Shown by `renew plan`. The old container keeps running."),
     ("Refused", "A change is refused",
-        "Shown by `renew status`. See also [refusals that protect data](troubleshooting.md#refused-changes)."),
+        "Shown by `renew status`. See also [refusals that protect data](rules/refusals.md#refused-changes)."),
     ("Image", "An image does not arrive",
         "Shown by `renew status`."),
     ("Resolve", "The compose files do not resolve",
