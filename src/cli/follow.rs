@@ -44,7 +44,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         }
         let mut text = format!("no longer held on release {}; follows git again", hold.release);
         if !StateDir::at(&config.state_dir).record(name)?.quarantine.is_empty() {
-            text += ", but stays on that release where git has a change that failed before";
+            text += "; a version that failed before is not tried again";
         }
         Ok(text)
     })

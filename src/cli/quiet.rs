@@ -80,7 +80,7 @@ fn compare(
             }
         }
     }
-    let unasked = new_unasked(report, &mut after, now);
+    let remarks = new_remarks(report, &mut after, now);
     if audience == Audience::Attended {
         return (SyncOutput::All(Vec::new()), after);
     }
@@ -90,7 +90,7 @@ fn compare(
     });
     let prints = !resolved.is_empty()
         || any_due
-        || !unasked.is_empty()
+        || !remarks.is_empty()
         || report.problems.iter().any(|problem| problem.trouble == Trouble::Interrupted)
         || report.services.iter().any(made_progress);
     if !prints {
@@ -99,13 +99,14 @@ fn compare(
     after.extend(
         found.into_iter().map(|(key, entry)| (key, ReportedProblem { reported_at: now, ..entry })),
     );
-    after.extend(unasked);
+    after.extend(remarks);
     (SyncOutput::All(resolved), after)
 }
 
-/// Returns the images that are not followed and were not `reported` yet, keyed `SERVICE/IMAGE`, and
-/// forgets those that are followed again. Nothing is broken by them, so they are said only once.
-fn new_unasked(
+/// Returns the images that are not followed and the requests for approval that were not `reported` yet,
+/// keyed `SERVICE/IMAGE` and `SERVICE/ID`, and forgets those that are over.
+/// Nothing is broken by them, so they are said only once.
+fn new_remarks(
     report: &Report,
     reported: &mut ReportedProblems,
     now: DateTime<Utc>,
@@ -117,6 +118,15 @@ fn new_unasked(
             let lasting =
                 Lasting::new(EventName::Stale, Cause::ImageUnknown.key(), &failure.why, "");
             found.insert(format!("{prefix}{image}"), lasting.reported(now));
+        }
+        if let Some(id) = service.remarks.as_ref().and_then(|it| it.approval_id.as_ref()) {
+            let asked = Lasting::new(
+                EventName::Deferred,
+                Cause::NeedsApproval.key(),
+                "a change needs approval",
+                "",
+            );
+            found.insert(format!("{prefix}{id}"), asked.reported(now));
         }
         reported.retain(|key, _| !key.starts_with(&prefix) || found.contains_key(key));
     }

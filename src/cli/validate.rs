@@ -43,8 +43,9 @@ const HELP: &str = "Usage: renew [--config PATH] validate [NAME]... [OPTIONS]
 
 Checks renew.json offline: no git, no docker, no network. Shows how compose
 files group into stacks, each schedule with its next five times, and the
-warnings and errors by cause, with file, line and column. Also checks the x-renew of each stack;
---verbose, or the NAME of a service, shows where each of its settings comes from.
+warnings and errors by cause, with file, line and column. Also checks the
+x-renew of each stack; --verbose, or the NAME of a service, shows where each
+of its settings comes from.
 
 {options}
 

@@ -110,7 +110,7 @@ impl Config {
     }
 
     fn known_folders(&self) -> Catalogue {
-        let on_disk = || working_tree::catalogue(self);
+        let on_disk = || self.folders_on_disk();
         self.stored_folders().load().unwrap_or_else(on_disk)
     }
 

@@ -1,34 +1,25 @@
 //! `x-renew`: the settings that a stack has in its compose file. They have the keys and the parser of
 //! renew.json, and the field table says which of them a commit may have.
 
+mod keys;
 mod origins;
 mod overlay;
 #[cfg(test)]
 mod tests;
 
 use std::path::Path;
-use std::sync::LazyLock;
 
 pub(crate) use crate::decide::settings::Block;
+pub(crate) use keys::KEY;
+pub(super) use keys::allowed;
 pub use origins::HostSettings;
 pub(crate) use origins::{Origin, Setting};
 
 use super::Service;
 use super::diagnostic::{Diagnostic, Sink};
-use super::fields::CommitMay;
 use super::json::{self, Node};
 use super::unknown_keys::{self, Shape, join};
 use super::value::ValueError;
-
-/// The key of the settings at the top of a compose file.
-pub(crate) const KEY: &str = "x-renew";
-
-/// The keys that a block may have.
-pub(super) fn allowed() -> &'static Shape {
-    static SHAPE: LazyLock<Shape> =
-        LazyLock::new(|| unknown_keys::of_service(|field| field.commit_may != CommitMay::NotSet));
-    &SHAPE
-}
 
 impl Block {
     /// Lays the settings over a service. Returns the errors and the warnings, with their key paths only.

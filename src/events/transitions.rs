@@ -222,7 +222,12 @@ impl<'a> News<'a> {
             let known = &self.open[index];
             problem.since = known.problem.since;
             topics.retain(|topic| !known.topics.contains(topic));
-            if topics.is_empty() && found.continues(&known.problem) {
+            // The same fault is news if no rollback follows it this time.
+            let was_undone = [EventName::RolledBack, EventName::Quarantined]
+                .iter()
+                .any(|it| known.event.as_deref() == Some(it.name()));
+            let is_worse = was_undone && found.name == EventName::Failed;
+            if topics.is_empty() && !is_worse && found.continues(&known.problem) {
                 return self.repeated.push(EventLine { since: Some(problem.since), ..line });
             }
             line.same_failure =

@@ -7,7 +7,7 @@ use super::doco_cd::{self, Deployment};
 use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
-use super::tree::{Tree, folder_of, is_called, listed, name_of, shown};
+use super::tree::{PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
 use super::{builds, hosts, inactive, old_tool, patterns, sops};
 use super::{profiles, variables};
 use crate::config::disk::OVERRIDES;
@@ -17,9 +17,6 @@ use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::path::is_yaml;
 use crate::sys::path::normal;
-
-/// Words in the name of a compose file for a server.
-pub const PRODUCTION: &[&str] = &["prod", "production", "deploy"];
 
 /// The compose files that are asked for, and how they refer to each other.
 struct Survey<'t> {

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::layout::Layout;
 use super::tree::{folder_of, name_of};
 use crate::config::discover;
 use crate::config::value::path::FOLDER;
@@ -212,4 +211,15 @@ fn flat_if_possible<S: serde::Serializer>(
         }
         _ => stacks.serialize(out),
     }
+}
+
+/// What a `discover` entry takes for a stack.
+#[derive(Clone, PartialEq)]
+pub enum Layout {
+    /// A folder, with the files that compose finds by itself.
+    Default,
+    /// A folder, with those of these files that it has.
+    Named(Vec<String>),
+    /// Each file that matches these `names`.
+    Files { names: String, project: Option<&'static str> },
 }

@@ -1,61 +1,14 @@
 //! The ways in which a repository keeps the compose files of its stacks.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::path::PathBuf;
 
-use super::draft::Draft;
-use super::entry::{DraftService, service_name};
+use super::entry::{DraftService, Layout, service_name};
 use super::tree::{Tree, folder_of, name_of};
-use crate::config::default_files;
-use crate::config::value::name::NAME;
 use crate::config::value::name::normalised_project;
 use crate::text::glob::wildcard;
 
-/// What a `discover` entry takes for a stack.
-#[derive(Clone, PartialEq)]
-pub enum Layout {
-    /// A folder, with the files that compose finds by itself.
-    Default,
-    /// A folder, with those of these files that it has.
-    Named(Vec<String>),
-    /// Each file that matches these `names`.
-    Files { names: String, project: Option<&'static str> },
-}
-
 impl Layout {
-    /// The layouts that the stacks of a draft suggest, the plainest first.
-    pub fn candidates(draft: &Draft) -> Vec<Layout> {
-        let is_default = |name: &str| default_files::names().any(|it| it == name);
-        let is_common = |name: &str| {
-            draft.selection.files.contains(&name.into())
-                || draft.files().filter(|it| name_of(it) == name).count() > 1
-        };
-        let mut names: Vec<String> = Vec::new();
-        for name in draft.files().map(|it| name_of(it)).filter(|it| {
-            is_default(it) && !it.contains("override") || !is_default(it) && is_common(it)
-        }) {
-            if !names.iter().any(|known| known == name) {
-                names.push(name.to_owned());
-            }
-        }
-        names.sort_by_key(|name| !is_default(name));
-        let mut all = vec![Layout::Default];
-        all.extend(names.iter().any(|it| !is_default(it)).then_some(Layout::Named(names)));
-        let files: Vec<&DraftService> =
-            draft.services.iter().filter(|it| !name_of(it.main()).contains("compose")).collect();
-        if files.len() > 1 {
-            let endings =
-                BTreeSet::from_iter(files.iter().filter_map(|it| it.main().extension()?.to_str()));
-            let names =
-                format!("*.{}", endings.first().filter(|_| endings.len() == 1).unwrap_or(&"y*ml"));
-            all.extend(
-                [None, Some(NAME)].map(|project| Layout::Files { names: names.clone(), project }),
-            );
-        }
-        all
-    }
-
     /// The files of the stack that it finds at the place of a compose file.
     pub fn files_at(&self, tree: &Tree, file: &Path) -> Vec<PathBuf> {
         match self {

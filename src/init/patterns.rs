@@ -1,12 +1,15 @@
 //! Lets `discover` entries stand for the stacks in sibling folders.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
+use super::entry::Layout;
 use super::entry::{DraftService, Pattern, service_name};
-use super::layout::Layout;
 use super::tree::{Tree, folder_of, is_hidden, name_of};
+use crate::config::default_files;
+use crate::config::value::name::NAME;
 use crate::sys::path::is_yaml;
 
 /// From this number on, sibling folders of stacks get one pattern for all.
@@ -18,7 +21,7 @@ const OF_AN_APPLICATION: &[&str] = &["compose", "deploy", "deployment", "docker"
 
 /// Adds the patterns of a draft, and marks the services that they can stand for.
 pub fn add(tree: &Tree, draft: &mut Draft) {
-    let judged = Layout::candidates(draft).into_iter().map(|layout| {
+    let judged = layouts_of(draft).into_iter().map(|layout| {
         (Vec::from_iter(draft.services.iter().map(|it| is_usual(tree, draft, &layout, it))), layout)
     });
     let Some((usual, layout)) =
@@ -125,4 +128,38 @@ fn fits(pattern: &Pattern, draft: &Draft) -> bool {
             .clone()
             .all(|member| member.variable_files == pattern.variable_files || member.needs_entry())
         && (count > 1 || !members.any(stands_alone))
+}
+
+/// The layouts that the stacks of a draft suggest, the plainest first.
+fn layouts_of(draft: &Draft) -> Vec<Layout> {
+    let is_default = |name: &str| default_files::names().any(|it| it == name);
+    let is_common = |name: &str| {
+        draft.selection.files.contains(&name.into())
+            || draft.files().filter(|it| name_of(it) == name).count() > 1
+    };
+    let mut names: Vec<String> = Vec::new();
+    for name in draft
+        .files()
+        .map(|it| name_of(it))
+        .filter(|it| is_default(it) && !it.contains("override") || !is_default(it) && is_common(it))
+    {
+        if !names.iter().any(|known| known == name) {
+            names.push(name.to_owned());
+        }
+    }
+    names.sort_by_key(|name| !is_default(name));
+    let mut all = vec![Layout::Default];
+    all.extend(names.iter().any(|it| !is_default(it)).then_some(Layout::Named(names)));
+    let files: Vec<&DraftService> =
+        draft.services.iter().filter(|it| !name_of(it.main()).contains("compose")).collect();
+    if files.len() > 1 {
+        let endings =
+            BTreeSet::from_iter(files.iter().filter_map(|it| it.main().extension()?.to_str()));
+        let names =
+            format!("*.{}", endings.first().filter(|_| endings.len() == 1).unwrap_or(&"y*ml"));
+        all.extend(
+            [None, Some(NAME)].map(|project| Layout::Files { names: names.clone(), project }),
+        );
+    }
+    all
 }

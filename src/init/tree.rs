@@ -13,6 +13,9 @@ use crate::sys::fs::{real, text_or_empty};
 use crate::sys::path::{is_yaml, normal};
 use crate::text::yaml::Yaml;
 
+/// Words in the name of a compose file for a server.
+pub const PRODUCTION: &[&str] = &["prod", "production", "deploy"];
+
 /// Larger compose files and scripts are not searched.
 pub const TEXT_BYTES_MAX: u64 = 1 << 20;
 

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::path::PathBuf;
 
-use super::discover::PRODUCTION;
 use super::draft::Draft;
 use super::entry::DraftService;
 use super::sops::{self, NOT_FOR_USE};
-use super::tree::{Tree, folder_of, is_called, listed, name_of};
+use super::tree::{PRODUCTION, Tree, folder_of, is_called, listed, name_of};
 use crate::config::value::path::FOLDER;
 use crate::docker::dotenv::assignments;
 use crate::sys::path::is_yaml;

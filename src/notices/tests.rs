@@ -21,7 +21,7 @@ use crate::sys::http::fake::{self, Asked, Log};
 const COMMIT: &str = "4f1c2ab90d7e0000000000000000000000000000";
 const TITLE: &str = "alpha: shop rolled back";
 const BODY: &str = "web exited\nReason: exited\nWhat to do: push a fix\nDetails: `renew why shop`\n\
-    Commit: 4f1c2ab90d7e by Ada: Update web\nLast output of web: no such table\n\
+    Commit: 4f1c2ab90d7e by Ada: Update web\nLast output of web:\n| starting\n| no such table\n\
     Image of web: web:1 → web:2";
 
 /// A clock that records pauses in place of waiting, and whose wall time can be set ahead.
@@ -116,6 +116,7 @@ fn every_preset_sends_the_request_that_its_service_documents() {
     let (whole, at) = (format!("{TITLE}\n{BODY}"), "2026-03-01T03:00:00Z");
     let quoted = whole
         .replace("Ada: Update web", "`Ada`: `Update web`")
+        .replace("starting", "`starting`")
         .replace("no such table", "`no such table`");
     let run = |text: &str, weight| json!({ "type": "RichTextBlock", "inlines": [{ "type": "TextRun", "text": text, "weight": weight }] });
     let card: Vec<Value> = [run(TITLE, "Bolder")]

@@ -97,7 +97,7 @@ mod tests {
             ),
             (keys(|c| c.blame() == Blame::Service), "cannot_start"),
             (keys(|c| c.blame() == Blame::Disturbed), "name_taken vanished"),
-            (keys(|c| c.retry() == Retry::NextRun), "image_reference disk_low"),
+            (keys(|c| c.retry() == Retry::NextRun), "image_name_taken image_reference disk_low"),
             (keys(|c| c.retry() == Retry::OnAnswer), "pull_network pull_stalled pull_failed"),
             (
                 keys(|c| c.retry() == Retry::NextStart),

@@ -155,6 +155,8 @@ pub struct Remarks {
     pub inactive: BTreeSet<ServiceKey>,
     /// A warning for each compose service and directory of renew that it mounts.
     pub exposures: Vec<String>,
+    /// The ID of the change that waits for approval.
+    pub(crate) approval_id: Option<String>,
 }
 
 impl ServiceReport {
@@ -238,13 +240,13 @@ impl ServiceReport {
         let Baseline { from, commit, used, untracked, edited, images, grown, left_by_failure } =
             self.baseline;
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
-        let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures }| {
+        let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures, approval_id }| {
             let unasked = unasked.into_iter().map(|(image, failure)| {
                 let LookupFailure { why, resolution, kind } = failure;
                 (hide(&image), LookupFailure { why: hide(&why), resolution, kind })
             });
             let exposures = exposures.iter().map(|warning| hide(warning)).collect();
-            Remarks { unasked: unasked.collect(), inactive, exposures }
+            Remarks { unasked: unasked.collect(), inactive, exposures, approval_id }
         });
         ServiceReport {
             name: self.name,

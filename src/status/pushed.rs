@@ -16,7 +16,7 @@ pub struct PushStatus {
     pub operator: String,
     /// Time at which the host accepted it.
     pub at: DateTime<Utc>,
-    /// Such as `pushed by ann, not in main`.
+    /// Such as `pushed by deploy, not in main`.
     pub message: String,
 }
 

@@ -68,6 +68,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "docker/registry/mod.rs",
             "reconcile/apply/from_worktree.rs",
             "reconcile/resolve/decrypt.rs",
+            "reconcile/resolve/env_command.rs",
             "reconcile/resolve/env_file.rs",
             "reconcile/resolve/export/filtered.rs",
             "reconcile/resolve/export/lay_out.rs",

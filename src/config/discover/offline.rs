@@ -12,7 +12,7 @@ use crate::sys::env;
 
 /// Returns a copy in which the matches of the working tree are services.
 fn in_working_tree(config: &Config) -> Config {
-    config.with_folders(&working_tree::catalogue(config))
+    config.with_folders(&config.folders_on_disk())
 }
 
 /// The same with the positions of their values, and with warnings for a clash of names and for

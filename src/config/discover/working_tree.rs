@@ -10,20 +10,22 @@ use crate::sys::env;
 use crate::sys::fs::text_or_empty;
 use crate::text::yaml::Yaml;
 
-/// Lists the stacks that a pattern reaches.
-pub(super) fn catalogue(config: &Config) -> Catalogue {
-    let (root, mut found) = (&config.repo.dir, Catalogue::default());
-    for path in config.discovery.entries.iter().flat_map(|entry| reached(root, entry)) {
-        let files = compose_files_in(config, &path);
-        if !files.is_empty() {
-            found.folders.insert(path, StackFolder { files, ..StackFolder::default() });
-        } else if config.selects_file(&path)
-            && Yaml::read(&text_or_empty(&root.join(&path), FILE_BYTES_MAX)).is_stack()
-        {
-            found.folders.insert(path, StackFolder::of_file());
+impl Config {
+    /// Lists the stacks that a pattern reaches.
+    pub(super) fn folders_on_disk(&self) -> Catalogue {
+        let (root, mut found) = (&self.repo.dir, Catalogue::default());
+        for path in self.discovery.entries.iter().flat_map(|entry| reached(root, entry)) {
+            let files = compose_files_in(self, &path);
+            if !files.is_empty() {
+                found.folders.insert(path, StackFolder { files, ..StackFolder::default() });
+            } else if self.selects_file(&path)
+                && Yaml::read(&text_or_empty(&root.join(&path), FILE_BYTES_MAX)).is_stack()
+            {
+                found.folders.insert(path, StackFolder::of_file());
+            }
         }
+        found
     }
-    found
 }
 
 /// Lists a file that looks like a compose file for each folder that an entry selects, and in which

@@ -130,6 +130,7 @@ mod tests {
             ("hosts/{host}/*", "", "hosts/attic.example.org/db", true),
             ("hosts/{host}/*", "", "hosts/cellar/db", false),
             ("*-{host}", "", "db-ATTIC", true),
+            ("*/compose.yml", "", "db/compose.yml", true),
             ("apps/*", "wiki", "apps/wiki", false),
             ("apps/*", "wiki", "apps/wiki2", true),
             ("apps/*", "x tmp-*", "apps/tmp-1", false),
@@ -143,8 +144,7 @@ mod tests {
             let selects = parse(pattern).selects(folder, &excluded, "Attic.example.org");
             assert_eq!(selects, expected, "{pattern} without {excluded:?}: {folder}");
         }
-        for text in ["", ".", "./", "/srv/*", "../*", "apps/**", "{a,b}", "{name}", "*/compose.yml"]
-        {
+        for text in ["", ".", "./", "/srv/*", "../*", "apps/**", "{a,b}", "{name}"] {
             assert!(FolderPattern::parse(text).is_err(), "{text:?}");
         }
     }

@@ -9,7 +9,7 @@ use crate::git::Commit;
 use crate::git::Git;
 use crate::problem::Cause;
 use crate::problem::Problem;
-use crate::reconcile::short;
+use crate::reconcile::source::target::short;
 
 /// Checks that the files of a stack are usable, and returns the arguments for compose.
 pub(super) fn in_export(

@@ -26,6 +26,9 @@ fn a_major_waits_with_its_client_and_is_healed_meanwhile() {
     sandbox.commit(&[("README", "unrelated")], "Unrelated");
     assert_eq!([asked(&sandbox), asked(&sandbox)], [&*id; 2]);
     assert!(sandbox.version("db").contains("web:1"));
+    // Cron mails the request once.
+    sandbox.renew(["sync"]).expect(0).shows(&[&id]);
+    assert_eq!(sandbox.renew(["sync"]).expect(0).stdout, "");
     assert_eq!(events(&sandbox, "deferred").len(), 1);
     sandbox.renew(["status", "--check"]).expect(0).shows(&["needs approval"]);
 

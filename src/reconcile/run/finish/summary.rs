@@ -141,7 +141,8 @@ pub fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
 
 /// Collects the findings that lead to no action.
 pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
-    let mut remarks = Remarks::default();
+    let approval_id = plan.observation.record.approvals.request.as_ref().map(|it| it.id.clone());
+    let mut remarks = Remarks { approval_id, ..Remarks::default() };
     for (name, image) in &plan.observation.observed.images {
         // In the containerd store the request for the image's own digest may be the one that failed.
         let mut asked = [name].into_iter().chain(&image.digests);

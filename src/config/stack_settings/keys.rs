@@ -1,0 +1,16 @@
+//! The key of a block, and the keys in it.
+
+use std::sync::LazyLock;
+
+use crate::config::fields::CommitMay;
+use crate::config::unknown_keys::{self, Shape};
+
+/// The key of the settings at the top of a compose file.
+pub(crate) const KEY: &str = "x-renew";
+
+/// The keys that a block may have.
+pub(in crate::config) fn allowed() -> &'static Shape {
+    static SHAPE: LazyLock<Shape> =
+        LazyLock::new(|| unknown_keys::of_service(|field| field.commit_may != CommitMay::NotSet));
+    &SHAPE
+}
