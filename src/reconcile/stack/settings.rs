@@ -193,11 +193,14 @@ fn is_published(model: Model<'_>, url: &str) -> bool {
     let Ok(uri) = url.parse::<ureq::http::Uri>() else { return false };
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     let host = if host.eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { host };
-    let wanted = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
+    let wanted = uri
+        .port_u16()
+        .unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 })
+        .to_string();
     let mut ports = model.services().flat_map(|(_, service)| service["ports"].as_array()).flatten();
     host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
         && ports.any(|port| {
-            port["published"] == wanted.to_string()
+            port["published"] == wanted
                 && port["protocol"] != "udp"
                 && ["", "0.0.0.0", "::", host]
                     .contains(&port["host_ip"].as_str().unwrap_or_default())
