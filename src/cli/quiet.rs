@@ -182,6 +182,7 @@ pub fn has_news(report: &Report) -> bool {
         || report.services.iter().any(|service| {
             !service.result.is_some_and(|result| quiet.contains(&result))
                 || service.actions.iter().any(is_news)
+                || service.remarks.as_ref().is_some_and(|it| it.approval_id.is_some())
         })
 }
 

@@ -343,7 +343,11 @@ pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Re
         false => write_groups(err, &items, detail, |names| names.join(", "))?,
     }
     write_groups(err, &unasked(report), Detail::Full, subject)?;
-    for service in &report.services {
+    let quoted = Vec::from_iter(report.services.iter().filter(|it| !it.evidence.is_empty()));
+    for service in &quoted {
+        if quoted.len() > 1 {
+            writeln!(err, "{}:", service.name)?;
+        }
         for line in last_output::lines(&service.evidence, "  ") {
             writeln!(err, "{line}")?;
         }

@@ -280,7 +280,8 @@ fn profiles(services: &Value, present: &BTreeSet<&str>) -> BTreeSet<String> {
     chosen
 }
 
-/// The compose services whose image comes neither from a registry nor from a `build:` section.
+/// The compose services whose image comes neither from a registry nor from a `build:` section,
+/// unless their file says so itself.
 fn built_here(
     clients: &Clients<'_>,
     stack: &RunningStack,
@@ -298,6 +299,7 @@ fn built_here(
             is_same && it.get("build").is_some()
         });
         if !is_built
+            && declared["pull_policy"] != "never"
             && clients
                 .engine()?
                 .image(&id)?

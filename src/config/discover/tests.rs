@@ -114,3 +114,14 @@ fn the_first_format_of_the_catalogue_is_read_for_ever() {
     let config = config(&json!({ "services": [{ "discover": "apps/*", "on_removed": "down" }] }));
     assert_eq!(names(&config.with_folders(&catalogue)), "-wiki ballots");
 }
+
+#[test]
+fn the_pattern_for_a_new_stack_keeps_the_files_of_its_siblings() {
+    let files = ["apps/a/compose.yaml", "apps/a/compose.prod.yaml"];
+    let config = config(&json!({ "services": [{ "name": "a", "compose_files": [files] }] }));
+    let (mut found, now) = (catalogue("apps/b"), chrono::DateTime::UNIX_EPOCH);
+    found.folders.values_mut().for_each(|it| it.since = Some(now));
+    let advice =
+        super::unclaimed::unclaimed(&found, &config, now, &|_| false).unwrap().resolution.clone();
+    assert!(advice.contains(r#""files": ["compose.yaml","compose.prod.yaml"]"#), "{advice}");
+}

@@ -5,7 +5,7 @@ use std::path::Path;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::catalogue::Catalogue;
-use crate::config::Config;
+use crate::config::{Config, default_files};
 use crate::problem::{Cause, Problem};
 
 /// The time for which such a folder is mentioned.
@@ -50,8 +50,28 @@ pub(crate) fn unclaimed(
         Cause::NewStack,
         format!("no service has the new stack in {}", new.join(", ")),
         format!(
-            "add an entry for it to `services`; {{\"discover\": {:?}}} deploys every folder there",
-            parent.join("*")
+            "add an entry for it to `services`; {{\"discover\": {:?}{}}} deploys every folder there",
+            parent.join("*"),
+            files_field(config, parent)
         ),
     ))
+}
+
+/// The `files` with which a pattern gives the written stacks below `parent` the files that they have.
+fn files_field(config: &Config, parent: &Path) -> String {
+    let files = config.services.iter().flat_map(|service| service.stacks.iter().flatten());
+    let below = files.filter(|file| file.ancestors().nth(2) == Some(parent));
+    let mut names: Vec<&str> = Vec::new();
+    for name in below.filter_map(|file| file.file_name()?.to_str()) {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    let is_default = |name: &&str| default_files::names().any(|it| it == *name);
+    names.sort_by_key(|name| !is_default(name));
+    if names.iter().all(is_default) {
+        String::new()
+    } else {
+        format!(", \"files\": {}", serde_json::json!(names))
+    }
 }

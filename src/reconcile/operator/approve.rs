@@ -80,17 +80,17 @@ fn store(
 fn outdated(service: &str, id: &str, now: Option<&ApprovalRequest>) -> Problem {
     let (waits, resolution) = match now {
         Some(now) => (
-            format!("this one does: {}", now.changes.join("; ")),
+            format!("this one is: {}", now.changes.join("; ")),
             format!("{} approves that", now.command(service)),
         ),
         None => (
-            "nor does any other".to_owned(),
+            "nor is any other".to_owned(),
             format!("`renew plan {service}` shows what the next run does"),
         ),
     };
     Problem::setup(
         Cause::NeedsApproval,
-        format!("the change {} of {service} does not wait; {waits}", one_line(id)),
+        format!("no change {} of {service} is waiting; {waits}", one_line(id)),
         resolution,
     )
 }

@@ -12,7 +12,12 @@ pub fn find(
     is_own: impl Fn(&str) -> bool,
 ) -> Option<SettingsPlaces> {
     let mut places = SettingsPlaces::default();
-    for (file, text) in files.filter(|(_, text)| text.to_ascii_lowercase().contains(KEY)) {
+    for (file, text) in files {
+        let misspelt = (1..).zip(text.lines()).filter(|(_, line)| is_misspelt(line));
+        places.dropped.extend(misspelt.map(|(number, _)| (file.clone(), number)));
+        if !text.to_ascii_lowercase().contains(KEY) {
+            continue;
+        }
         let (yaml, mut last_block) = (Yaml::read(&text), None);
         for Scalar { keys, value, line } in yaml.scalars() {
             let label = Some(value).filter(|_| keys.last().is_some_and(|key| key == "labels"));
@@ -37,6 +42,16 @@ fn is_meant(key: &str) -> bool {
     key.split(['.', '=']).next().is_some_and(|first| first.eq_ignore_ascii_case(KEY))
 }
 
+/// Returns true for a line with a key at the top that is one slip away from ours.
+fn is_misspelt(line: &str) -> bool {
+    line.split_once(':').is_some_and(|(key, _)| {
+        let key = key.trim_end();
+        key.starts_with("x-")
+            && key.len() <= KEY.len() + 1
+            && strsim::damerau_levenshtein(&key.to_ascii_lowercase(), KEY) == 1
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -53,5 +68,12 @@ mod tests {
             (vec![("own".to_owned(), 2)], 3)
         );
         assert_eq!(Vec::from_iter(places.dropped.iter().map(|(_, line)| *line)), [6, 8, 10, 1]);
+    }
+
+    #[test]
+    fn a_slip_in_the_name_is_found() {
+        let text = "x-renw:\n  heal: none\nx-rneew: {}\nx-redis: {}\nx-env:\n  x-renw: 1\n";
+        let places = find([("own".to_owned(), text.to_owned())].into_iter(), |_| true).unwrap();
+        assert_eq!(Vec::from_iter(places.dropped.iter().map(|(_, line)| *line)), [1, 3]);
     }
 }

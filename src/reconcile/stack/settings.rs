@@ -80,7 +80,7 @@ impl DeclaredSettings {
             self.warnings.push(finding(
                 (file.as_ref(), *line),
                 KEY,
-                ValueError::new("has no effect in this place", hint),
+                ValueError::new("has no effect in this place or spelling", hint),
             ));
         }
         if let [(first, line), (file, second), ..] = &blocks[..] {

@@ -112,7 +112,8 @@ fn a_restore_is_announced_and_reported_and_only_a_person_removes_the_failed_data
     });
     for copy in copies(&sandbox, "set_aside") {
         let path = text(&copy, "/path");
-        sandbox.renew(["status"]).shows(&["set aside", path]);
+        sandbox.renew(["status"]).shows(&["set aside"]);
+        sandbox.renew(["status", "app"]).shows(&["set aside", path]);
         sandbox.renew(["why", "app"]).shows(&["set aside", path]);
         assert!(told.contains(path), "{told}");
         assert!(copy["bytes"].as_u64() > Some(0), "{copy}");
