@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::NotifyOn;
 use crate::decide::named::named_enum;
 use crate::decide::outcome::Outcome;
+use crate::problem::Cause;
 use crate::state::StoredKey;
 use crate::state::history::HistoryEntry;
 
@@ -71,6 +72,11 @@ impl EventLine {
     /// Returns true if the line has this type.
     pub fn is(&self, name: EventName) -> bool {
         self.event == StoredKey::Known(name)
+    }
+
+    /// Returns true if the line is a request for approval.
+    pub(crate) fn asks_approval(&self) -> bool {
+        self.reason == Cause::NeedsApproval.key()
     }
 
     /// The values of `notify[].on` that select this line.

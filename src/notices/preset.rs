@@ -9,7 +9,6 @@ use super::select::is_for_people;
 use super::text::{self, cut};
 use crate::config::{HttpUrl, Notify, NotifyKind, hints};
 use crate::events::{EventLevel, EventLine, EventName};
-use crate::problem::Cause;
 use crate::sys::http::escape;
 use crate::text::sanitize::one_line;
 
@@ -211,7 +210,7 @@ impl Notice {
     pub fn by_level<T>(&self, info: T, warn: T, error: T) -> T {
         match self.line.level {
             // A question must not arrive in silence.
-            EventLevel::Info if self.line.reason == Cause::NeedsApproval.key() => warn,
+            EventLevel::Info if self.line.asks_approval() => warn,
             EventLevel::Info => info,
             EventLevel::Warn => warn,
             EventLevel::Error => error,

@@ -5,7 +5,6 @@ use super::markup::Markup;
 use crate::config::notify::PLACEHOLDERS;
 use crate::events::EventLevel;
 use crate::events::{EventLine, EventName};
-use crate::problem::Cause;
 use crate::state::history::ContainerEvidence;
 use crate::state::history::{HistoryEntry, ImageChange};
 use crate::text::sanitize::{one_line, short_id};
@@ -20,11 +19,8 @@ const OUTPUT_BYTES_MAX: usize = 200;
 pub(super) fn title(line: &EventLine) -> String {
     // A change without a service is news about renew itself, which its reason names.
     let is_own = line.service.is_none() && line.is(EventName::Changed);
-    let what = if is_own || line.reason == Cause::NeedsApproval.key() {
-        line.reason.clone()
-    } else {
-        line.event.to_string()
-    };
+    let what =
+        if is_own || line.asks_approval() { line.reason.clone() } else { line.event.to_string() };
     heading(&line.host, line.instance.as_deref(), line.service.as_deref().unwrap_or("renew"), &what)
 }
 

@@ -124,6 +124,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "config/field_type.rs",
             "control/client.rs",
             "decide/supervisor.rs",
+            "state/running_build.rs",
             "state/slot_dir.rs",
             "sys/child_record.rs",
             "update/trial.rs",

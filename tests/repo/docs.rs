@@ -248,6 +248,7 @@ fn calls_of(program: &str, line: &str) -> Vec<Vec<String>> {
         // Variables, and the time and the user of a cron line.
         let mut words = command
             .split_whitespace()
+            .take_while(|word| *word != "#")
             .skip_while(|word| word.contains(['=', '*']) || ["sudo", "root"].contains(word));
         if words.next().is_some_and(|word| word.rsplit('/').next() == Some(program)) {
             calls.push(words.map(str::to_owned).collect());
@@ -312,7 +313,7 @@ fn the_documented_steps_of_a_run_match_the_code() {
 #[test]
 fn the_documented_checks_of_a_plan_match_the_code() {
     let between = |file, start, end| {
-        let text = read(file).to_lowercase();
+        let text = read(file).to_lowercase() + "\n";
         let (part, _) =
             text.split_once(start).and_then(|(_, rest)| rest.split_once(end)).expect(start);
         part.replace([' ', '-'], "")
