@@ -101,10 +101,9 @@ fn a_build_that_equals_one_by_hand_restarts_nothing_and_names_what_it_lacks() {
     }
     sandbox.commit(&[("web/notes", "hidden")], "Notes");
     for command in ["plan", "sync"] {
-        sandbox
-            .renew([command])
-            .expect(0)
-            .shows(&["web is built without web/.env.production, which"]);
+        // A sync that changes nothing prints no report into a pipe, so only its log has the warning.
+        let output = sandbox.renew([command]).expect(0).to_string();
+        assert!(output.contains("web is built without web/.env.production, which"), "{output}");
     }
     sandbox.only_changed(&before, &[]);
 }
