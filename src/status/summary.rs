@@ -40,7 +40,8 @@ impl Summary {
         };
         let (bad, others): (Vec<_>, Vec<_>) = status.services.iter().partition(has_problem);
         let ok = others.iter().filter(|it| it.state().parse() == Ok(Outcome::Ok)).count();
-        let state = if !status.needs_human.is_empty() || !status.problems.is_empty() {
+        let is_host_well = status.needs_human.is_empty() && status.problems.is_empty();
+        let state = if !bad.is_empty() || !is_host_well {
             "needs_human"
         } else if ok < others.len() {
             "waiting"
