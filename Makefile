@@ -1,6 +1,6 @@
 # Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture
+.PHONY: build test thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture image
 PREFIX ?= /usr/local
 
 build:
@@ -110,6 +110,10 @@ release:
 package:
 	packaging/build-deb.sh $(ARCH)
 
+# The container image, as `renew` or IMAGE=NAME. BASE=NAME builds it on another image of Debian 13.
+image:
+	packaging/image/build
+
 # Licences, sources and known holes of the crates, with cargo-deny.
 deny:
 	cargo deny check
@@ -117,9 +121,12 @@ deny:
 # Installs the tools of all tests, or only those of `make test`.
 setup:
 	scripts/setup all
+	packaging/image/base
+	-packaging/image/sops
 
 setup-test:
 	scripts/setup test
+	packaging/image/base
 
 # The program with its units, man page and completions; nothing is switched on.
 install:

@@ -85,3 +85,51 @@ jobs:
           awk '/^## / { section++; next } section == 1' CHANGELOG.md |
             gh release create "v$version" "${options[@]}" "signed/v$version"/*
           gh release edit "v$version" --draft=false
+
+  image:
+    name: the image for amd64 and arm64
+    needs: [build, release]
+    # Without a release it is only built.
+    if: ${{ !cancelled() && !failure() }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: dist
+          path: dist
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - name: Gather the released files and sops
+        run: |
+          for pair in amd64:x86_64 arm64:aarch64; do
+            arch=${pair%:*}
+            mkdir -p "context/$arch"
+            tar -C "context/$arch" --strip-components=1 --wildcards -xzf dist/renew-*-"${pair#*:}".tar.gz \
+              '*/bin/renew' '*/share/doc'
+            packaging/image/sops "$arch"
+            cp "target/image/sops-$arch" "context/$arch/bin/sops"
+          done
+      - if: inputs.publish
+        uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - name: Build, and publish a release
+        env:
+          PUBLISH: ${{ inputs.publish }}
+        run: |
+          version=$(scripts/version) image=ghcr.io/${GITHUB_REPOSITORY,,}
+          options=(--tag "$image:$version")
+          [[ $version == *-* ]] || options+=(--tag "$image:latest")
+          [[ $PUBLISH != true ]] || options+=(--push)
+          docker buildx build --platform linux/amd64,linux/arm64 --file packaging/image/Dockerfile "${options[@]}" \
+            --build-arg "VERSION=$version" --build-arg "REVISION=$GITHUB_SHA" \
+            --build-arg "SOURCE=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" context
