@@ -26,6 +26,15 @@ pub fn default_clients(clock: &SystemClock, stop: Stop) -> Clients<'_> {
     clients_at(clock, &Docker { host: None, config_dir: None }, stop)
 }
 
+/// Lets even a command that needs no engine know which paths it sees, and how it is called.
+pub fn learn_own_container() {
+    if sys::container::is_inside()
+        && let Err(problem) = default_clients(&SystemClock::default(), Stop::default()).engine()
+    {
+        log::debug!("{problem}");
+    }
+}
+
 fn clients_at<'c>(clock: &'c SystemClock, docker: &Docker, stop: Stop) -> Clients<'c> {
     let exec = SystemExec::until(stop.cancel().clone());
     Clients::new(Arc::new(exec), clock, stop, locate_docker(docker))

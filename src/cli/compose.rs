@@ -6,9 +6,10 @@ use super::{load, output};
 use crate::config::{Config, ConfigFile, Service};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::ByHand;
-use crate::state::StateDir;
+use crate::state::{Record, StateDir};
 use crate::sys;
 use crate::sys::clock::SystemClock;
+use crate::sys::container;
 use crate::sys::exec::attached;
 use crate::sys::stop::Stop;
 
@@ -61,6 +62,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
     let service = narrowed(config.service_here(name)?, args.value(STACK))?;
     let record = StateDir::at(&config.state_dir).record(name).unwrap_or_default();
+    refuse_own_stack(&record, args)?;
     let creates =
         args.rest.iter().any(|word| ["up", "create", "run"].iter().any(|verb| word == verb));
     if creates && (record.hold.is_some() || !record.quarantine.is_empty()) {
@@ -80,6 +82,27 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
         ByHand::note_builds(&clients, &record, &args.rest);
     }
     Ok(code)
+}
+
+/// Compose would end with the container that it runs in, and leave the stack down.
+fn refuse_own_stack(record: &Record, args: &Args) -> Result<(), Problem> {
+    let stops = args.rest.iter().any(|word| {
+        ["up", "create", "down", "stop", "kill", "restart", "pause", "rm", "scale"]
+            .iter()
+            .any(|verb| word == verb)
+    });
+    if !stops
+        || !container::own()
+            .and_then(|own| own.project.as_ref())
+            .is_some_and(|it| record.projects.contains_key(it))
+    {
+        return Ok(());
+    }
+    Err(Problem::setup(
+        Cause::OwnStack,
+        "renew runs in this stack, and would stop itself",
+        "run compose on the host; `renew status` shows the command",
+    ))
 }
 
 /// The service with only the stacks that have a compose file at, or directly in, `path`.

@@ -9,7 +9,9 @@ use super::screen::Screen;
 use super::signals::Signals;
 use crate::config::ConfigFile;
 use crate::git::redact;
-use crate::init::{self, CloneRequest, Draft, Selection};
+use crate::init::{self, CloneRequest, Draft, OwnStack, Selection};
+use crate::problem::Problem;
+use crate::reconcile::Clients;
 use crate::sys;
 use crate::sys::clock::SystemClock;
 use crate::text::sanitize::shell_word;
@@ -78,6 +80,9 @@ archives and the tool that deployed them so far.
 Sibling folders become one \"discover\" entry, which also deploys those that you
 push later. Env files of sops get a \"decrypt_command\".
 
+In renew's image it also writes the compose file that runs the daemon, with the
+mounts that the stacks need. See docs/container.md.
+
 {options}
 
 Exit codes: 0; 1 if no configuration was written.
@@ -99,22 +104,41 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let clients = default_clients(&clock, signals.stop.clone());
     let mut draft = Draft::new(&file.path, clients.docker_host());
     draft.selection = selection(&file, args);
-    let drafted = Draft::check_place(&file).and_then(|()| match args.operand() {
-        Some(url) => init::from_url(clients.exec.as_ref(), &clone_request(url, args), &mut draft),
-        None => init::from_host(&clients, &cwd, &mut draft),
-    });
+    let written = write(&clients, &file, args, &mut draft);
     let notes = section("Please check:", &draft.notes);
-    let code = match drafted.and_then(|()| draft.write()) {
-        Ok(()) => {
-            let wrote = section(&format!("Wrote {} with:", draft.path.display()), &draft.summary());
+    let code = match written {
+        Ok(own) => {
+            let mut wrote =
+                section(&format!("Wrote {} with:", draft.path.display()), &draft.summary());
+            wrote.extend(
+                own.iter().map(|it| format!("Wrote {}, which runs renew.\n\n", it.path.display())),
+            );
+            let next = own.map_or(NEXT.to_owned(), |it| it.next());
             output::print_text(
-                &(wrote + &notes + &Screen::of_stdout().item("Next: ", NEXT)),
+                &(wrote + &notes + &Screen::of_stdout().item("Next: ", &next)),
                 Vec::new(),
             )
         }
         Err(problem) => output::print_text(&notes, vec![problem]),
     };
     Ok(signals.exit_code().unwrap_or(code))
+}
+
+/// Fills the draft and writes it. In a container, also writes the stack that runs renew.
+fn write(
+    clients: &Clients<'_>,
+    file: &ConfigFile,
+    args: &Args,
+    draft: &mut Draft,
+) -> Result<Option<OwnStack>, Problem> {
+    Draft::check_place(file)?;
+    let own = OwnStack::beside(clients, &draft.path)?;
+    match args.operand() {
+        Some(url) => init::from_url(clients.exec.as_ref(), &clone_request(url, args), draft)?,
+        None => init::from_host(clients, &sys::env::current_dir(), draft)?,
+    }
+    own.iter().try_for_each(|it| it.write(clients, draft))?;
+    draft.write().map(|()| own)
 }
 
 fn selection(file: &ConfigFile, args: &Args) -> Selection {

@@ -10,13 +10,13 @@ use crate::config::{ConfigFile, last_good};
 use crate::problem::Problem;
 use crate::state::slot_dir::SlotDir;
 use crate::state::slots::Installed;
-use crate::sys::env;
+use crate::sys::{container, env};
 use crate::update::process::{Package, SLOT_VARIABLE, own_version};
 use crate::update::start::{self, StartKind};
 
 /// Replaces this process with the binary of a slot. Returns if the package is the one to run.
 pub fn launch(commands: &[Command]) {
-    if env::text(SLOT_VARIABLE).is_some() {
+    if env::text(SLOT_VARIABLE).is_some() || container::is_inside() {
         return;
     }
     let Some((file, kind)) = scan(commands, Parser::from_env()) else { return };

@@ -15,6 +15,7 @@ use log::{Level, LevelFilter};
 
 use super::render::LoggedDetail;
 use super::untrusted_text::one_line;
+use crate::config::hints;
 use crate::config::value::choice::LogFormat;
 use crate::reconcile::{PROGRESS_LOG, STEP_LOG};
 use crate::{secrets, sys};
@@ -86,7 +87,7 @@ pub fn start(table: FinalTable) {
         None => builder.filter_level(LevelFilter::Info),
     };
     builder.format(move |line, record| {
-        let text = secrets::hide_in_log(&record.args().to_string());
+        let text = hints::for_host(&secrets::hide_in_log(&record.args().to_string()));
         let (level, json) = (record.level(), JSON.load(Ordering::Relaxed));
         match destination {
             Destination::Terminal => {

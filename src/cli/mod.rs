@@ -15,6 +15,7 @@ mod doctor;
 mod fleet;
 mod follow;
 mod group;
+mod health;
 mod help;
 mod history;
 mod init;
@@ -87,6 +88,7 @@ const COMMANDS: &[Command] = &[
     unlock::COMMAND,
     validate::COMMAND,
     reload::COMMAND,
+    health::COMMAND,
     doctor::COMMAND,
     init::COMMAND,
     compose::COMMAND,
@@ -117,7 +119,9 @@ pub fn main() -> ExitCode {
         if let Some((file, _)) = launcher::scan(COMMANDS, lexopt::Parser::from_env()) {
             self_update::excuse_mistake(&file);
         }
-        exit_after(writeln!(io::stderr(), "renew: {message}\nTry `renew --help`."), EXIT_USAGE)
+        clients::learn_own_container();
+        let text = hints::for_host(&format!("renew: {message}\nTry `renew --help`."));
+        exit_after(writeln!(io::stderr(), "{text}"), EXIT_USAGE)
     });
     ExitCode::from(code)
 }
@@ -135,6 +139,10 @@ fn execute(line: CommandLine) -> Usage<u8> {
             let is_daemon = command.name == run::COMMAND.name;
             logging::start(if is_daemon { FinalTable::Never } else { FinalTable::Follows });
             hints::remember_config(line.config.as_deref());
+            // An engine that hangs must not make the daemon look unhealthy.
+            if command.name != health::COMMAND.name {
+                clients::learn_own_container();
+            }
             let config = match &line.config {
                 Some(path) => Some(ConfigFile::named(path)),
                 None => ConfigFile::find(&sys::env::current_dir()),

@@ -382,7 +382,7 @@ pub fn subject(names: &[&str]) -> String {
 /// gets the words that the JSON document and the events have.
 fn for_reader(message: &str) -> String {
     if !io::stderr().is_terminal() {
-        return message.to_owned();
+        return hints::for_host(message);
     }
     hints::with_config(&time::localize(message))
 }

@@ -83,7 +83,11 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         let tag = format!("v{}", text.strip_prefix('v').unwrap_or(&text));
         versions::of_tag(&tag).ok_or("--to needs a version like 1.2.3")
     });
-    let answer = match to.transpose()? {
+    let to = to.transpose()?;
+    if let Err(problem) = Updater::refuse_container() {
+        return Ok(print(Err(vec![problem]), args));
+    }
+    let answer = match to {
         _ if args.has(BACK) => load::require(file).and_then(|file| back(file).map_err(|e| vec![e])),
         _ if args.has(CHECK) => with_updater(file, check),
         to => with_updater(file, |updater| update(updater, to)),

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use super::load::{ConfigFile, SYSTEM_FILE};
-use crate::sys::env;
 use crate::sys::path::normal;
+use crate::sys::{container, env};
 use crate::text::sanitize::shell_word;
 
 /// The `--config` of this process, as a shell takes it.
@@ -20,15 +20,23 @@ pub fn remember_config(path: Option<&Path>) {
 
 /// Adds the `--config` of this process to each command of renew in backquotes.
 pub fn with_config(text: &str) -> String {
-    CONFIG_OPTION.get().map_or_else(|| text.to_owned(), |option| with_option(text, option))
+    for_host(&with_option(text, CONFIG_OPTION.get().map_or("", String::as_str)))
 }
 
 /// Adds `--config path` to each command of renew in backquotes, for a reader in any directory.
 pub fn with_path(text: &str, path: &Path) -> String {
-    if path == Path::new(SYSTEM_FILE) {
-        return text.to_owned();
+    // `docker exec` begins in the directory of this process.
+    if path == Path::new(SYSTEM_FILE) || container::is_inside() && is_found(path) {
+        return for_host(text);
     }
-    with_option(text, &option(&path.to_string_lossy()))
+    for_host(&with_option(text, &option(&path.to_string_lossy())))
+}
+
+/// In a container, puts docker before the commands whose program the host may lack.
+pub(crate) fn for_host(text: &str) -> String {
+    let Some(own) = container::own() else { return text.to_owned() };
+    text.replace("`renew ", &format!("`{} ", own.command("renew")))
+        .replace("`git -C ", &format!("`{} -C ", own.command("git")))
 }
 
 fn is_found(path: &Path) -> bool {

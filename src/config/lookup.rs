@@ -14,6 +14,17 @@ use crate::text::suggest::nearest;
 const NAMES_MAX: usize = 8;
 
 impl Config {
+    /// Returns true if the name of the host selects services or folders.
+    pub(crate) fn depends_on_hostname(&self) -> bool {
+        let entries = &self.discovery.entries;
+        entries.iter().any(|it| it.pattern.to_string().contains("{host}"))
+            || self
+                .services
+                .iter()
+                .chain(entries.iter().map(|it| &it.template))
+                .any(|it| !it.hosts.is_empty())
+    }
+
     /// The service of this name.
     pub fn service(&self, name: &str) -> Option<&Service> {
         self.services.iter().find(|service| service.name.as_str() == name)

@@ -50,13 +50,8 @@ pub fn live(path: &Path) -> Result<Option<Live>, Problem> {
 /// Fails with the errors that the daemon found in the file, or if no daemon answers.
 pub fn reload(path: &Path) -> Result<(), Vec<Problem>> {
     let request = Request::new(Method::Post, "http://renew/reload", RELOAD_TIMEOUT);
-    let Some(Response { head, body }) = send(path, &request).map_err(|problem| vec![problem])?
-    else {
-        let message = format!("no daemon can be reached at {}", path.display());
-        let resolution = "start it, and ask as its user; restart it if you changed `state_dir` or \
-                          `control.socket`";
-        return Err(vec![Problem::setup(Cause::DaemonSilent, message, resolution)]);
-    };
+    let Response { head, body } =
+        require_answer(path, &request).map_err(|problem| vec![problem])?;
     if head.ok() {
         return Ok(());
     }
@@ -65,6 +60,30 @@ pub fn reload(path: &Path) -> Result<(), Vec<Problem>> {
     let problem =
         |error: StoredProblem| Problem::setup(Cause::Config, error.message, error.resolution);
     Err(rejection.errors.into_iter().map(problem).collect())
+}
+
+/// Asks the daemon whether it works.
+pub(crate) fn health(path: &Path) -> Result<(), Problem> {
+    let Response { head, body } =
+        require_answer(path, &Request::new(Method::Get, "http://renew/health", TIMEOUT))?;
+    if head.ok() {
+        return Ok(());
+    }
+    let answer: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+    let message = format!(
+        "the daemon is unhealthy: {}",
+        answer["why"].as_str().unwrap_or("it does not say why")
+    );
+    Err(Problem::setup(Cause::WorkerStuck, message, "`renew status` says more"))
+}
+
+fn require_answer(path: &Path, request: &Request) -> Result<Response, Problem> {
+    send(path, request)?.ok_or_else(|| {
+        let message = format!("no daemon can be reached at {}", path.display());
+        let resolution = "start it, and ask as its user; restart it if you changed `state_dir` or \
+                          `control.socket`";
+        Problem::setup(Cause::DaemonSilent, message, resolution)
+    })
 }
 
 /// Sends a request; `None` if no daemon listens or access is denied.

@@ -29,6 +29,7 @@ use crate::problem::{Cause, Problem};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stoppable_wait::StoppableWait;
 
+pub(crate) use client::health;
 pub use client::{healthy_version, live, reload};
 pub use protocol::{
     Caller, ControlCommand, ControlHandler, PauseTerms, Refused, Reply, ServiceCommand,

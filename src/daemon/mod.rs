@@ -22,6 +22,7 @@ mod supervisor;
 mod systemd;
 mod updates;
 mod view;
+mod watchdog;
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::watchdog::{self, Watchdog};
 use crate::config::Config;
 use crate::sys::notify::SystemdNotifier;
 
@@ -11,6 +12,8 @@ const RECHECK_AFTER: Duration = Duration::from_secs(1);
 /// The connection to systemd. It sends nothing if systemd did not start the daemon.
 pub struct Systemd {
     notifier: SystemdNotifier,
+    /// Stands in for systemd's watchdog in a container.
+    own_watchdog: Option<Watchdog>,
     /// The status line that was sent last.
     status: String,
     /// The time between two pings; `None` without a watchdog.
@@ -23,8 +26,9 @@ impl Systemd {
     /// Finds systemd through the environment.
     pub fn find() -> Systemd {
         let notifier = SystemdNotifier::find();
-        let interval = notifier.watchdog();
-        Systemd { notifier, status: String::new(), interval, ping_at: Duration::ZERO }
+        let own_watchdog = Watchdog::in_container();
+        let interval = own_watchdog.as_ref().map(|_| watchdog::INTERVAL).or(notifier.watchdog());
+        Systemd { notifier, own_watchdog, status: String::new(), interval, ping_at: Duration::ZERO }
     }
 
     /// Reports that the daemon has started.
@@ -67,6 +71,7 @@ impl Systemd {
         let Some(interval) = self.interval.filter(|_| self.ping_at <= now) else { return };
         if is_alive() {
             self.notifier.send("WATCHDOG=1");
+            self.own_watchdog.iter().for_each(Watchdog::ping);
             self.ping_at = now + interval;
         } else {
             self.ping_at = now + RECHECK_AFTER;

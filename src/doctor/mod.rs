@@ -1,6 +1,7 @@
 //! The checks of `renew doctor`. Each has a time limit, and none leaves a change behind.
 
 mod clock;
+mod container;
 mod data;
 mod external;
 mod files;
@@ -39,6 +40,7 @@ const TOOLS: &[fn(&Clients<'_>) -> Vec<Finding>] = &[tools::git, tools::engine, 
 
 /// The checks between those of the repository and of the registries, in order.
 const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
+    container::check,
     files::state,
     files::disks,
     data::check,

@@ -2,18 +2,31 @@
 
 use std::path::Path;
 
+use super::container::restarts;
 use super::finding::{Finding, Host};
 use super::jobs::{self, HostJob, Starter, deploys, stops_containers};
 use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::{Config, callers, tree_top};
 use crate::control;
 use crate::problem::{Cause, Problem};
+use crate::sys::container;
 use crate::sys::fs::real;
 use crate::sys::shell_text::{calls, code, with_scripts, words};
 use crate::text::sanitize::shell_word;
 
 /// Checks renew's own unit and the timers of others.
 pub fn check(host: Host<'_>) -> Vec<Finding> {
+    if let Some(own) = container::own() {
+        let unit =
+            restarts(own).map_or_else(|it| Finding::warn("unit", it), |it| Finding::ok("unit", it));
+        return vec![
+            unit,
+            Finding::ok(
+                "timers",
+                "not checked: a container cannot see the host's timers and cron jobs",
+            ),
+        ];
+    }
     let jobs = jobs::list(host.clients);
     let own = jobs.iter().filter(|job| runs_renew(job, host.config));
     let best = own.map(|job| judge(&job.starter)).reduce(Result::or);

@@ -10,6 +10,9 @@ use crate::update::Updater;
 pub fn check(host: Host<'_>) -> Vec<Finding> {
     let settings = &host.config.self_update;
     let Some(source) = &settings.source else { return Vec::new() };
+    if let Err(problem) = Updater::refuse_container() {
+        return vec![Finding::warn("self_update", problem)];
+    }
     let updater = Updater::new(host.config, host.clients.clock, &host.clients.cancel);
     let mut problems = Vec::from_iter(updater.find_newer().err());
     problems.extend(updater.dir.load().unwrap_or_default().setback());

@@ -39,6 +39,7 @@ fn of_service(host: Host<'_>, facts: &ServiceFacts, running: &[Container]) -> Ve
             Some(other) => Finding::fail("stack", swarm::refusal(other)),
             None => resolved(stack),
         });
+        findings.extend(super::container::unseen(stack));
         let unlisted = unlisted_files(host, stack, running).into_iter();
         findings.extend(unlisted.map(|problem| Finding::warn("overrides", problem)));
     }

@@ -13,10 +13,12 @@ use crate::config::discover::with_working_tree;
 use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
 use crate::docker::engine::{Container, DEFAULT_HOST};
+use crate::docker::own_container::require_same;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 use crate::sys;
+use crate::sys::container;
 use crate::sys::files::Files;
 use crate::sys::fs::real;
 use crate::sys::sha256::sha256;
@@ -80,7 +82,11 @@ impl Draft {
         file.check_place().map_err(|distrust| {
             let message =
                 format!("root would not trust {}: it {}", file.path.display(), distrust.why);
-            Problem::setup(Cause::Config, message, format!("add `--config {SYSTEM_FILE}`"))
+            let resolution = match container::is_inside() {
+true => "run this in a folder that only root can write, such as one from `sudo mkdir -m 755 /srv/renew`".to_owned(),
+false => format!("add `--config {SYSTEM_FILE}`"),
+};
+Problem::setup(Cause::Config, message, resolution)
         })
     }
 
@@ -148,7 +154,10 @@ impl Draft {
         self.defaults.insert("verify", serde_json::json!({ "ports": true }));
         let usual = top.join(".renew");
         let mut mounts = running.iter().filter_map(|container| container.mount_around(&usual));
-        if let Some(unit) = unit_of(&self.path) {
+        if container::is_inside() {
+            require_same("the working tree", top)?;
+            self.state_dir = Some(self.path.with_file_name(".renew")).filter(|it| *it != usual);
+        } else if let Some(unit) = unit_of(&self.path) {
             // The folders that renew.service and renew@.service create.
             let name = unit.replacen('@', "-", 1);
             self.control.insert("socket", format!("/run/{name}/renew.sock"));
@@ -240,7 +249,7 @@ pub fn write_new(path: &Path, text: &str) -> Result<(), Problem> {
         })
 }
 
-fn refuse_existing(path: &Path) -> Result<(), Problem> {
+pub fn refuse_existing(path: &Path) -> Result<(), Problem> {
     if path.symlink_metadata().is_err() {
         return Ok(());
     }

@@ -3,6 +3,7 @@
 
 mod builds;
 mod clone;
+mod container;
 mod discover;
 mod doco_cd;
 mod draft;
@@ -26,6 +27,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 pub use clone::{CloneRequest, from_url};
+pub(crate) use container::OwnStack;
 pub use draft::Draft;
 pub(crate) use selection::Selection;
 

@@ -19,6 +19,7 @@ use crate::docker::reference::Reference;
 use crate::git::{self, Git};
 use crate::problem::Problem;
 use crate::reconcile::{Clients, is_made_here};
+use crate::sys::container;
 use crate::sys::fs::real;
 use crate::text::sanitize::shell_word;
 
@@ -125,7 +126,13 @@ fn obstacle(stack: &RunningStack, top: Option<&Path>) -> Option<String> {
         return Some("its containers do not name their compose files".to_owned());
     };
     if let Some(gone) = files.iter().find(|file| !file.is_file()) {
-        return Some(format!("its file {} is not on this host", gone.display()));
+        return Some(match container::sees(gone) {
+            true => format!("its file {} is not on this host", gone.display()),
+            false => format!(
+                "renew's container cannot see {}; mount its whole working tree at the same path, with `-v DIR:DIR`",
+                directory.display()
+            ),
+        });
     }
     let Some(tree) = &stack.tree else {
         return Some(format!(

@@ -32,6 +32,7 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
             Some(problem) if !report.actions.is_empty() => {
                 draft.notes.push(format!("{name}: {problem}"))
             }
+            Some(problem) if problem.cause == Cause::PathUnseen => return Err(problem),
             // The key may well come after the configuration.
             Some(problem) if problem.cause == Cause::DecryptCommand => {
                 undecrypted.get_or_insert((problem, Vec::new())).1.push(name.clone());

@@ -8,6 +8,7 @@ use super::draft::Draft;
 use super::tree::{Tree, folder_of, is_called, listed, name_of};
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::{SopsFormat, sops_ending, sops_format};
+use crate::sys::container;
 use crate::sys::path::{is_yaml, normal};
 
 const COMMAND: [&str; 2] = ["sops", "-d"];
@@ -40,9 +41,14 @@ pub fn configure<'t>(tree: &'t Tree, draft: &mut Draft) -> Vec<&'t PathBuf> {
         return sealed;
     }
     draft.defaults.insert("decrypt_command", COMMAND.as_slice().into());
+    let advice = match container::is_inside() {
+        true => "put the key of age in /root/.config/sops/age/keys.txt on the host",
+        false => {
+            "install sops, and give renew's user the key, for age in ~/.config/sops/age/keys.txt"
+        }
+    };
     draft.notes.push(format!(
-        "encrypted with sops: {}. decrypt_command opens them: install sops, and give renew's user \
-         the key, for age in ~/.config/sops/age/keys.txt",
+        "encrypted with sops: {}. decrypt_command opens them: {advice}",
         some_of(&sealed)
     ));
     sealed.retain(|file| {

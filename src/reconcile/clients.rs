@@ -236,7 +236,8 @@ impl<'a> Clients<'a> {
         if let EngineAddress::Lost(problem) = address {
             return Err(problem.clone());
         }
-        Engine::connect(Some(address.as_str())).map_err(|error| {
+        let engine = Engine::connect(Some(address.as_str()));
+        engine.and_then(|engine| engine.learn_own_container().map(|()| engine)).map_err(|error| {
             let problem = Problem::from(error);
             let message = format!("{} ({})", problem.message, address.origin());
             problem.with_message(message)

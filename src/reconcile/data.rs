@@ -17,7 +17,7 @@ pub mod users;
 
 use crate::problem::{Cause, Problem};
 use crate::state::{CopyStage, DataRecord};
-use crate::sys::folders;
+use crate::sys::{container, folders};
 
 /// Deletes the unused copies, and returns true if that changed the record. One that cannot be deleted
 /// is left to the next run.
@@ -29,8 +29,11 @@ pub fn delete_unused(data: &mut DataRecord) -> bool {
             copy.inode.is_none()
                 || folders::inode(&copy.path).is_none_or(|it| Some(it) == copy.inode)
         };
-        if copy.stage != CopyStage::Unused || !is_own() {
-            return copy.stage != CopyStage::Unused;
+        if copy.stage != CopyStage::Unused || !container::sees(&copy.path) {
+            return true;
+        }
+        if !is_own() {
+            return false;
         }
         let removed = folders::remove_copy(&copy.path);
         removed

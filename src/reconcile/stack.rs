@@ -4,6 +4,7 @@ pub mod builds;
 pub mod containment;
 pub mod desired;
 pub mod overlaps;
+pub mod own;
 pub mod policy;
 pub mod providers;
 pub mod recorded;
@@ -29,6 +30,7 @@ use crate::reconcile::model::Model;
 use crate::reconcile::resolve::encrypted::encrypted_values;
 use crate::reconcile::resolve::spec::{StackSpec, inputs};
 use crate::state::{Resolved, ServiceRecord, UnsetVariable};
+use crate::sys::container;
 use crate::sys::fs::Stamp;
 
 pub use stacks::Stacks;
@@ -114,6 +116,15 @@ impl Stack {
     /// The compose project.
     pub fn project(&self) -> &str {
         self.model().project()
+    }
+
+    /// Returns true if renew itself runs in a container of this stack. A NAS may have given the project
+    /// another name than git has.
+    pub(crate) fn runs_renew(&self) -> bool {
+        container::own().is_some_and(|own| {
+            own.project.as_deref() == Some(self.project())
+                || self.model().services().any(|(_, it)| it["container_name"] == *own.name)
+        })
     }
 
     /// The platform for which compose pulls the image of a compose service; else that of the host.

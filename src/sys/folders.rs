@@ -19,6 +19,7 @@ use rustix::process::{getegid, geteuid};
 use super::env;
 use super::exec::Job;
 use super::files::Files;
+use super::{container, mount_table};
 
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
@@ -88,9 +89,9 @@ fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// Returns true if nothing has this path. One that this user cannot look up may exist.
+/// Returns true if nothing has this path. One that renew cannot look up may exist.
 pub(crate) fn is_missing(folder: &Path) -> bool {
-    matches!(if_there(folder.symlink_metadata()), Ok(None))
+    matches!(if_there(folder.symlink_metadata()), Ok(None)) && container::sees(folder)
 }
 
 /// The inode of a folder; `None` for anything else, and for one that is reached through a link.
@@ -114,11 +115,7 @@ pub(crate) fn mount_point_in(folder: &Path) -> Option<PathBuf> {
     if folder.parent().is_none_or(|parent| device(parent) != device(folder)) {
         return Some(folder.to_path_buf());
     }
-    let mounts = fs::read("/proc/self/mountinfo").unwrap_or_default();
-    let mounts = String::from_utf8_lossy(&mounts);
-    // The fifth field of proc_pid_mountinfo(5), in which a blank is written in octal.
-    let places = mounts.lines().filter_map(|line| line.split(' ').nth(4));
-    places.map(|place| PathBuf::from(place.replace("\\040", " "))).find(|it| it.starts_with(folder))
+    mount_table::own().into_iter().map(|it| it.place).find(|it| it.starts_with(folder))
 }
 
 /// Returns true if files in a folder can share their blocks. Asks with files that have no name.

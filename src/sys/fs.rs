@@ -171,23 +171,6 @@ pub fn real(path: &Path) -> PathBuf {
     path.to_path_buf()
 }
 
-/// Returns true if the host is known to lack a path, or cannot reach it, as on a stale share. The
-/// lack of permission tells nothing, and neither does a folder that systemd has replaced for this
-/// process (`PrivateTmp=`).
-pub(crate) fn is_gone(path: &Path) -> bool {
-    fs::metadata(path).is_err_and(|error| error.kind() != io::ErrorKind::PermissionDenied)
-        && !is_private(&real(path), &fs::read_to_string("/proc/self/mountinfo").unwrap_or_default())
-}
-
-/// Reads the fourth and fifth field of proc_pid_mountinfo(5): the mounted folder and its place.
-fn is_private(path: &Path, mountinfo: &str) -> bool {
-    mountinfo.lines().any(|line| {
-        let mut fields = line.split(' ').skip(3);
-        fields.next().is_some_and(|root| root.contains("/systemd-private-"))
-            && fields.next().is_some_and(|place| path.starts_with(place))
-    })
-}
-
 /// Returns true for a regular file with an execute bit.
 pub fn is_executable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.mode() & 0o111 != 0)
@@ -293,13 +276,6 @@ mod tests {
     use std::path::Path;
 
     use super::{is_noexec, read_bounded};
-
-    #[test]
-    fn a_private_tmp_says_nothing_of_the_host() {
-        let mounts = "1 0 8:1 / / rw\n2 1 8:1 /tmp/systemd-private-1-renew.service-x/tmp /tmp rw\n";
-        assert!(super::is_private("/tmp/cache".as_ref(), mounts));
-        assert!(!super::is_private("/mnt/nas".as_ref(), mounts));
-    }
 
     #[test]
     fn only_files_on_a_disk_are_opened() {

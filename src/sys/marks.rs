@@ -96,8 +96,11 @@ impl Marks {
     }
 }
 
-/// Time of the boot of this host. No mark was set before it.
+/// Time of the boot of this host, or of the start of renew's container. No mark was set before it.
 pub fn booted_at(now: DateTime<Utc>) -> DateTime<Utc> {
+    if let Some(started) = super::container::own().and_then(|own| own.started_at) {
+        return started;
+    }
     let uptime = super::env::uptime().and_then(|uptime| chrono::TimeDelta::from_std(uptime).ok());
     uptime.and_then(|uptime| now.checked_sub_signed(uptime)).unwrap_or(now)
 }

@@ -13,7 +13,7 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Mode, OFlags, openat, readlinkat};
 use rustix::io::Errno;
 
-use crate::sys::{env, fs};
+use crate::sys::{container, env, fs};
 
 const GROUP_OR_OTHERS_WRITE: u32 = 0o022;
 const OTHERS_WRITE: u32 = 0o002;
@@ -240,7 +240,12 @@ impl Walk {
                 true => walk.at.parent().unwrap_or(&walk.at).to_path_buf(),
                 false => walk.at.join(&part),
             };
-            walk.check_step(&meta, &at).map_err(ReadError::Distrusted)?;
+            // A container sees the folders above a mount only if another mount happens to bring them.
+            if let Err(distrust) = walk.check_step(&meta, &at)
+                && !container::has_mount_between(&at, &walk.whole)
+            {
+                return Err(ReadError::Distrusted(distrust));
+            }
             if !meta.is_symlink() {
                 walk = Walk { at, handle, meta, ..walk };
                 continue;

@@ -71,6 +71,7 @@ pub(super) fn pause(interval: Duration, failures: u32) -> Duration {
 /// Takes a new version as far as it may go now, and returns the condition that it waits for. The
 /// source is asked every time, so deleting a tag stops the hosts that still wait.
 fn advance(updater: &Updater<'_>, lock: &Lock) -> Result<Option<String>, Problem> {
+    Updater::refuse_container()?;
     let (newer, now) = (updater.find_newer()?, updater.clock.now());
     let (search, is_news) = updater.dir.change(|slots| {
         let newer = newer.filter(|version| slots.find_bad(version).is_none());

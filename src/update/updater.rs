@@ -19,6 +19,7 @@ use crate::state::slots::{BadVersion, Installed, SlotName, Slots, Trial, UpdateS
 use crate::state::{History, leases, pass_problems};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
+use crate::sys::container;
 use crate::sys::exec::{Cancel, SystemExec};
 use crate::sys::fs::{free_bytes, is_noexec, real};
 use crate::sys::lock::Lock;
@@ -100,6 +101,7 @@ impl<'a> Updater<'a> {
     /// # Errors
     /// Names the first that is missing.
     pub fn check_host(&self) -> Result<(), Problem> {
+        Updater::refuse_container()?;
         let Config { self_update: settings, state_dir, path, .. } = self.config;
         let shown = state_dir.display();
         let bytes = match settings.method {
@@ -123,6 +125,18 @@ impl<'a> Updater<'a> {
             return Err(Problem::setup(Cause::DiskLow, message, "free space, or lower disk_floor"));
         }
         Ok(())
+    }
+
+    /// Fails in a container, whose version is that of its image.
+    pub(crate) fn refuse_container() -> Result<(), Problem> {
+        if !container::is_inside() {
+            return Ok(());
+        }
+        Err(Problem::setup(
+            Cause::InContainer,
+            "self_update is refused in a container: the image has to say which renew runs, and brings git and compose too",
+            "remove self_update; `docker compose up -d --pull always` beside renew's compose file updates it",
+        ))
     }
 
     /// Gets `version`, tests it and puts it into the free slot, unless it is there already.

@@ -35,6 +35,11 @@ mod contained {
     pub mod exposure;
     pub mod rules;
 }
+mod container {
+    mod main_path;
+    #[allow(dead_code, reason = "as above")]
+    mod nas;
+}
 mod daemon {
     pub mod control_socket;
     pub mod webhook;

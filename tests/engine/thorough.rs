@@ -47,6 +47,12 @@ mod contained {
     pub mod links;
     pub mod outside_files;
 }
+mod container {
+    mod features;
+    mod lifecycle;
+    mod nas;
+    mod paths;
+}
 mod daemon {
     pub mod lifecycle;
     pub mod memory;

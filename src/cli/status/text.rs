@@ -11,6 +11,7 @@ use crate::cli::table::Table;
 use crate::cli::untrusted_text::{self, one_line};
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
+use crate::problem::Cause;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::StoredKey::Known;
 use crate::state::running_build::RunningBuild;
@@ -245,7 +246,8 @@ fn pending(status: &HostStatus) -> Vec<String> {
         {
             lines.push(format!("    -> `renew sync {name} --now` does not wait for the window"));
         }
-        if waits.iter().any(|wait| wait.reason == Known(Reason::Observed)) {
+        let is_own = history.warnings.iter().any(|it| it.reason == Cause::OwnStack.key());
+        if !is_own && waits.iter().any(|wait| wait.reason == Known(Reason::Observed)) {
             lines.push(
                 "    -> remove `\"mode\": \"observe\"` from renew.json to let renew act".to_owned(),
             );

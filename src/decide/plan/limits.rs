@@ -89,7 +89,7 @@ pub fn apply_observe_mode(mut actions: Vec<Action>, desired: &Desired) -> Vec<Ac
     for action in &mut actions {
         let declared = desired.service(&action.key());
         let changes = declared.map_or(&desired.changes, |service| &service.policy.changes);
-        if *changes != Changes::Observed {
+        if *changes != Changes::Observed && !desired.own_projects.contains(&action.key().project) {
             continue;
         }
         if action.step != Step::Nothing || action.reason == Reason::Files {

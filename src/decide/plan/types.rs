@@ -33,6 +33,8 @@ pub struct Desired {
     pub renamed: Vec<Renamed>,
     /// Set if the whole stack is to be taken down. Its `stacks` then have no compose services.
     pub leaving: Option<Leaving>,
+    /// The compose projects of the container that renew itself runs in. They are only observed.
+    pub own_projects: BTreeSet<String>,
 }
 
 /// A compose project of the current release that git has renamed. To docker the old and the new

@@ -10,6 +10,7 @@ use super::hooks::{HOOK, is_hook};
 use super::outgoing::Outgoing;
 use super::types::{Container, ContainerId, ImageId, Inspected, State};
 use super::wire;
+use crate::sys::container;
 use crate::sys::http::{Method, escape};
 
 /// Set on every container of a compose project.
@@ -113,6 +114,15 @@ impl Engine {
         Ok(self.read_optional::<wire::Inspected>(&path)?.map(Inspected::from))
     }
 
+    /// Has the engine describe the container that renew runs in, unless there is none or that is known.
+    pub(crate) fn learn_own_container(&self) -> Result<(), EngineError> {
+        container::learn(|id| {
+            Ok(self
+                .read_optional::<wire::Inspected>(&format!("/containers/{id}/json"))?
+                .map(Into::into))
+        })
+    }
+
     /// Starts a container; one that runs is left as it is.
     ///
     /// # Errors
@@ -173,13 +183,24 @@ impl Engine {
 
     fn post(&self, id: &ContainerId, what: &str, extra: Duration) -> Result<(), EngineError> {
         let path = format!("/containers/{}/{what}", escape(id.as_str()));
+        refuse_own(id, &path)?;
         self.change(Method::Post, &path, extra)
     }
 
     fn delete(&self, id: &ContainerId, query: &str) -> Result<(), EngineError> {
         let path = format!("/containers/{}?{query}", escape(id.as_str()));
+        refuse_own(id, &path)?;
         self.change(Method::Delete, &path, Duration::ZERO)
     }
+}
+
+/// Whatever a run has planned, renew must not end in the middle of it.
+fn refuse_own(id: &ContainerId, path: &str) -> Result<(), EngineError> {
+    if container::id() != Some(id.as_str()) {
+        return Ok(());
+    }
+    let message = "renew runs in this container, and never changes it".to_owned();
+    Err(EngineError::Refused { path: path.to_owned(), status: 403, message })
 }
 
 fn sort_key(container: &Container) -> impl Ord {

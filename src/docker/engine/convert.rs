@@ -13,6 +13,7 @@ use super::wire::{
     RestartPolicy,
 };
 use crate::docker::digest::Digest;
+use crate::sys::container::{self, Access, Lifetime, Namespace, OwnContainer, OwnMount};
 use crate::sys::ports::{Port, Protocol};
 
 /// The row of `DriverStatus` by which an engine shows that it uses the containerd image store.
@@ -49,7 +50,11 @@ impl From<Info> for types::Info {
 }
 
 impl From<Listed> for types::Container {
-    fn from(raw: Listed) -> types::Container {
+    fn from(mut raw: Listed) -> types::Container {
+        // renew's own mounts only show it the host. They do not make it a user of anybody's data.
+        if container::id() == Some(&raw.id) {
+            raw.mounts.clear();
+        }
         let label = |name: &str| raw.labels.get(&format!("com.docker.compose.{name}")).cloned();
         types::Container {
             name: own_name(&raw.names),
@@ -146,6 +151,36 @@ impl From<Inspected> for types::Inspected {
             ipc_mode: raw.host_config.ipc_mode,
             pid_mode: raw.host_config.pid_mode,
             volumes_from: raw.host_config.volumes_from,
+        }
+    }
+}
+
+impl From<Inspected> for OwnContainer {
+    fn from(raw: Inspected) -> OwnContainer {
+        let (uts_mode, is_removed) =
+            (raw.host_config.uts_mode.clone(), raw.host_config.auto_remove);
+        let seen = types::Inspected::from(raw);
+        let modes = Namespace::ALL.into_iter().zip([seen.network_mode, seen.pid_mode, uts_mode]);
+        let mounts =
+            seen.mounts.into_iter().filter(|it| !it.source.is_empty()).map(|it| OwnMount {
+                on_host: it.source.into(),
+                inside: it.destination.into(),
+                access: if it.writable { Access::Write } else { Access::Read },
+            });
+        OwnContainer {
+            name: seen.name,
+            image: seen.image_ref,
+            project: seen.labels.get("com.docker.compose.project").cloned(),
+            lifetime: match seen.restart_policy {
+                _ if is_removed => Lifetime::OneCommand,
+                types::RestartPolicy::Always | types::RestartPolicy::UnlessStopped => {
+                    Lifetime::Restarted
+                }
+                _ => Lifetime::UntilExit,
+            },
+            started_at: seen.started_at,
+            mounts: mounts.collect(),
+            shared: modes.filter(|(_, mode)| mode == "host").map(|(it, _)| it).collect(),
         }
     }
 }

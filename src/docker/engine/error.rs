@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::problem::foreign::hints::diagnose;
+use crate::sys::container;
 use crate::sys::http::HttpError;
 
 /// The resolution for a refusal that has no known hint.
@@ -74,6 +75,9 @@ impl EngineError {
     pub fn way_out(&self) -> String {
         let way = match self {
             EngineError::BadHost(_) => "name a socket, as in unix:///var/run/docker.sock",
+            EngineError::NotRunning(socket) if container::is_inside() && !socket.exists() => {
+                "mount its socket into renew's container: `/var/run/docker.sock:/var/run/docker.sock`"
+            }
             EngineError::NotRunning(_) => {
                 "start it with `systemctl start docker`, or name its socket in docker.host"
             }

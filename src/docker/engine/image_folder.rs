@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use super::types::{ImageStore, Info};
+use crate::sys::container;
 use crate::sys::fs::text_or_empty;
 
 /// containerd's defaults (`defaults/defaults_unix.go` in its source).
@@ -25,6 +26,10 @@ impl Info {
 
     /// The folder that a pull fills; `None` if containerd's root is not found.
     pub(crate) fn known_image_folder(&self) -> Option<PathBuf> {
+        // The root of a container lies on the disk of the images.
+        if container::is_inside() {
+            return Some("/".into());
+        }
         let root = PathBuf::from(&self.root_dir);
         let ImageStore::Containerd { socket } = &self.store else { return Some(root) };
         let config = text_or_empty(Path::new(CONFIG), CONFIG_BYTES_MAX);

@@ -187,6 +187,9 @@ wire!(HostConfig {
     network_mode: String,
     ipc_mode: String,
     pid_mode: String,
+    #[serde(rename = "UTSMode")]
+    uts_mode: String,
+    auto_remove: bool,
     volumes_from: Vec<String>,
     port_bindings: BTreeMap<String, Option<Vec<PortBinding>>>,
 });

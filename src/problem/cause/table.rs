@@ -199,6 +199,8 @@ causes! {
         PushOff = "push_off" in Push: "Push to its branch instead.";
         /// A setting lacks another that it needs, a placeholder is unknown, a command is one word with spaces, or `discover` misses a stack.
         NoEffect = "no_effect" in Warning: "Correct it, or remove it.";
+        /// renew runs in a container of this stack, and [only observes it](container.md#update-renew).
+        OwnStack = "own_stack" in Warning: "Update it with the printed command.";
         /// Cron reads the days of a [schedule](schedules.md) in a way that surprises.
         AmbiguousSchedule = "ambiguous_schedule" in Warning: "Check the next times.";
         /// The schedule never fires in a window.
@@ -409,6 +411,14 @@ causes! {
         ClockBehind = "clock_behind", ClockUnsynchronized = "clock_unsynchronized" in Doctor: "`timedatectl set-ntp true`";
         /// Nothing runs renew, now or after a reboot.
         UnitMissing = "unit_missing", UnitInactive = "unit_inactive" in Doctor: "`systemctl enable --now renew`";
+        /// The working tree or the state has another path in [renew's container](container.md#paths) than on the host.
+        PathDiffers = "path_differs" in Host: "Mount it at the same path, with the printed line.";
+        /// [renew's container](container.md#paths) does not mount a path of the host.
+        PathUnseen = "path_unseen" in Host: "Add the printed line to renew's compose file.";
+        /// [renew's container](container.md#the-compose-file) lacks the host's network, processes or name.
+        NamespaceMissing = "namespace_missing" in Host: "Add the printed line to renew's compose file.";
+        /// renew does not update itself in a container.
+        InContainer = "in_container" in Host: "Remove `self_update`, and pull a newer image.";
         /// The unit would not restart the daemon.
         UnitRestart = "unit_restart" in Doctor: "Set `Restart=always`.";
         /// Another job or container deploys too, and would undo rollbacks.

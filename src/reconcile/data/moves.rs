@@ -16,8 +16,10 @@ use crate::reconcile::model::mounts::clean;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{Model, inside};
 use crate::state::{CopyStage, DataRecord, Record, ServiceRecord};
+use crate::sys::container;
 use crate::sys::files::Files;
-use crate::sys::fs::{is_gone, real};
+use crate::sys::fs::real;
+use crate::sys::host_path::is_gone;
 
 /// Notes the moves of data that came before the `changes`, whose containers do not exist yet.
 ///
@@ -85,6 +87,9 @@ fn enter(data: &mut DataRecord, service: String, [from, to]: [String; 2], [old, 
 fn entries(folder: &Path) -> Option<BTreeSet<OsString>> {
     if folder.is_relative() || is_gone(folder) {
         return Some(BTreeSet::new());
+    }
+    if !container::sees(folder) {
+        return None;
     }
     if folder.is_file() {
         return Some([OsString::new()].into());

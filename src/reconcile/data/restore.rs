@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use super::users::Users;
+use crate::docker::own_container::require_exchange;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::vacate;
 use crate::reconcile::clients::Clients;
@@ -18,6 +19,7 @@ use crate::sys::folders;
 pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Result<(), Problem> {
     let copies: Vec<DataCopy> = record.data.at(CopyStage::Restoring).cloned().collect();
     let places: Vec<&Path> = copies.iter().map(|copy| copy.place.as_path()).collect();
+    places.iter().copied().try_for_each(require_exchange)?;
     let check = |removed: &dyn Fn(&_) -> bool| {
         if let Some(lost) = copies.iter().find(|copy| !copy.is_back() && copy.choice().is_none()) {
             let why = format!("{} or {} is gone", lost.path.display(), lost.place.display());

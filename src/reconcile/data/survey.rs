@@ -12,6 +12,7 @@ use super::{impossible, places};
 use crate::config::{Mode, Service};
 use crate::decide::plan::{Desired, ServiceKey};
 use crate::docker::engine::{Container, State};
+use crate::docker::own_container::require_exchange;
 use crate::git::tree;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
@@ -183,6 +184,7 @@ impl Surveyor<'_> {
             },
         };
         let place = self.without_links(data, &folder)?;
+        require_exchange(&place).map_err(|it| impossible(&it.message, it.resolution.clone()))?;
         self.check_untracked(data, &place)?;
         self.check_holder(data, &place)?;
         let obstacle = match place.metadata() {

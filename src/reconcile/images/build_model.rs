@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::config::Service;
 use crate::docker::compose::Scope;
 use crate::docker::dockerfile::Dockerfile;
+use crate::docker::own_container::require_sight;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
@@ -22,6 +23,7 @@ use crate::reconcile::resolve::{Resolver, clean_copy};
 use crate::reconcile::stack::builds::Source;
 use crate::reconcile::stack::secrets::of_stack;
 use crate::secrets;
+use crate::sys::container::Access;
 use crate::sys::files::Files;
 use crate::sys::fs::{real, text_or_empty};
 
@@ -131,7 +133,10 @@ impl Workspace<'_> {
                     "{name} is built from {shown}, which has the untracked files of the repository"
                 )
             }
-            None => return Ok(escaped(&declared.to_string_lossy())),
+            None => {
+                return require_sight(declared, Access::Read)
+                    .map(|()| escaped(&declared.to_string_lossy()));
+            }
         };
         let resolution = format!("commit the sources, or correct build.{part}");
         Err(Problem::setup(Cause::BuildFailed, message, resolution))

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use crate::docker::engine::Container;
 use crate::state::Record;
-use crate::sys::fs::{is_gone, real};
+use crate::sys::fs::real;
+use crate::sys::host_path::is_gone;
 
 /// The directory that a container belongs to, without links. One that renew healed belongs where
 /// its predecessor did, whatever its label says: healing accepts no move.

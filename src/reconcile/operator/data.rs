@@ -11,12 +11,15 @@ use super::{
 };
 use crate::config::Config;
 use crate::docker::engine::Engine;
+use crate::docker::own_container::require_exchange;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::data::survey::check_users;
 use crate::reconcile::data::users::Users;
 use crate::state::data::ChosenCopies;
-use crate::state::{CopyStage, DataCopy, Record, Release, RollbackOrder, known_services, releases};
+use crate::state::{
+    CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services, releases,
+};
 use crate::sys::folders;
 
 /// Like [`super::rollback`], with the snapshot of that release. A service that has gone back already
@@ -32,7 +35,7 @@ pub(crate) fn rollback_with_data(
     now: DateTime<Utc>,
 ) -> Result<(Release, Vec<DataCopy>), Problem> {
     let (state, lock) = lock_service(config, name)?;
-    let record = state.record(name)?;
+    let record = record_in_reach(&state, name)?;
     if let Some(order) = begun_order(&record, to).filter(|order| !order.copies.is_empty()) {
         let parts = record.data.copies.iter().filter(|it| order.copies.contains_key(&it.path));
         return Ok((Release::of(&record), parts.cloned().collect()));
@@ -61,6 +64,13 @@ pub(crate) fn rollback_with_data(
     Ok((release, parts))
 }
 
+/// Reads a record. A copy that renew's container does not mount must not pass for a deleted one.
+fn record_in_reach(state: &StateDir, name: &str) -> Result<Record, Problem> {
+    let record = state.record(name)?;
+    record.data.listed().try_for_each(|copy| require_exchange(&copy.place))?;
+    Ok(record)
+}
+
 /// The one of the `earlier` releases whose image has failed last, as after a revert on migrated data.
 fn reverted_to(record: &Record, earlier: Vec<Release>) -> Option<u64> {
     let failures =
@@ -86,7 +96,7 @@ pub(crate) fn restore(
     now: DateTime<Utc>,
 ) -> Result<(RollbackOrder, Vec<DataCopy>), Problem> {
     let (state, lock) = lock_service(config, name)?;
-    let record = state.record(name)?;
+    let record = record_in_reach(&state, name)?;
     refuse_beside_order(name, &record)?;
     let last = record.data.listed().filter_map(DataCopy::set_aside_at).max();
     let parts: Vec<DataCopy> = match wanted {
@@ -151,7 +161,7 @@ pub(crate) fn discard(
     wanted: Option<&str>,
 ) -> Result<Vec<DataCopy>, Problem> {
     let (state, lock) = lock_service(config, name)?;
-    let mut record = state.record(name)?;
+    let mut record = record_in_reach(&state, name)?;
     let mut doomed: Vec<DataCopy> = match wanted {
         Some(wanted) => record.data.named(wanted).into_iter().cloned().collect(),
         None => record.data.listed().filter(|it| it.set_aside_at().is_some()).cloned().collect(),

@@ -10,6 +10,7 @@ use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::data::survey::Surveyor;
+use crate::reconcile::model::privileges::asked_paths;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
@@ -64,6 +65,8 @@ pub struct StackFacts {
     pub unset: Vec<String>,
     /// The problem of values that are still encrypted.
     pub encrypted: Option<Problem>,
+    /// The paths of the host that it mounts or builds from.
+    pub host_paths: BTreeSet<PathBuf>,
 }
 
 /// Inspects the services of this host. Their secrets stay registered, for the caller to hide.
@@ -139,6 +142,12 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         followed: followed(service, stack),
         unset: stack.resolved.warnings.clone(),
         encrypted: stack.encrypted(),
+        host_paths: stack
+            .model()
+            .services()
+            .flat_map(|(name, _)| asked_paths(stack.model(), name))
+            .map(PathBuf::from)
+            .collect(),
     });
     let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
     let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);

@@ -44,7 +44,7 @@ pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
         Sensitive::new(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()])
     });
     let mut found: BTreeMap<(ServiceKey, String), Access> = BTreeMap::new();
-    for stack in stacks {
+    for stack in stacks.iter().filter(|stack| !stack.runs_renew()) {
         let model = stack.model();
         for (name, _) in model.services() {
             for (source, access) in own_and_borrowed(model, name) {

@@ -8,13 +8,14 @@ use super::drivers::device_sources;
 use super::lookup::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::{inside, opened, referred};
+use crate::sys::host_path::may_exist;
 
 /// Reports the first missing device or path.
 pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<Problem> {
     let name = candidate.name();
     for path in device_sources(candidate.declared) {
         // Without a slash it is a device of the container device interface.
-        if path.starts_with('/') && !Path::new(&path).exists() {
+        if path.starts_with('/') && !may_exist(Path::new(&path)) {
             let message = format!("{name} needs the device {path}, which this host does not have");
             return Some(Problem::engine(
                 Cause::DeviceMissing,
@@ -69,7 +70,7 @@ fn will_exist(candidate: &Candidate<'_>, top: &Path, path: &str) -> bool {
         inside(path, top).is_some_and(|path| candidate.stack.resolved.sources.contains_key(&path));
     // A plan decrypts a file without storing it.
     let is_opened = candidate.stack.resolved.opened.values().any(|place| place == Path::new(path));
-    comes || is_opened || Path::new(path).exists()
+    comes || is_opened || may_exist(Path::new(path))
 }
 
 /// Returns true if docker creates the missing source of a bind with these options. Compose omits

@@ -10,7 +10,8 @@ use crate::decide::plan::{Action, MountSource};
 use crate::docker::engine::{Container, ContainerMount, Engine, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::{Model, inside};
-use crate::sys::fs::{is_gone, real};
+use crate::sys::fs::real;
+use crate::sys::host_path::is_gone;
 
 /// Reports a vanished source that the service had, and that the new containers would mount.
 ///

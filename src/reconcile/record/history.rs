@@ -57,8 +57,10 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let unchecked = asked.map(|remarks| unchecked_images(remarks, status.since));
     let is_open = report.error.is_some() || !report.undecided.is_empty();
     let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
-    let lasting_warnings =
-        report.warnings.iter().filter(|it| matches!(it.cause, Cause::SealedFile | Cause::NoEffect));
+    let lasting_warnings = report
+        .warnings
+        .iter()
+        .filter(|it| matches!(it.cause, Cause::SealedFile | Cause::NoEffect | Cause::OwnStack));
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
     // A run that finds all in order reads its record only once.

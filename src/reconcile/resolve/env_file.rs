@@ -10,10 +10,12 @@ use super::secrets::of_env_file;
 use crate::docker::compose::TempFile;
 use crate::docker::dotenv::assignments;
 use crate::docker::engine::Platform;
+use crate::docker::own_container::require_sight;
 use crate::problem::{Cause, Problem, foreign};
 use crate::reconcile::clients::Clients;
 use crate::secrets;
 use crate::sys::clock::Clock;
+use crate::sys::container::Access;
 use crate::sys::exec::Cancel;
 use crate::sys::fs::{Stamp, read_bounded};
 use crate::sys::sha256::sha256;
@@ -61,6 +63,9 @@ impl Env {
     /// is asked to stop. The message never quotes a value.
     pub fn read(path: Option<&Path>, clients: &Clients<'_>) -> Result<Env, Problem> {
         let Some(path) = path else { return Ok(Env::None) };
+        if !path.exists() {
+            require_sight(path, Access::Read)?;
+        }
         let content = read_when_stable(path, || sample(path), clients.clock, &clients.cancel)?;
         Env::with_content(path, content)
     }

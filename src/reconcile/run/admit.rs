@@ -7,6 +7,7 @@ pub mod down;
 pub mod footprint;
 pub mod handover;
 pub mod lease;
+mod namespaces;
 pub mod pre_script;
 pub mod preflight;
 pub mod running_hooks;

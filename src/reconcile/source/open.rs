@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use super::validate::clone_check;
 use crate::config::Config;
+use crate::docker::own_container::{require_namespace, require_same};
 use crate::git::clone::CloneLock;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::state::{StateDir, pushed};
+use crate::sys::container::{self, Namespace};
+use crate::sys::env::hostname;
 
 /// The time for a git command that only reads the repository.
 const LOCAL_DEADLINE: Duration = Duration::from_secs(30);
@@ -49,6 +52,7 @@ pub fn open_or_clone<'a>(
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {
+    check_container(clients, config)?;
     let repo = &config.repo;
     let url = match (open(clients, config, deadline), &repo.url) {
         (Err(problem), Some(url)) if is_missing(&problem) => url,
@@ -94,12 +98,30 @@ pub fn open_for_plan<'a>(
     config: &Config,
     deadline: Duration,
 ) -> Result<Git<'a>, Problem> {
+    check_container(clients, config)?;
     open(clients, config, deadline).map_err(|problem| match config.repo.url {
         Some(_) if is_missing(&problem) => {
             problem.with_resolution("`renew sync` clones it from repo.url".to_owned())
         }
         _ => with_push_hint(config, problem),
     })
+}
+
+/// In a container, checks that renew and the engine mean the same folders and the same host.
+fn check_container(clients: &Clients<'_>, config: &Config) -> Result<(), Problem> {
+    if !container::is_inside() {
+        return Ok(());
+    }
+    clients.engine()?;
+    require_same("repo.dir", &config.repo.dir)?;
+    require_same("state_dir", &config.state_dir)?;
+    // The engine names a container after its id, unless it is given a name.
+    if container::id().is_some_and(|id| id.get(..12) == Some(&hostname()))
+        && config.depends_on_hostname()
+    {
+        require_namespace(Namespace::Uts, "renew cannot tell which services are for this host")?;
+    }
+    Ok(())
 }
 
 fn with_push_hint(config: &Config, problem: Problem) -> Problem {

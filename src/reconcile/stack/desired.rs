@@ -26,10 +26,17 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
         changes: policy::in_mode(service.policy.mode, changes),
         renamed: stacks.renamed.clone(),
         leaving: stacks.leaving.clone(),
+        own_projects: stacks
+            .list
+            .iter()
+            .filter(|it| it.runs_renew())
+            .map(|it| it.project().to_owned())
+            .collect(),
         ..Desired::default()
     };
     let sources = Sources::of(stacks, service);
     for stack in &stacks.list {
+        let changes = if stack.runs_renew() { &Changes::Observed } else { changes };
         let mut declared = declared_stack(stack, service, top, changes);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
         if stacks.fallen_back.is_some() {

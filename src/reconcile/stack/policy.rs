@@ -84,7 +84,8 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
             let stays = waits.by_service.contains_key(&ServiceKey::new(&stack.project, name))
-                || service.policy.changes != Changes::Allowed;
+                // A person updates renew's own stack from the working tree.
+|| service.policy.changes != Changes::Allowed && !desired.own_projects.contains(&stack.project);
             let list = if stays { &mut staying } else { &mut moving };
             list.push(service);
         }

@@ -16,7 +16,7 @@ use crate::reconcile::model::mounts::clean;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{NOT_DEFINITION, SECTIONS};
 use crate::state::{Images, ProjectRecord, Record, ServiceRecord};
-use crate::sys::fs::is_gone;
+use crate::sys::host_path::is_gone;
 
 impl Stacks {
     /// Returns a copy in which waiting compose services have their recorded definitions. `image`

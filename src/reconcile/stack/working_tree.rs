@@ -13,6 +13,7 @@ use crate::git::{Tracked, tracked};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
+use crate::reconcile::model::privileges::asked_paths;
 use crate::reconcile::resolve::env_file::BYTES_MAX;
 use crate::reconcile::resolve::inputs::included::with_included;
 use crate::reconcile::resolve::inputs::survey::{Authors, NamedFiles, Reached, Survey};
@@ -72,6 +73,62 @@ pub fn in_working_tree(
         stacks.push(TreeStack { model, folder: survey.scope.directory, files, reached });
     }
     Ok(stacks)
+}
+
+/// The paths of the host that a service uses.
+#[derive(Default)]
+pub(crate) struct HostPaths {
+    /// The files that compose reads.
+    pub inputs: BTreeSet<PathBuf>,
+    /// The paths that it mounts or builds from.
+    pub sources: BTreeSet<PathBuf>,
+}
+
+/// Finds them as far as it can, also for a stack whose inputs are out of sight.
+///
+/// # Errors
+/// Fails if compose is missing.
+pub(crate) fn host_paths(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<HostPaths, Problem> {
+    let (compose, temp, mut paths) =
+        (clients.compose()?, sys::trust::temp_dir(), HostPaths::default());
+    for files in &service.stacks {
+        let scope =
+            scope_in_tree(service, files, &real(&config.repo.dir), service.env_file.clone());
+        let survey = Survey {
+            compose: &compose,
+            scope,
+            root: tree_top(&config.repo.dir),
+            temp: &temp,
+            on_lead: &|_| (),
+        };
+        let Ok(inputs) = survey.checked_files(Authors::Trusted) else { continue };
+        paths.inputs.extend(inputs);
+        if let Ok((text, _)) = compose.config(&survey.scope, DEADLINE) {
+            let model: Value = serde_json::from_slice(&text).unwrap_or_default();
+            let model = Model::new(&model);
+            paths.sources.extend(
+                model.services().flat_map(|(name, _)| asked_paths(model, name)).map(PathBuf::from),
+            );
+            continue;
+        }
+        for document in survey.scope.files.iter().filter_map(|file| survey.document(file).ok()) {
+            let volumes = Model::new(&document)
+                .services()
+                .filter_map(|(_, it)| it["volumes"].as_array())
+                .flatten();
+            let sources = volumes.filter_map(|it| {
+                it["source"]
+                    .as_str()
+                    .or_else(|| it.as_str()?.split_once(':').map(|(source, _)| source))
+            });
+            paths.sources.extend(sources.map(|it| survey.scope.directory.join(it)));
+        }
+    }
+    Ok(paths)
 }
 
 /// Adds the untracked inputs in the working tree `top` to the paths outside it, as a survey of an

@@ -8,6 +8,7 @@ use super::detour::Detour;
 use super::host_files::Surveyed;
 use super::survey::{Authors, Lead, NamedFiles, Reached, Survey};
 use crate::docker::compose::Scope;
+use crate::docker::own_container::require_sight;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::privileges::asked_paths;
@@ -18,6 +19,7 @@ use crate::reconcile::resolve::secrets::of_env_file;
 use crate::reconcile::resolve::spec::StackSpec;
 use crate::secrets;
 use crate::state::Resolved;
+use crate::sys::container::Access;
 use crate::sys::fs::{real, text_or_empty};
 
 /// The most surveys of one stack. Each further one follows a file that the last had to supply.
@@ -81,7 +83,11 @@ impl Resolver<'_> {
             }
             if !needed::supply(export, self.git, &files)? && !is_redirected && !is_relinked {
                 let others = files.iter().filter(|file| !scope.files.contains(file));
-                return Ok((detour, Surveyed::new(others, export)));
+                let surveyed = Surveyed::new(others, export);
+                // Compose would go on without an optional file that the host may well have.
+                let mut absent = surveyed.all.iter().filter(|it| !it.exists());
+                absent.try_for_each(|file| require_sight(file, Access::Read))?;
+                return Ok((detour, surveyed));
             }
             seen = files;
         }

@@ -1,6 +1,6 @@
 //! The checks that look at the plan of one service alone. Changes no container.
 
-use super::denied;
+use super::{denied, namespaces};
 use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
@@ -84,6 +84,7 @@ pub fn impossible(
         let forward: Vec<&Action> = actions.iter().filter(|a| !target.restores(&a.key())).collect();
         impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
         impossible.extend(denied::blocked(scope, plan, &forward));
+        impossible.extend(namespaces::blocked(scope.service, &forward));
     }
     impossible.extend(pull_jobs::without_helpers(scope, plan, actions));
     impossible.extend(plan.bad_values(scope, actions)?);

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use super::data_back::{self, Change};
 use super::snapshot_need::names;
 use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::docker::own_container::require_exchange;
 use crate::events::Event;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::data::places::contexts_with_copies;
@@ -18,6 +19,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::state::{CopyStage, DataCopy, DataRecord, Record, Release, releases};
+use crate::sys::container;
 use crate::sys::folders;
 use crate::sys::fs::free_bytes;
 
@@ -31,6 +33,8 @@ pub fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), 
     {
         log::debug!("{problem}");
     }
+    // The change of a killed run must not be judged while its snapshot is out of reach.
+    record.data.at(CopyStage::Fresh).try_for_each(|copy| require_exchange(&copy.place))?;
     if record.data.at(CopyStage::Restoring).next().is_none() {
         return Ok(());
     }
@@ -145,8 +149,9 @@ pub fn expire(
     let short =
         is_short.then(|| folders::device(&scope.cx.clients.info()?.image_folder())).flatten();
     let has_room = |copy: &DataCopy| {
-        free_bytes(&copy.path).is_ok_and(|free| free >= scope.cx.config.disk_floor_bytes)
-            && folders::device(&copy.path) != short
+        !container::sees(&copy.path)
+            || free_bytes(&copy.path).is_ok_and(|free| free >= scope.cx.config.disk_floor_bytes)
+                && folders::device(&copy.path) != short
     };
     let expired = new.data.expire(is_kept, has_room, scope.now());
     let spare = earlier.iter().filter(|it| {

@@ -20,6 +20,7 @@ use crate::reconcile::run::target::{Target, sealed_env, sealed_files};
 use crate::reconcile::run::verify::own_url;
 use crate::reconcile::scripts::Scripts;
 use crate::reconcile::stack::builds::Sources;
+use crate::reconcile::stack::own;
 use crate::reconcile::verify::Verdict;
 use crate::state::Record;
 
@@ -127,7 +128,8 @@ pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceRepo
     let Plan { target, observation, .. } = plan;
     let sealed =
         sealed_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
-    for warning in sealed.into_iter().chain(settings::warnings(scope, &target.stacks)) {
+    let own = own::warning(scope.service, &target.stacks, &scope.cx.config.repo.dir);
+    for warning in sealed.into_iter().chain(settings::warnings(scope, &target.stacks)).chain(own) {
         report.notes.push(warning.to_string());
         report.warnings.push(warning);
     }

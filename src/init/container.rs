@@ -1,0 +1,224 @@
+//! Drafts the compose file that runs renew itself, with the mounts that this host's stacks need.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::draft::{Draft, refuse_existing, write_new};
+use super::tree::default_files;
+use crate::config::Config;
+use crate::config::load::FILE_NAME;
+use crate::docker::own_container::{folder_for, is_mountable, require_same, volume_line};
+use crate::docker::registry::CERTS_DIR;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::{Clients, host_paths};
+use crate::sys::container::{self, Access, Namespace, OwnContainer, OwnMount};
+use crate::sys::exec::Job;
+use crate::sys::fs::real;
+use crate::sys::path::normal;
+use crate::sys::{env, trust};
+use crate::text::sanitize::shell_word;
+
+/// The name of the compose service, and the first choice for the project and the container.
+const NAME: &str = "renew";
+
+/// The files of the host that are mounted if it has them: its identity, its zone, and the authorities of
+/// its registries.
+const OF_HOST: [&str; 3] = ["/etc/machine-id", "/etc/localtime", CERTS_DIR];
+
+/// So many folders with one parent are mounted through that.
+const SIBLINGS_MIN: usize = 3;
+
+const TRIAL_DEADLINE: Duration = Duration::from_secs(60);
+
+/// The compose file that `init` writes beside renew.json.
+pub(crate) struct OwnStack {
+    own: &'static OwnContainer,
+    /// The name of the project and of the container.
+    name: String,
+    folder: PathBuf,
+    pub path: PathBuf,
+}
+
+impl OwnStack {
+    /// Chooses its place; `None` on a host.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer, or the files would not end up at the same path of the host.
+    pub fn beside(clients: &Clients<'_>, config: &Path) -> Result<Option<OwnStack>, Problem> {
+        if !container::is_inside() {
+            return Ok(None);
+        }
+        let others = clients.engine()?.lasting_containers()?;
+        let mut names =
+            [NAME.to_owned()].into_iter().chain((2..).map(|number| format!("{NAME}-{number}")));
+        let name = names
+            .find(|name| others.iter().all(|it| it.name != *name && it.project != *name))
+            .unwrap_or_default();
+        let folder = config.parent().unwrap_or(config).to_path_buf();
+        if folder == Path::new("/") || !config.ends_with(FILE_NAME) {
+            let message =
+                format!("in a container, init writes {FILE_NAME} into a folder of the host");
+            let resolution = r#"leave out --config, and give docker `-v "$PWD:$PWD" -w "$PWD"`"#;
+            return Err(Problem::setup(Cause::PathDiffers, message, resolution));
+        }
+        require_same("the working directory", &folder)?;
+        let is_taken = !default_files(&folder, &Path::is_file).is_empty();
+        let path = folder.join(if is_taken { "renew.compose.yaml" } else { "compose.yaml" });
+        refuse_existing(&path)?;
+        Ok(container::own().map(|own| OwnStack { own, name, folder, path }))
+    }
+
+    /// The commands that start renew and check it.
+    pub fn next(&self) -> String {
+        let file = if self.path == env::current_dir().join("compose.yaml") {
+            String::new()
+        } else {
+            format!(" -f {}", shell_word(&self.path))
+        };
+        format!("`docker compose{file} up -d`, then `docker exec {} renew doctor`", self.name)
+    }
+
+    /// Writes the file for the stacks of a draft.
+    ///
+    /// # Errors
+    /// Fails if compose is missing, or the file cannot be written.
+    pub fn write(&self, clients: &Clients<'_>, draft: &Draft) -> Result<(), Problem> {
+        let config = draft.load()?.config;
+        let scalar = |path: &Path| json!(path.to_string_lossy().replace('$', "$$"));
+        let mut lines =
+            vec![format!("image: {}", self.own.image), format!("container_name: {}", self.name)];
+        lines.extend(
+            ["restart: unless-stopped", "stop_grace_period: 2m", "init: true"].map(str::to_owned),
+        );
+        lines.extend(Namespace::ALL.map(|it| it.line().to_owned()));
+        lines.extend([
+            format!("working_dir: {}", scalar(&self.folder)),
+            "environment:".to_owned(),
+            format!("  DOCKER_CONFIG: {}", scalar(&config.state_dir.join("docker"))),
+        ]);
+        lines.extend(
+            config
+                .docker
+                .host
+                .iter()
+                .map(|host| format!("  DOCKER_HOST: {}", scalar(host.as_ref()))),
+        );
+        lines.push("volumes:".to_owned());
+        lines.extend(
+            self.volumes(clients, &config)?.iter().map(|it| format!("  {}", volume_line(it))),
+        );
+        write_new(
+            &self.path,
+            &format!("name: {}\nservices:\n  {NAME}:\n    {}\n", self.name, lines.join("\n    ")),
+        )
+    }
+
+    /// The mounts that `init` itself was given, then those of the stacks, then the files of the host.
+    fn volumes(&self, clients: &Clients<'_>, config: &Config) -> Result<Vec<String>, Problem> {
+        let mut mounts = self.own.mounts.clone();
+        mounts.sort_by(|one, other| one.inside.cmp(&other.inside));
+        let is_new = |path: &Path| self.own.mounts.iter().all(|it| !path.starts_with(&it.inside));
+        let folders = folded(needed(clients, config)?);
+        mounts.extend(
+            folders
+                .iter()
+                .filter(|(it, _)| is_new(it))
+                .map(|(it, access)| OwnMount::same(it, *access)),
+        );
+        let mut volumes = Vec::new();
+        for mount in &mounts {
+            // With `rslave` a disk shows that is mounted later. Not every host allows it.
+            let follows = mount.access == Access::Write
+                && is_mountable(&mount.inside)
+                && self.can_mount(clients, &mount.on_host, ",bind-propagation=rslave");
+            volumes.push(mount.text() + if follows { ":rslave" } else { "" });
+        }
+        // git runs as the owner of the tree, and ssh refuses a user without an account.
+        let accounts =
+            trust::check(&config.repo.dir, trust::Owners::Root).is_err().then_some("/etc/passwd");
+        let files = OF_HOST.into_iter().chain(accounts).map(Path::new);
+        let files = files.filter(|it| is_new(it) && self.can_mount(clients, it, ""));
+        volumes.extend(files.map(|it| OwnMount::same(it, Access::Read).text()));
+        Ok(volumes)
+    }
+
+    /// Tries a mount in a container that ends at once. Unlike `-v`, `--mount` creates no missing source.
+    fn can_mount(&self, clients: &Clients<'_>, source: &Path, options: &str) -> bool {
+        let source = source.to_string_lossy().replace('"', "\"\"");
+        let job = Job::new("docker", TRIAL_DEADLINE)
+            .env("PATH", env::search_path())
+            .env("DOCKER_HOST", clients.docker_host())
+            .args(["run", "--rm", "--network=none", "--entrypoint=true", "--mount"])
+            .args([
+                &format!("type=bind,\"source={source}\",target=/trial,readonly{options}"),
+                &self.own.image,
+            ]);
+        clients.exec.run(&job).is_ok_and(|done| done.ok())
+    }
+}
+
+/// The folders that show what the stacks use. Data is writable, since a commit may ask for its snapshot.
+fn needed(clients: &Clients<'_>, config: &Config) -> Result<BTreeMap<PathBuf, Access>, Problem> {
+    let mut folders = BTreeMap::new();
+    let unseen = |path: &PathBuf| {
+        Some(real(&normal(path))).filter(|it| it.is_absolute() && !container::sees(it))
+    };
+    for service in config.here() {
+        let paths = host_paths(clients, config, service)?;
+        for file in paths.inputs.iter().filter_map(unseen).filter(|it| !it.exists()) {
+            folders.entry(folder_for(&file).to_owned()).or_insert(Access::Read);
+        }
+        let sources = paths.sources.iter().filter_map(unseen).filter(|it| is_mountable(it));
+        folders.extend(sources.map(|it| (folder_for(&it).to_owned(), Access::Write)));
+        if !service.decrypt_command.is_empty() {
+            folders.insert(trust::home().join(".config/sops"), Access::Read);
+        }
+    }
+    folders.extend(
+        clients.info().map(|info| (Path::new(&info.root_dir).join("volumes"), Access::Write)),
+    );
+    Ok(folders)
+}
+
+/// Replaces many siblings by their parent, and drops each folder that another one brings.
+fn folded(mut folders: BTreeMap<PathBuf, Access>) -> BTreeMap<PathBuf, Access> {
+    let all = folders.clone();
+    for parent in all.keys().filter_map(|it| it.parent()).filter(|it| is_mountable(it)) {
+        let siblings =
+            all.iter().filter(|(it, _)| it.parent() == Some(parent)).map(|(_, access)| *access);
+        if siblings.clone().count() >= SIBLINGS_MIN {
+            folders.extend(
+                siblings
+                    .chain(all.get(parent).copied())
+                    .max()
+                    .map(|access| (parent.to_owned(), access)),
+            );
+        }
+    }
+    let all = folders.clone();
+    folders.retain(|folder, access| {
+        !folder.ancestors().skip(1).any(|above| all.get(above) >= Some(access))
+    });
+    folders
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_folders_become_few_mounts_and_none_loses_its_access() {
+        let of = |written: &[&str], read: &[&str]| -> BTreeMap<PathBuf, Access> {
+            let read = read.iter().map(|it| (it.into(), Access::Read));
+            written.iter().map(|it| (it.into(), Access::Write)).chain(read).collect()
+        };
+        let all = of(
+            &["/tank/a", "/tank/b", "/tank/b/db", "/one", "/two", "/keys/data"],
+            &["/tank/c", "/keys"],
+        );
+        assert_eq!(folded(all), of(&["/tank", "/one", "/two", "/keys/data"], &["/keys"]));
+    }
+}

@@ -1,0 +1,30 @@
+//! The obstacle of a namespace that renew's own container does not share with the host. Changes nothing.
+
+use crate::config::Service;
+use crate::decide::plan::{Action, Step};
+use crate::docker::own_container::require_namespace;
+use crate::problem::Problem;
+use crate::reconcile::preflight::Blocked;
+use crate::sys::container::Namespace;
+
+/// The `actions` that could not be carried out or verified as configured. Healing is never among them.
+pub fn blocked(service: &Service, actions: &[&Action]) -> Blocked {
+    let changes = actions.iter().filter(|action| action.follows() || action.step == Step::Signal);
+    changes.filter_map(|action| Some((action.key(), check(service, action.step).err()?))).collect()
+}
+
+fn check(service: &Service, step: Step) -> Result<(), Problem> {
+    if service.health.local_url.is_some() {
+        require_namespace(Namespace::Network, "health.local_url would not reach this host")?;
+    }
+    match step {
+        Step::Signal => require_namespace(
+            Namespace::Pid,
+            "a signal would end the restart policy of its container",
+        ),
+        Step::Recreate if service.verify.ports => {
+            require_namespace(Namespace::Pid, "verify.ports cannot see who listens")
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,77 @@
+//! The features that need the programs of the image.
+
+use super::nas::{Nas, sops};
+use crate::start_first::web;
+use crate::support::{Sandbox, free_address, needs};
+
+#[test]
+fn stacks_on_an_open_share_are_taken_over_built_and_started_first() {
+    let Some(mut nas) = Nas::open() else { return };
+    let sandbox = &nas.sandbox;
+    let settings = "name: SANDBOX\nx-renew: { update_order: start_first, drain: 0s }\n";
+    let site = |page: &str| {
+        let stack = web::stack("built", &format!("    build: .\n{settings}"));
+        let recipe = "FROM IMAGES/db:1\nCOPY page /page\n";
+        sandbox.commit(
+            &[
+                ("stacks/shop/compose.yaml", &stack),
+                ("stacks/shop/Dockerfile", recipe),
+                ("stacks/shop/page", page),
+            ],
+            page,
+        );
+    };
+    site("old");
+    nas.types("mkdir -m 777 ROOT/share; cd ROOT/share; git clone ../remote.git tree; cd tree/stacks/shop; docker compose up -d --wait").expect(0);
+    let before = web::lives(sandbox);
+    nas.init("", "").expect(1).shows(&["cannot see"]);
+
+    nas.folder = sandbox.root().join("share/tree");
+    nas.init("-v ROOT/share:ROOT/share", "").expect(0);
+    nas.adapt();
+    nas.up();
+    nas.sync().expect(0);
+    assert_eq!(web::lives(sandbox), before);
+
+    site("new");
+    assert_eq!(web::starts_and_exits(sandbox, || drop(nas.sync().expect(0))), "start die");
+    nas.renew("compose SANDBOX -- exec -T web cat /page").expect(0).shows(&["new"]);
+}
+
+#[test]
+fn sops_opens_secrets_that_outlive_renews_container() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    if sops().is_none() {
+        return needs::left_out("it needs sops, which `make setup` could not fetch");
+    }
+    let Some(nas) = Nas::within(sandbox, sops()) else { return };
+    let seal = "mkdir -p age; age-keygen -o age/keys.txt; export SOPS_AGE_RECIPIENTS=$(age-keygen -y age/keys.txt); \
+                cd /shop; echo TOKEN=plum >db.env; echo pear >password; sops -e -i db.env; sops -e -i password";
+    nas.types(&format!("docker run --rm --network none -v ROOT/sops:/sops -w /sops -v ROOT/author/stacks/shop:/shop --entrypoint sh $IMAGE -ec '{seal}'")).expect(0);
+    let stack = "name: SANDBOX\nservices:\n  db:\n    image: IMAGES/db:1\n    env_file: db.env\n    secrets: [password]\n\
+                 secrets:\n  password:\n    file: ./password\n";
+    nas.sandbox.commit(&[("stacks/shop/compose.yaml", stack)], "Seal the secrets");
+    nas.init("", "ROOT/remote.git").expect(0);
+    nas.adapt();
+    nas.edit("s|- /root/.config/sops:|- ROOT/sops:|");
+    nas.sync().expect(0);
+    nas.types("docker compose down; docker restart SANDBOX-db-1").expect(0);
+    nas.types("docker exec SANDBOX-db-1 sh -c 'echo $TOKEN $(cat /run/secrets/password)'")
+        .shows(&["plum pear"]);
+}
+
+#[test]
+fn a_workstation_pushes_from_the_image() {
+    let Some(nas) = Nas::open() else { return };
+    let address = free_address();
+    nas.install();
+    nas.amend(|config| config["push"]["listen"] = address.to_string().into());
+    nas.renew("reload").expect(0);
+    let invitation = nas.renew("invite").expect(0).stdout;
+    let enrol = invitation.lines().find(|it| it.contains("renew fleet add")).expect("a command");
+    let function = r#"renew() { docker run --rm --network host -v ROOT/fleet:/root/.config/renew -v "$PWD:/work" -w /work $IMAGE "$@"; }"#;
+    let edit = "cd ROOT/author; echo pushed >stacks/shop/db.conf; chown -R 501:20 .";
+    nas.types(&format!("{function}\n{edit}\nrenew fleet init\n{enrol}\nrenew push --all"))
+        .expect(0);
+    assert_eq!(nas.shop(), "pushed, 1, 1");
+}

@@ -1,0 +1,225 @@
+//! A host with nothing but docker, on which renew runs from its real image.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::support::{LABEL, Output, Sandbox, needs, run, wait_for};
+
+const PROJECT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// Builds the image as `make image` does, with the binary under test and the label of the sandbox.
+const BUILD: &str = r#"
+mkdir -p context/here/bin
+strip -o context/here/bin/renew "$BINARY"
+for sops in $SOPS; do cp "$sops" context/here/bin/sops; done
+base=$(docker import --change "LABEL $OWNER" "$PROJECT/target/image/base.tar")
+docker tag "$base" "$IMAGE-base"
+docker build --quiet --file "$PROJECT/packaging/image/Dockerfile" --network none --tag "$IMAGE" \
+    --build-arg "BASE=$IMAGE-base" --build-arg TARGETARCH=here context
+rm -r context
+"#;
+
+/// A database that notes each version in a folder and in a volume. A `bad` one then exits, and a `slow`
+/// one waits for `/go`.
+const SHOP: &str = r#"name: SANDBOX
+x-renew:
+  snapshot: [ROOT/tank/db, index]
+services:
+  db:
+    image: IMAGES/db:TAG
+    network_mode: none
+    restart: unless-stopped
+    volumes: ["ROOT/tank/db:/data", "index:/index", "./db.conf:/db.conf:ro"]
+    command:
+      - sh
+      - -c
+      - |
+        trap 'exit 0' TERM; echo TAG >/data/TAG; echo TAG >/index/TAG
+        case TAG in slow*) until [ -e /go ]; do sleep 0.2; done ;; esac
+        case TAG in *bad) echo "cannot migrate"; exit 1 ;; esac
+        : >/ready; sleep 100000 & wait
+    healthcheck: { test: "[ -e /ready ]", interval: 1s, start_period: 10m }
+volumes:
+  index:
+"#;
+
+pub struct Nas {
+    pub sandbox: Sandbox,
+    /// The name of renew's container and of its project.
+    pub name: String,
+    /// The folder with renew.json and the compose file.
+    pub folder: PathBuf,
+}
+
+/// The sops that `make setup` has fetched.
+pub fn sops() -> Option<PathBuf> {
+    let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+    Some(Path::new(PROJECT).join(format!("target/image/sops-{arch}"))).filter(|it| it.exists())
+}
+
+impl Nas {
+    /// A host that has the image, and a repository with version 1 of the shop.
+    pub fn open() -> Option<Nas> {
+        Nas::within(Sandbox::open()?, None)
+    }
+
+    pub fn within(sandbox: Sandbox, sops: Option<PathBuf>) -> Option<Nas> {
+        let base = Path::new(PROJECT).join("target/image/base.tar");
+        needs::has("the base of the image: make setup-test", base.exists()).then_some(())?;
+        let nas = Nas {
+            name: sandbox.fill("SANDBOX-renew"),
+            folder: sandbox.root().join("renew"),
+            sandbox,
+        };
+        fs::create_dir(&nas.folder).expect("a folder");
+        let mut build = nas.shell(BUILD);
+        build
+            .env("PROJECT", PROJECT)
+            .env("BINARY", env!("CARGO_BIN_EXE_renew"))
+            .env("SOPS", sops.unwrap_or_default());
+        build.env("OWNER", format!("{LABEL}={}", nas.sandbox.id));
+        run(build).expect(0);
+        nas.push("1");
+        Some(nas)
+    }
+
+    /// As [`Sandbox::fill`], with `ROOT` for the folder of the sandbox.
+    pub fn fill(&self, text: &str) -> String {
+        self.sandbox.fill(text).replace("ROOT", &self.sandbox.root().to_string_lossy())
+    }
+
+    fn shell(&self, script: &str) -> Command {
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", &self.fill(script)]).current_dir(&self.folder);
+        shell
+            .env("IMAGE", self.fill("SANDBOX-renew:1"))
+            .env("NAME", &self.name)
+            .env("SOCKET", self.sandbox.engine_socket());
+        shell.env("DOCKER_HOST", format!("unix://{}", self.sandbox.engine_socket()));
+        shell
+    }
+
+    /// Types a command on the host, in renew's folder.
+    #[track_caller]
+    pub fn types(&self, command: &str) -> Output {
+        run(self.shell(command))
+    }
+
+    #[track_caller]
+    pub fn renew(&self, arguments: &str) -> Output {
+        self.types(&format!("docker exec $NAME renew {arguments} 2>&1"))
+    }
+
+    /// The first of the two commands. Only the mount of the remote is not in the manual.
+    #[track_caller]
+    pub fn init(&self, options: &str, arguments: &str) -> Output {
+        self.types(&format!(
+            r#"docker run --rm --network host --pid host -v $SOCKET:/var/run/docker.sock -v "$PWD:$PWD" -w "$PWD" \
+               -v ROOT/remote.git:ROOT/remote.git:ro {options} $IMAGE init {arguments} 2>&1"#
+        ))
+    }
+
+    /// Gives the container a name of the sandbox, and leaves it to the test when a sync happens.
+    pub fn adapt(&self) {
+        self.types(r#"sed -i "s/name: renew.*/name: $NAME/" compose.yaml"#).expect(0);
+        self.amend(|config| {
+            config["disk_floor"] = "1MB".into();
+            config["defaults"]["schedule"] = "0 0 29 2 *".into();
+            config["defaults"]["verify"] = json!({ "ports": true, "soak": "0s", "timeout": "5m" });
+        });
+    }
+
+    pub fn amend(&self, change: impl FnOnce(&mut Value)) {
+        let path = self.folder.join("renew.json");
+        let mut config = serde_json::from_slice(&fs::read(&path).expect("a file")).expect("JSON");
+        change(&mut config);
+        fs::write(path, config.to_string()).expect("a file");
+    }
+
+    /// Both commands, on an empty host.
+    #[track_caller]
+    pub fn install(&self) {
+        let told = self.init("", "ROOT/remote.git").expect(0);
+        assert_eq!(quoted(&told, "docker compose"), "docker compose up -d");
+        self.adapt();
+        self.up();
+        self.sandbox.comes_up_as("db", "db:1");
+    }
+
+    /// Starts the daemon, and waits for the end of its first runs.
+    #[track_caller]
+    pub fn up(&self) {
+        self.types("docker compose up -d").expect(0);
+        self.await_idle();
+    }
+
+    #[track_caller]
+    pub fn await_idle(&self) {
+        wait_for("an idle daemon", 600, || {
+            let status: Value =
+                serde_json::from_str(&self.types("docker exec $NAME renew status --json").stdout)
+                    .ok()?;
+            let workers = &status["daemon"]["workers"];
+            (workers["busy"] == 0 && workers["waiting"] == 0).then_some(())
+        });
+    }
+
+    /// Syncs by hand once the daemon has nothing to do.
+    #[track_caller]
+    pub fn sync(&self) -> Output {
+        self.await_idle();
+        let output = self.renew("sync");
+        self.await_idle();
+        output
+    }
+
+    /// Edits the compose file with a script of sed, and applies it.
+    #[track_caller]
+    pub fn edit(&self, script: &str) {
+        self.types(&format!("sed -i '{script}' compose.yaml")).expect(0);
+        self.up();
+    }
+
+    /// Pushes a version of the shop, with a mounted file that names it.
+    pub fn push(&self, tag: &str) {
+        self.sandbox.publish(&format!("db:{tag}"));
+        let shop = self.fill(&SHOP.replace("TAG", tag));
+        self.sandbox
+            .commit(&[("stacks/shop/compose.yaml", &shop), ("stacks/shop/db.conf", tag)], tag);
+    }
+
+    /// The mounted file of the database, and the versions that have written its folder and its volume.
+    #[track_caller]
+    pub fn shop(&self) -> String {
+        let look = "docker exec SANDBOX-db-1 sh -c 'echo $(cat /db.conf), $(cat /data/*), $(cat /index/*)'";
+        self.types(look).expect(0).stdout.trim().to_owned()
+    }
+
+    /// A fact about renew's container, by a template of docker.
+    pub fn own(&self, template: &str) -> String {
+        self.sandbox.docker(["inspect", "--format", template, &self.name]).trim().to_owned()
+    }
+}
+
+impl Drop for Nas {
+    /// The daemon would heal what the sandbox removes.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!(
+                "{}",
+                self.types("cat compose.yaml renew.json; docker logs $NAME 2>&1").stdout
+            );
+        }
+        self.types("docker rm --force $NAME");
+    }
+}
+
+/// The first text in backquotes that has some `words`.
+#[track_caller]
+pub fn quoted<'o>(output: &'o Output, words: &str) -> &'o str {
+    let found = output.stdout.split('`').skip(1).step_by(2).find(|it| it.contains(words));
+    found.unwrap_or_else(|| panic!("no `{words}` in {}", output.stdout))
+}

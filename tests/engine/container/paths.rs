@@ -1,0 +1,100 @@
+//! A container that lacks a mount or a namespace, or has a wrong one.
+
+use super::nas::{Nas, quoted};
+use crate::support::Output;
+
+/// Adds the volume that a message names to renew's compose file.
+fn follow(nas: &Nas, advice: &Output) {
+    nas.edit(&format!(r"/volumes:/a\      {}", quoted(advice, "- /")));
+}
+
+#[test]
+fn with_another_path_on_the_host_nothing_changes() {
+    let Some(nas) = Nas::open() else { return };
+    let refusal = nas.init("-v ROOT/renew:/config -w /config", "ROOT/remote.git").expect(1);
+    assert_eq!(quoted(&refusal, "-v"), nas.fill("-v ROOT/renew:ROOT/renew"));
+    assert_eq!(nas.types("ls -A").stdout, "");
+    nas.install();
+    nas.edit(r"/volumes:/a\      - ROOT/renew:/config");
+    let before = nas.sandbox.ids();
+
+    for (field, wrong, right) in [
+        ("/repo/dir", "/config/remote", "ROOT/renew/remote"),
+        ("/state_dir", "/config/.renew", "ROOT/renew/.renew"),
+    ] {
+        nas.types("docker stop $NAME").expect(0);
+        nas.push(&format!("for{}", field.replace('/', "-")));
+        nas.amend(|config| *config.pointer_mut(field).expect("a field") = wrong.into());
+        nas.up();
+        for command in ["sync", "plan", "doctor"] {
+            assert_eq!(
+                quoted(&nas.renew(command).expect(1), "- /"),
+                nas.fill(&format!("- {right}:{right}"))
+            );
+        }
+        nas.renew("status").shows(&["path_differs"]);
+        nas.types("docker stop $NAME").expect(0);
+        nas.amend(|config| *config.pointer_mut(field).expect("a field") = nas.fill(right).into());
+    }
+    assert_eq!((&nas.sandbox.ids()["db"], nas.shop().as_str()), (&before["db"], "1, 1, 1"));
+}
+
+#[test]
+fn data_out_of_sight_is_unknown_and_its_change_waits_for_the_printed_line() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    nas.push("2");
+    nas.sync().expect(0);
+    nas.edit(r"/tank/d; /\/volumes:/d; /pid: host/d");
+    nas.renew("doctor").shows(&[&nas.fill("ROOT/tank/db"), "`pid: host`", "volumes/*/_data"]);
+    nas.renew("status").shows(&["a snapshot for release"]);
+    nas.renew("rollback shop --with-data").expect(1).shows(&["cannot see"]);
+
+    // Healing needs no sight.
+    nas.types("docker rm --force SANDBOX-db-1").expect(0);
+    nas.sandbox.comes_up_as("db", "db:2");
+    nas.await_idle();
+
+    let started = || nas.sandbox.container("db")["State"]["StartedAt"].clone();
+    let before = started();
+    nas.push("3");
+    nas.sync().shows(&["`pid: host`"]);
+    nas.edit(r"/uts:/a\    pid: host");
+    for _ in ["the folder", "the volume"] {
+        let refusal = nas.sync().expect(2).shows(&["no snapshot is possible"]);
+        assert_eq!(started(), before);
+        follow(&nas, &refusal);
+    }
+    nas.sync().expect(0);
+    assert_eq!(nas.shop(), "3, 1 2 3, 1 2 3");
+    nas.renew("rollback shop --with-data").expect(0);
+    assert_eq!(nas.shop(), "2, 1 2, 1 2");
+}
+
+#[test]
+fn an_optional_env_file_out_of_sight_is_not_taken_for_missing() {
+    let Some(nas) = Nas::open() else { return };
+    let stack = |name: &str, required: bool| {
+        nas.types(&format!("mkdir -p ROOT/keys/{name} ROOT/media/{name}/films; echo COLOUR=red >ROOT/keys/{name}/env")).expect(0);
+        let text = format!(
+            "name: SANDBOX-{name}\nservices:\n  {name}:\n    image: IMAGES/db:1\n    network_mode: none\n    \
+             env_file: [{{ path: ROOT/keys/{name}/env, required: {required} }}]\n    devices: [/dev/fuse]\n    \
+             volumes: [{{ type: bind, source: ROOT/media/{name}/films, target: /films }}]\n"
+        );
+        nas.sandbox.commit(&[(&format!("stacks/{name}/compose.yaml"), &nas.fill(&text))], name);
+    };
+    let colour = |name: &str| {
+        nas.types(&format!("docker exec SANDBOX-{name}-{name}-1 sh -c 'echo $COLOUR'")).stdout
+    };
+    stack("first", true);
+    nas.install();
+    nas.types("cat compose.yaml").shows(&["/keys/first:ro", "/media/first:"]);
+    assert_eq!(colour("first"), "red\n");
+
+    stack("later", false);
+    let refusal = nas.sync().expect(1);
+    assert_eq!(colour("later"), "");
+    follow(&nas, &refusal);
+    nas.sync().expect(0);
+    assert_eq!(colour("later"), "red\n");
+}
