@@ -11,7 +11,7 @@ pub fn lines(all: &[ContainerEvidence], indent: &str) -> Vec<String> {
         lines.extend(quoted.iter().map(|line| format!("{indent}  | {}", one_line(line))));
     };
     for evidence in all {
-        let name = &evidence.compose_service;
+        let name = evidence.subject(all);
         match &evidence.silent {
             Some(why) => quote(&format!("{name} left no output: {why}"), &[]),
             None => quote(&format!("{name} wrote last:"), &evidence.output),

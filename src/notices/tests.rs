@@ -168,6 +168,25 @@ fn every_preset_sends_the_request_that_its_service_documents() {
 }
 
 #[test]
+fn a_request_for_approval_says_so_in_its_title_and_is_not_silent() {
+    let wait = |reason| {
+        line(
+            json!({ "event": "deferred", "level": "info", "result": "deferred", "reason": reason }),
+        )
+    };
+    let all = received(
+        json!({ "kind": "ntfy", "on": ["deferred"] }),
+        "/ops",
+        &[wait("needs_approval"), wait("deferred")],
+    );
+    assert_eq!(
+        values(&all, "/title"),
+        json!(["alpha: shop needs approval", "alpha: shop deferred"])
+    );
+    assert!(body(&all[0])["priority"].as_u64() > body(&all[1])["priority"].as_u64());
+}
+
+#[test]
 fn long_texts_are_cut_to_the_limit_of_the_service() {
     let long = [line(json!({ "msg": "é<".repeat(20_000) }))];
     for (kind, pointer, limit) in [

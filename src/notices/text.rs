@@ -1,6 +1,8 @@
 //! The words of a notice. Text from commits and containers never begins a line of its own, so it
 //! cannot forge a mail header or a command to type.
 
+use std::collections::BTreeSet;
+
 use super::markup::Markup;
 use crate::config::notify::PLACEHOLDERS;
 use crate::events::EventLevel;
@@ -71,8 +73,12 @@ fn describe_change(
     }
     lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
     // A good change has the output of the container that it replaced, which is an earlier failure's.
+    let mut quoted = BTreeSet::new();
     for evidence in change.evidence.iter().filter(|_| level != EventLevel::Info) {
-        quote_output(evidence, markup, lines);
+        let name = evidence.subject(&change.evidence);
+        if quoted.insert((&evidence.project, name.clone())) {
+            quote_output(&name, evidence, markup, lines);
+        }
     }
     for action in &change.actions {
         let images = image_change(&action.image);
@@ -85,7 +91,8 @@ fn describe_change(
 
 /// Adds the last lines of the program, and then the last one of its health check.
 fn quote_output(
-    ContainerEvidence { compose_service: name, output, health, .. }: &ContainerEvidence,
+    name: &str,
+    ContainerEvidence { output, health, .. }: &ContainerEvidence,
     markup: Markup,
     lines: &mut Vec<String>,
 ) {

@@ -127,6 +127,8 @@ impl Order {
 /// The starting point of a run, from which the history explains its changes.
 #[derive(Debug, Default)]
 pub struct Baseline {
+    /// The references of the images that a rollback by hand leaves.
+    pub(crate) left_by_order: BTreeMap<ServiceKey, String>,
     /// The commit of the release before; empty before the first.
     pub from: String,
     /// The commit that was worked towards.
@@ -237,8 +239,17 @@ impl ServiceReport {
     #[must_use]
     pub fn without_secrets(self) -> ServiceReport {
         // Paths are for git, and evidence was hidden before its lines were cut.
-        let Baseline { from, commit, used, untracked, edited, images, grown, left_by_failure } =
-            self.baseline;
+        let Baseline {
+            from,
+            commit,
+            used,
+            untracked,
+            edited,
+            images,
+            grown,
+            left_by_failure,
+            left_by_order,
+        } = self.baseline;
         let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
         let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures, approval_id }| {
             let unasked = unasked.into_iter().map(|(image, failure)| {
@@ -258,6 +269,10 @@ impl ServiceReport {
             warnings: self.warnings.into_iter().map(Problem::without_secrets).collect(),
             obstacles: self.obstacles.into_iter().map(Problem::without_secrets).collect(),
             baseline: Baseline {
+                left_by_order: left_by_order
+                    .into_iter()
+                    .map(|(key, image)| (key, hide(&image)))
+                    .collect(),
                 from,
                 commit,
                 used,

@@ -22,6 +22,7 @@ use crate::decide::plan::{DetailKind, Reason, ServiceKey, Step, changed_keys_in}
 use crate::decide::version::VersionChange;
 use crate::problem::Problem;
 use crate::secrets::hide;
+use crate::text::sanitize::short_id;
 
 /// Number of changes that are kept.
 const ENTRIES_MAX: usize = 20;
@@ -303,7 +304,10 @@ impl HistoryEntry {
     /// Lists the causes of the change. The commit is among them only if it asked for it.
     pub fn all_causes(&self) -> Vec<String> {
         let commit = self.author.as_ref().zip(self.subject.as_ref()).filter(|_| !self.beside_git);
-        let commit = commit.map(|(author, subject)| format!("commit by {author}: {subject}"));
+        let earlier =
+            self.caused_by.as_deref().map(|id| format!(" ({})", short_id(id))).unwrap_or_default();
+        let commit =
+            commit.map(|(author, subject)| format!("commit by {author}: {subject}{earlier}"));
         commit.into_iter().chain(self.causes.iter().cloned()).collect()
     }
 

@@ -290,6 +290,9 @@ fn past_action(
     let (key, order) = (action.key(), report.orders.get(&action.key()));
     let has_failed =
         record.last_quarantine(&key).is_some_and(|it| it.since >= began && it.with.is_none());
+    // An image that goes back by its id has no other name than that of its release.
+    let is_named = action.image.declared.as_ref().is_some_and(|it| !it.starts_with("sha256:"));
+    let left = report.baseline.left_by_order.get(&key).filter(|_| is_named);
     let outage = report.outages.get_key_value(&key).filter(|_| record.attempt(&key).is_none());
     PastAction {
         project: action.project.clone(),
@@ -304,7 +307,7 @@ fn past_action(
             None
         },
         image: ImageChange {
-            before: report.baseline.images.get(&key).cloned(),
+            before: left.or(report.baseline.images.get(&key)).cloned(),
             running: action.image.running.clone(),
             declared: action.image.declared.clone(),
             now: containers.iter().find(|it| it.belongs_to(&key)).map(|it| it.image_id.0.clone()),

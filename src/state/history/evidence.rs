@@ -18,6 +18,9 @@ pub struct ContainerEvidence {
     pub compose_service: String,
     /// The container, by name.
     pub container: String,
+    /// The image of that container.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
     /// The last lines that it wrote.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
@@ -30,6 +33,17 @@ pub struct ContainerEvidence {
 }
 
 impl ContainerEvidence {
+    /// Its compose service, with the image if `all` has the output of another one too.
+    pub(crate) fn subject(&self, all: &[ContainerEvidence]) -> String {
+        let is_ambiguous = all
+            .iter()
+            .any(|it| it.compose_service == self.compose_service && it.image != self.image);
+        match self.image.as_ref().filter(|_| is_ambiguous) {
+            Some(image) => format!("{} ({image})", self.compose_service),
+            None => self.compose_service.clone(),
+        }
+    }
+
     fn bytes(&self) -> usize {
         self.output.iter().chain(&self.health).map(|line| line.len() + 1).sum()
     }

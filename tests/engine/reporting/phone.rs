@@ -82,3 +82,37 @@ fn many_healthy_stacks_fit_one_screen() {
         }
     }
 }
+
+#[test]
+fn each_version_of_a_rollback_is_named_with_its_own_failure() {
+    let stack = |tag: &str, script: &str| {
+        web(
+            tag,
+            &format!(
+                "    restart: 'no'\n    volumes: ['./data:/data']\n    command: [sh, -c, 'echo v{tag}; trap exit TERM; {script}; sleep 9999 & wait']\n    \
+                           healthcheck: {{test: '[ -e /ready ]', interval: 1s, retries: 5}}\n"
+            ),
+        )
+    };
+    let old = "[ ! -e /data/new ] || exit 7; : >/ready";
+    let Some(sandbox) = running(json!({}), &stack("1", old)) else { return };
+    push(&sandbox, &stack("2", old));
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.renew(["rollback", "app"]).expect(0);
+    let image =
+        events(&sandbox, "changed").pop().expect("a change")["change"]["actions"][0]["image"]
+            .take();
+    assert_eq!(image["before"], sandbox.fill("IMAGES/web:2"), "{image}");
+
+    push(&sandbox, &stack("3", ": >/data/new"));
+    sandbox.renew(["follow", "app"]);
+    sandbox.renew(["sync"]).expect(2);
+    let failed = events(&sandbox, "failed").remove(0);
+    assert!(
+        failed["msg"]
+            .as_str()
+            .is_some_and(|it| it.contains("code 7") && it.contains("started again")),
+        "{failed}"
+    );
+    sandbox.renew(["history", "app"]).shows(&["web:1) wrote last", "web:3) wrote last"]);
+}

@@ -196,3 +196,22 @@ fn a_running_stack_with_sops_is_kept_without_the_key_and_adopted_with_it() {
     sandbox.plan_then_sync(0).assert_actions("web none adopted");
     sandbox.only_changed(&before, &[]);
 }
+
+#[test]
+fn a_loaded_image_that_is_never_pulled_needs_no_written_entry() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let stack =
+        "services:\n  web: {image: SANDBOX-loaded, pull_policy: never, network_mode: none}\n";
+    sandbox.commit(
+        &[("stacks/SANDBOX-a/compose.yaml", stack), ("stacks/SANDBOX-b/compose.yaml", stack)],
+        "Two stacks",
+    );
+    sandbox.host_pull();
+    shell(
+        &sandbox,
+        "docker commit $(docker create IMAGES/web:1) SANDBOX-loaded; \
+                     for file in SANDBOX/stacks/*/compose.yaml; do docker compose -f $file up -d; done",
+    );
+    assert_eq!(init(&sandbox).0["services"], json!([{ "discover": "stacks/*" }]));
+}

@@ -134,6 +134,7 @@ fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
         project: container.project.clone(),
         compose_service: container.compose_service.clone(),
         container: secrets::hide(&container.name),
+        image: Some(secrets::hide(&container.image_ref)),
         output,
         health: safe_lines(&log.check),
         silent,

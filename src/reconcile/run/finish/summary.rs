@@ -22,7 +22,7 @@ use crate::reconcile::scripts::Scripts;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::stack::own;
 use crate::reconcile::verify::Verdict;
-use crate::state::Record;
+use crate::state::{OrderStage, Record};
 
 /// Begins the report with the findings of the resolve step. A rollback does not repeat them.
 pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceReport {
@@ -205,6 +205,11 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
             baseline.left_by_failure.extend(one_shot.map(|it| (key.clone(), it.image_id.clone())));
             baseline.images.insert(key, service.image.clone());
         }
+    }
+    if record.order.is_some() {
+        let before = record.before_order(OrderStage::Open);
+        baseline.left_by_order =
+            before.services().map(|(key, it)| (key, it.image.clone())).collect();
     }
     let untracked = target.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked);
     let env_file = scope.service.env_file.as_ref();

@@ -92,6 +92,13 @@ pub fn conclude(
 ) -> Outcome {
     report.notes.extend(returning.iter().map(|(key, problem)| describe(key, problem)));
     report.error = forward.error;
+    // Alone, the failure of the new version would read as that of the old one.
+    if let (Some(new), Some(old), Some(Outcome::Failed)) =
+        (&mut report.error, returning.values().next(), forward.result)
+    {
+        new.message =
+            format!("{}; the new version was started again: {}", old.message, new.message);
+    }
     applied.tried.extend(forward.tried);
     match forward.result {
         Some(Outcome::Quarantined) => Outcome::RolledBack,
