@@ -3,14 +3,13 @@
 
 use serde_json::{Value, json};
 
-use super::approve;
 use super::audit::Actor;
 use super::clients::clients;
 use super::command::ServiceChoice;
 use super::load::UsableConfig;
 use super::pause::{self, PauseArgs};
 use super::sync::{self, SyncArgs};
-use super::{accept, history, render, resume, retry, self_update, status, unlock, why};
+use super::{accept, approve, history, render, resume, retry, self_update, status, unlock, why};
 use crate::config::{Config, ConfigFile, PushFollow};
 use crate::decide::scheduler::Trigger;
 use crate::problem::{Cause, Problem};

@@ -8,8 +8,7 @@ mod text;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
-use super::command::VERBOSE;
-use super::command::{ALL, Args, Command, Flag, JSON, Operands, Usage};
+use super::command::{ALL, Args, Command, Flag, JSON, Operands, Usage, VERBOSE};
 use super::group::Detail;
 use super::load::{self, UsableConfig};
 use super::output::{self, EXIT_SETUP, EXIT_USAGE, exit_after};

@@ -18,10 +18,8 @@ use crate::config::ConfigFile;
 use crate::reconcile::find_incidents;
 use crate::state::StateDir;
 use crate::state::history::StoredProblem;
-use crate::status::ServiceStatus;
-use crate::status::{HostStatus, ServicePart};
-use crate::sys::clock::Clock;
-use crate::sys::clock::SystemClock;
+use crate::status::{HostStatus, ServicePart, ServiceStatus};
+use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 use explanation::Explanation;
 

@@ -1,9 +1,8 @@
 //! From a path to a configuration: finding the file, refusing one that others can write, and
 //! falling back on the last good copy. Nothing here writes.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 use crate::config::folders::parse_in_tree;
 use crate::config::value::ValueError;

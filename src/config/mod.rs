@@ -36,10 +36,10 @@ pub use self_update::{SELF_LEASE, SelfUpdate};
 pub(crate) use service::VariableFile;
 pub use service::{Health, Service, Timeouts, Verify};
 pub use snapshot::Snapshot;
-pub use value::choice::NotifyKind;
-pub use value::choice::PushFollow;
-pub use value::choice::{FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyOn, OnFailure};
-pub use value::choice::{UpdateChannel, UpdateMethod, UpdateMode};
+pub use value::choice::{
+    FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyKind, NotifyOn, OnFailure, PushFollow,
+    UpdateChannel, UpdateMethod, UpdateMode,
+};
 pub use value::glob::HostGlob;
 pub use value::lease::LeaseUrl;
 pub use value::name::ServiceName;

@@ -1,11 +1,10 @@
 //! The listening socket. It is created where only root and its group can reach it, is never taken
 //! from a process that still listens, and is removed on drop.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 

@@ -6,8 +6,10 @@
 //! after the gap for as long as it would have been: a weekly window must not wait a second week.
 //! An hour that comes twice is in the window both times.
 
-use chrono::{DateTime, Datelike, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Timelike, Utc};
-use chrono::{Days, NaiveDate, Weekday};
+use chrono::{
+    DateTime, Datelike, Days, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Timelike,
+    Utc, Weekday,
+};
 
 use super::schedule::Schedule;
 use super::schedule::wall::{WallClock, instant_at};

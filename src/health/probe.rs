@@ -1,8 +1,7 @@
 //! The results of probes, and their messages.
 
-use std::fmt;
-use std::io;
 use std::time::Duration;
+use std::{fmt, io};
 
 use super::own::Own;
 use crate::decide::gate::{Peer, PeerAnswer};

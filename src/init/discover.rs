@@ -8,15 +8,13 @@ use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
 use super::tree::{PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
-use super::{builds, hosts, inactive, old_tool, patterns, sops};
-use super::{profiles, variables};
+use super::{builds, hosts, inactive, old_tool, patterns, profiles, sops, variables};
 use crate::config::disk::OVERRIDES;
 use crate::config::value::name::{compose_project, normalised_project};
 use crate::init::tree::is_hidden;
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::path::is_yaml;
-use crate::sys::path::normal;
+use crate::sys::path::{is_yaml, normal};
 
 /// The compose files that are asked for, and how they refer to each other.
 struct Survey<'t> {

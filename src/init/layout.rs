@@ -1,7 +1,6 @@
 //! The ways in which a repository keeps the compose files of its stacks.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::entry::{DraftService, Layout, service_name};
 use super::tree::{Tree, folder_of, name_of};

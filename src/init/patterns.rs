@@ -1,12 +1,10 @@
 //! Lets `discover` entries stand for the stacks in sibling folders.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
-use super::entry::Layout;
-use super::entry::{DraftService, Pattern, service_name};
+use super::entry::{DraftService, Layout, Pattern, service_name};
 use super::tree::{Tree, folder_of, is_hidden, name_of};
 use crate::config::default_files;
 use crate::config::value::name::NAME;

@@ -1,12 +1,10 @@
 //! Names the compose profiles of the stacks, and enables those that the operator has chosen.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::draft::Draft;
 use super::tree::Tree;
-use crate::problem::Cause;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 
 /// Writes the profiles of `--profile`, and notes the others.
 ///

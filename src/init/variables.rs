@@ -1,8 +1,7 @@
 //! Finds the files of a repository that feed `${…}` in its stacks, and that compose would not read.
 
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
 use super::entry::DraftService;

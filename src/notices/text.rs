@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 
 use super::markup::Markup;
 use crate::config::notify::PLACEHOLDERS;
-use crate::events::EventLevel;
-use crate::events::{EventLine, EventName};
-use crate::state::history::ContainerEvidence;
-use crate::state::history::{HistoryEntry, ImageChange};
+use crate::events::{EventLevel, EventLine, EventName};
+use crate::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
 use crate::text::sanitize::{one_line, short_id};
 
 /// Length at which the message is cut, so that the advice fits Discord's limit too.

@@ -23,10 +23,9 @@ use crate::reconcile::report::{Commits, Report, ServiceReport};
 use crate::reconcile::run;
 use crate::reconcile::run::scope::{RunKind, RunScope};
 use crate::reconcile::source::open::open_for_plan;
-use crate::reconcile::source::pushed;
 use crate::reconcile::source::repository::{Repository, with_repair_hint};
-use crate::reconcile::source::target;
 use crate::reconcile::source::worktree::Worktree;
+use crate::reconcile::source::{pushed, target};
 use crate::state::silent_registries;
 use round::Round;
 

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use crate::decide::outcome::{Gate, Outcome};
-use chrono::DateTime;
-use chrono::Utc;
+use chrono::{DateTime, Utc};
 
 use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
 use crate::events::{EventName, Lasting};

@@ -50,8 +50,7 @@ use preview::predict_run;
 use progress::{Progress, Stage};
 use rollback::probation;
 use scope::{LockedRecord, RunScope};
-use target::settings;
-use target::{Target, settled};
+use target::{Target, settings, settled};
 use verify::Verifying;
 
 pub use preview::{preview, resolve_only};

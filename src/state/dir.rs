@@ -1,10 +1,9 @@
 //! The state directory: its layout, creation and permission check. Reads no state file.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::problem::{Cause, Problem};
 use crate::sys;

@@ -14,10 +14,9 @@ use crate::decide::plan::Reason;
 use crate::decide::supervisor::SupervisedState;
 use crate::events::{self, ServiceTotals};
 use crate::problem::{Cause, Owner};
-use crate::state::DataCopy;
-use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::history::PendingService;
+use crate::state::{DataCopy, StateDir};
 use crate::sys::fs::free_bytes;
 use exposition::Exposition;
 

@@ -6,11 +6,9 @@ use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Local, Utc};
 use sha2::{Digest, Sha256};
 
-use super::time::took;
-use super::time::{ago, ahead, localize, minute};
+use super::time::{ago, ahead, localize, minute, took};
 use super::{Attention, HostStatus, ServiceStatus};
-use crate::config::hints;
-use crate::config::{Config, Service};
+use crate::config::{Config, Service, hints};
 use crate::decide::outcome::Outcome;
 use crate::decide::window::{Opening, opening};
 use crate::problem::Cause;
@@ -97,8 +95,10 @@ fn headline(config: &Config, status: &HostStatus, urgent: usize, later: usize) -
 
 /// The CSS class for a state.
 fn tone(state: &str) -> &'static str {
-    use Outcome::{Changed, Deferred, Failed, Held, Observed, Panicked, Paused};
-    use Outcome::{Quarantined, Refused, RolledBack, Skipped, Unverified};
+    use Outcome::{
+        Changed, Deferred, Failed, Held, Observed, Panicked, Paused, Quarantined, Refused,
+        RolledBack, Skipped, Unverified,
+    };
     match state.parse() {
         Ok(Outcome::Ok | Changed) => "good",
         Ok(Failed | Refused | RolledBack | Quarantined | Panicked) => "bad",

@@ -8,20 +8,18 @@ use crate::config::Service;
 use crate::config::value::name::ServiceName;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
-use crate::decide::version::VersionChange;
-use crate::decide::version::name_and_tag;
+use crate::decide::version::{VersionChange, name_and_tag};
 use crate::decide::window::{self, Opening};
 use crate::problem::Problem;
 use crate::state::approvals::ApprovalRequest;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
-use crate::state::known_services;
 use crate::state::last_run::{self, LastRun};
-use crate::state::left_running;
 use crate::state::running_build::RunningBuild;
 use crate::state::{
-    History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, pass_problems, pause,
+    History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, known_services, left_running,
+    pass_problems, pause,
 };
 
 /// The stored status of one service.

@@ -1,13 +1,12 @@
 //! Resolves host names within a deadline, and finds the names of this host. A resolver that never
 //! answers blocks a bounded number of threads, and no caller beyond its deadline.
 
-use std::fmt;
-use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use std::{fmt, io};
 
 use super::env;
 use super::fs::read_bounded;

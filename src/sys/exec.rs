@@ -1,13 +1,12 @@
 //! Child processes. Every one has its own process group, a deadline, a clean environment, bounded
 //! output, and a standard input that is closed or fed: nothing here ever waits for a person.
 
-use std::fmt;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use std::{fmt, io};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 

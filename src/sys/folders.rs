@@ -3,12 +3,11 @@
 #![expect(clippy::disallowed_methods, reason = "works on folders that belong to containers")]
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use rustix::fs::{
     CWD, IFlags, Mode, OFlags, RenameFlags, ioctl_ficlone, ioctl_getflags, ioctl_setflags, open,
@@ -16,10 +15,9 @@ use rustix::fs::{
 };
 use rustix::process::{getegid, geteuid};
 
-use super::env;
 use super::exec::Job;
 use super::files::Files;
-use super::{container, mount_table};
+use super::{container, env, mount_table};
 
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;

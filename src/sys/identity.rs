@@ -2,9 +2,8 @@
 //! renew's own work on files gets it on a thread that ends with the work. No thread ever goes back
 //! to being root.
 
-use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::thread;
+use std::{io, thread};
 
 use rustix::thread::{Gid, Uid, set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 

@@ -5,11 +5,10 @@
 mod release;
 
 use std::fs::{File, OpenOptions, TryLockError};
-use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use crate::sys::cancel::Cancel;
 use crate::sys::clock::Clock;

@@ -4,10 +4,8 @@
 #![expect(clippy::disallowed_methods, reason = "reads the zone files of the host")]
 
 use std::ffi::OsString;
-use std::fmt;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs, io};
 
 mod posix;
 

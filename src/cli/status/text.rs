@@ -1,7 +1,6 @@
 //! A status for a person, on one screen.
 
-use chrono::TimeDelta;
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 
 use super::headline;
 use crate::cli::group::Detail;

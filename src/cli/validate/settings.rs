@@ -1,18 +1,13 @@
 //! Checks the `x-renew` of the stacks in the working tree, and tells where each setting comes from.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
 use crate::cli::clients::clients;
-use crate::config::Diagnostic;
-use crate::config::Loaded;
-use crate::config::Place;
-use crate::config::PlaceKind;
-use crate::config::Service;
 use crate::config::stack_settings::{Origin, Setting};
 use crate::config::value::ValueError;
+use crate::config::{Diagnostic, Loaded, Place, PlaceKind, Service};
 use crate::problem::Cause;
 use crate::reconcile::settings_in_working_tree;
 use crate::sys::clock::SystemClock;

@@ -9,11 +9,10 @@ use crate::config::place::PlaceKind;
 use crate::config::read::Reader;
 use crate::config::service::{self, Service};
 use crate::config::stack::Mark;
-use crate::config::value::ValueError;
 use crate::config::value::choice::OnRemoved;
 use crate::config::value::folder_pattern::FolderPattern;
 use crate::config::value::name::{NAME, ServiceName, normalised_project};
-use crate::config::value::path;
+use crate::config::value::{ValueError, path};
 use crate::sys::env;
 
 /// An entry of `services` that has `discover`.

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use super::catalogue::{Catalogue, StackFolder};
 use super::entry::Entry;
-use crate::config::Config;
-use crate::config::FILE_BYTES_MAX;
+use crate::config::{Config, FILE_BYTES_MAX};
 use crate::sys::env;
 use crate::sys::fs::text_or_empty;
 use crate::text::yaml::Yaml;

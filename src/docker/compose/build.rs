@@ -3,15 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Compose;
 use super::options::Scope;
 use crate::problem::Problem;
 use crate::sys;
-use crate::sys::exec::Done;
-use crate::sys::exec::{Job, Output};
+use crate::sys::exec::{Done, Job, Output};
 use crate::sys::files::Files;
 use crate::text::yaml::Yaml;
 

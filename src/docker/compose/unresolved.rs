@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::options::Scope;
-use crate::problem::foreign::compose::missing_file;
 use crate::problem::foreign::compose::{
-    is_remote_refused, missing_env_file, unset_variable, without_warnings,
+    is_remote_refused, missing_env_file, missing_file, unset_variable, without_warnings,
 };
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::text_or_empty;

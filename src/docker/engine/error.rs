@@ -1,9 +1,8 @@
 //! Errors of requests to the engine, with their messages and resolutions.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fmt, io};
 
 use crate::problem::foreign::hints::diagnose;
 use crate::sys::container;

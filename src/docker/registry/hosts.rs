@@ -188,8 +188,9 @@ fn value(tokens: &mut impl Iterator<Item = Token>) -> Option<Vec<String>> {
 mod tests {
     use std::fs;
 
+    use super::super::endpoint;
+    use super::super::route::SiteTrust;
     use super::super::tests::name;
-    use super::super::{endpoint, route::SiteTrust};
 
     /// The endpoints of an image, if the folder has this `hosts.toml` and an authority.
     fn shown(folder: &str, file: &str, image: &str) -> Vec<String> {

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::aging::Aging;
-use super::local_image::claims_of;
-use super::local_image::{is_here, platform_of, suits};
+use super::local_image::{claims_of, is_here, platform_of, suits};
 use super::origin::{self, Origin};
 use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};

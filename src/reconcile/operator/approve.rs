@@ -3,12 +3,10 @@
 use std::sync::Arc;
 
 use crate::config::Service;
-use crate::problem::Cause;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::pass::PassRequest;
-use crate::reconcile::pass::with_preview_context;
+use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::run::resolve_only;
 use crate::reconcile::run::scope::RunScope;
 use crate::secrets;

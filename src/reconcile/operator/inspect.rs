@@ -1,7 +1,6 @@
 //! Resolves every stack for `renew doctor`. Asks no registry and changes nothing.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::config::{Config, Service};
@@ -15,8 +14,7 @@ use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
-use crate::reconcile::resolve::decrypt::Use;
-use crate::reconcile::resolve::decrypt::decrypt;
+use crate::reconcile::resolve::decrypt::{Use, decrypt};
 use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::providers::{made_by, taken_by};
 use crate::reconcile::stack::secrets::of_service;

@@ -1,17 +1,10 @@
 //! Notes when the containers of a change go down and come up. The engine's events cannot tell
 //! afterwards: it keeps few, and health checks push them out.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::Action;
-use crate::decide::plan::Gist;
-use crate::decide::plan::ServiceKey;
-use crate::decide::plan::Step;
-use crate::docker::engine::Container;
-use crate::docker::engine::ContainerId;
-use crate::docker::engine::Inspected;
-use crate::docker::engine::State;
+use crate::decide::plan::{Action, Gist, ServiceKey, Step};
+use crate::docker::engine::{Container, ContainerId, Inspected, State};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::Outage;

@@ -4,12 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use super::downtime;
 use super::explanation::causes;
-use super::{publish, sighting};
+use super::{downtime, publish, sighting};
 use crate::decide::plan::{Action, Gist, Reason, Step};
-use crate::decide::version::Claims;
-use crate::decide::version::VersionChange;
+use crate::decide::version::{Claims, VersionChange};
 use crate::docker::engine::Container;
 use crate::docker::reference::Reference;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};

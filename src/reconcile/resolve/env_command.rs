@@ -3,10 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Resolver;
 use super::env_file::{BYTES_MAX, Env, MEANWHILE};
 use super::export::Export;
-use super::kept_output;
+use super::{Resolver, kept_output};
 use crate::config::Service;
 use crate::docker::dotenv::assignments;
 use crate::git::EntryKind;

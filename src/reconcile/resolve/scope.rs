@@ -3,12 +3,9 @@
 use super::export::Export;
 use super::spec::{StackSpec, env_files};
 use crate::config::VariableFile;
-use crate::docker::compose::Scope;
-use crate::docker::compose::TempFile;
-use crate::git::Commit;
-use crate::git::Git;
-use crate::problem::Cause;
-use crate::problem::Problem;
+use crate::docker::compose::{Scope, TempFile};
+use crate::git::{Commit, Git};
+use crate::problem::{Cause, Problem};
 use crate::reconcile::source::target::short;
 
 /// Checks that the files of a stack are usable, and returns the arguments for compose.

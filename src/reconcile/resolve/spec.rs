@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::config::Service;
-use crate::config::VariableFile;
+use crate::config::{Service, VariableFile};
 use crate::docker::compose::Scope;
 use crate::key_text::KeyText;
 use crate::state::Resolved;

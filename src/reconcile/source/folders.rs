@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::outlines::Outlines;
-use super::outlines::file_at;
+use super::outlines::{Outlines, file_at};
 use super::target::TargetChoice;
-use crate::config::Config;
-use crate::config::default_files;
-use crate::config::discover::file_in;
-use crate::config::discover::{Catalogue, Departure, Extent, Member, Moved, StackFolder, name_of};
+use crate::config::discover::{
+    Catalogue, Departure, Extent, Member, Moved, StackFolder, file_in, name_of,
+};
+use crate::config::{Config, default_files};
 use crate::docker::engine::Container;
 use crate::git::{self, EntryKind, Git, Listing};
 use crate::problem::{Problem, Trouble};
@@ -18,8 +17,7 @@ use crate::reconcile::model::data::{Data, is_anonymous, written_by};
 use crate::state::{Record, StateDir};
 use crate::sys::fs::real;
 use crate::sys::lock::Lock;
-use crate::sys::path::is_yaml;
-use crate::sys::path::normal;
+use crate::sys::path::{is_yaml, normal};
 use crate::text::yaml::Yaml;
 
 /// Whether git could tell which folders were renamed.

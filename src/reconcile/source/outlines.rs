@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::config::discover::StackFolder;
-use crate::config::discover::file_in;
+use crate::config::discover::{StackFolder, file_in};
 use crate::decide::plan::ServiceKey;
 use crate::git::{EntryKind, Git, Listing, TreeEntry};
 use crate::problem::Problem;

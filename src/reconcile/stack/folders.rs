@@ -5,11 +5,9 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::config::Service;
-use crate::config::default_files;
 use crate::config::default_files::compose_files_among;
-use crate::config::discover::Member;
-use crate::config::discover::file_in;
+use crate::config::discover::{Member, file_in};
+use crate::config::{Service, default_files};
 use crate::problem::Problem;
 use crate::reconcile::resolve::Resolver;
 use crate::state::folder_files::FolderFiles;

@@ -1,16 +1,14 @@
 //! Checks the `x-renew` of a service's stacks, and names file and line of what is wrong. Pure.
 
 use std::net::IpAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use crate::config::stack_settings::{Block, KEY, Origin, Setting};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Extent, Service};
-use crate::problem::Cause;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::variables::plain;
 use crate::state::settings::SettingsPlaces;

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::settings::{Declaration, DeclaredSettings};
 use crate::config::stack_settings::KEY;
@@ -21,8 +20,7 @@ use crate::reconcile::resolve::settings_places;
 use crate::reconcile::resolve::spec::{DEADLINE, scope_in_tree};
 use crate::reconcile::source::open::open;
 use crate::sys;
-use crate::sys::fs::real;
-use crate::sys::fs::text_or_empty;
+use crate::sys::fs::{real, text_or_empty};
 
 /// The resolution for a stack that may need its encrypted files to resolve.
 const NOT_DECRYPTED: &str = "`renew validate` decrypts nothing; `renew plan` shows what is refused";

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use ureq::config::{Config, ConfigBuilder};
-use ureq::http::{self, header::AUTHORIZATION};
+use ureq::http::header::AUTHORIZATION;
+use ureq::http::{self};
 use ureq::typestate::AgentScope;
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};

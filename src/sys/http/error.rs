@@ -1,8 +1,7 @@
 //! Errors of HTTP requests, and their translation from those of ureq.
 
-use std::fmt;
-use std::io;
 use std::time::Duration;
+use std::{fmt, io};
 
 use super::unix_transport::is_cancelled;
 

@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::File;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Mutex;
-use std::thread;
+use std::{io, thread};
 
 use crate::sys::doorbell::{Doorbell, Waiters};
 use crate::sys::mutex::locked;

@@ -1,9 +1,8 @@
 //! The packs of a push: their size, their content, and those that a host refuses.
 
-use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, channel};
-use std::thread;
+use std::{io, thread};
 
 use serde_json::json;
 

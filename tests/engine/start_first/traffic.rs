@@ -6,12 +6,11 @@
 mod markdown;
 
 use std::cell::Cell;
-use std::fmt;
 use std::io::{Read, Write};
 use std::net::{SocketAddrV4, TcpStream};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fmt, thread};
 
 use serde_json::{Value, json};
 

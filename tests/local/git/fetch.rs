@@ -1,11 +1,10 @@
 //! Fetching the branch, and the errors for remotes that are missing, silent or misconfigured.
 
-use std::fs;
-use std::io;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use renew::git::{self, FetchOutcome};
 use renew::sys::clock::{Clock, SystemClock};

@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::tests as fixture;
 use super::super::{
     Action, ContainerFact, ContainerState, Desired, DesiredService, DesiredStack, ImageFact,
     ImagePair, Join, Joined, Observed, Parent, Reason, Sequence, Shared, Step, Tie, stack_order,
+    tests as fixture,
 };
 use super::{follow, settle, together};
 

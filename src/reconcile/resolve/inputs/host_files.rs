@@ -8,11 +8,10 @@ use serde_json::Value;
 
 use super::referenced_files;
 use crate::docker::dotenv::assignments;
-use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
 use crate::reconcile::resolve::export::{Export, Opened};
-use crate::reconcile::resolve::settings_places;
 use crate::reconcile::resolve::spec::StackSpec;
+use crate::reconcile::resolve::{Resolver, settings_places};
 use crate::state::settings::SettingsPlaces;
 use crate::sys::fs::{Stamp, read_bounded, text_or_empty};
 use crate::sys::path::{is_yaml, normal};

@@ -1,8 +1,7 @@
 //! Follows `include` in the text of compose files, for a stack that compose cannot resolve.
 
 use std::collections::VecDeque;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::sys::path::normal;
 use crate::text::yaml::Yaml;

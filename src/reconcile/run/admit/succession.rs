@@ -2,10 +2,8 @@
 //! again, until git has another try. Changes no container.
 
 use crate::config::Service;
-use crate::decide::plan::Action;
-use crate::decide::plan::Step;
-use crate::problem::Cause;
-use crate::problem::Problem;
+use crate::decide::plan::{Action, Step};
+use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::PredictedRun;
 use crate::reconcile::preflight::vetoes::Source;

@@ -19,9 +19,8 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::state::{CopyStage, DataCopy, DataRecord, Record, Release, releases};
-use crate::sys::container;
-use crate::sys::folders;
 use crate::sys::fs::free_bytes;
+use crate::sys::{container, folders};
 
 /// Deletes unused copies, and finishes a restore that has begun.
 ///

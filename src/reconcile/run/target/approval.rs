@@ -1,37 +1,26 @@
 //! Finds the changes that wait for `renew approve`, and those that have a tie to them. Changes nothing.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::json;
 
 use crate::config::Mode;
 use crate::config::value::choice::Approval;
-use crate::decide::plan::Action;
-use crate::decide::plan::Changes;
-use crate::decide::plan::Desired;
-use crate::decide::plan::DesiredService;
-use crate::decide::plan::ImageFact;
-use crate::decide::plan::Reason;
-use crate::decide::plan::Registry;
-use crate::decide::plan::ServiceKey;
-use crate::decide::plan::Step;
-use crate::decide::plan::{is_change, wanted};
-use crate::decide::version::VersionChange;
-use crate::decide::version::is_major;
+use crate::decide::plan::{
+    Action, Changes, Desired, DesiredService, ImageFact, Reason, Registry, ServiceKey, Step,
+    is_change, wanted,
+};
+use crate::decide::version::{VersionChange, is_major};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::claims_of;
-use crate::reconcile::run::scope::RunKind;
-use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::scope::{RunKind, RunScope};
 use crate::reconcile::run::ties::{self, Versions};
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::declared;
 use crate::reconcile::stack::desired::read_desired;
+use crate::reconcile::stack::{Stacks, declared};
 use crate::secrets::hide;
-use crate::state::Record;
-use crate::state::ServiceRecord;
 use crate::state::approvals::{ApprovalRequest, Approvals, ExactTarget};
+use crate::state::{Record, ServiceRecord};
 use crate::sys::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 

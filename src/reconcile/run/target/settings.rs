@@ -1,8 +1,7 @@
 //! Chooses the settings that a run goes by: those of the target, or those of the release.
 
 use crate::config::Service;
-use crate::problem::Cause;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::settings::problem_of;
