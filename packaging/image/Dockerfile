@@ -11,11 +11,10 @@ RUN if ! dpkg --status $PACKAGES >/dev/null 2>&1; then \
     fi && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb /etc/localtime
 
-ARG TARGETARCH
+ARG TARGETARCH VERSION REVISION SOURCE
 COPY ${TARGETARCH}/ /usr/local/
 RUN renew --version
 
-ARG VERSION REVISION SOURCE
 LABEL org.opencontainers.image.title="renew" \
       org.opencontainers.image.description="Keeps the docker compose stacks of one Linux host in step with a git repository" \
       org.opencontainers.image.licenses="AGPL-3.0-only" \

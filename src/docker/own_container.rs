@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::problem::{Cause, Problem};
 use crate::sys::container::{self, Access, Lifetime, Namespace, OwnMount, Sight};
-use crate::sys::fs::real;
+
 use crate::text::sanitize::shell_word;
 
 /// The folders of a system's programs and devices. The image needs its own.
@@ -66,23 +66,29 @@ pub(crate) fn require_same(field: &str, folder: &Path) -> Result<(), Problem> {
 
 /// Checks that renew has some access to a path of the host.
 pub(crate) fn require_sight(path: &Path, access: Access) -> Result<(), Problem> {
-    require(path, access, folder_for(&real(path)))
+    require(path, access, folder_for(&container::end_of(path)))
 }
 
 /// Checks that renew can copy and exchange a folder, for which it writes beside it.
 pub(crate) fn require_exchange(place: &Path) -> Result<(), Problem> {
-    let Err(problem) =
-        place.ancestors().take(2).try_for_each(|it| require(it, Access::Write, folder_for(place)))
-    else {
-        return Ok(());
+    let Some(own) = container::own() else { return require_sight(place, Access::Write) };
+    let (folder, shown) = (folder_for(place), place.display());
+    let (message, resolution) = match own.mounts.iter().find(|it| it.inside == place) {
+        _ if folder == place && !place.parent().is_some_and(container::sees) => (
+            format!("renew's container cannot mount the folder above {shown}"),
+            "keep the data one folder deeper".to_owned(),
+        ),
+        Some(mount) => (
+            format!("{shown} is a mount point in renew's container"),
+            format!(
+                "remove the volume {}; in its place, {}",
+                mount.text(),
+                add_mount(folder, Access::Write)
+            ),
+        ),
+        None => return require(place, Access::Write, folder),
     };
-    Err(match folder_for(place) == place {
-        true => problem.with_resolution(format!(
-            "a container cannot mount the folder above {}: keep the data one folder deeper",
-            place.display()
-        )),
-        false => problem,
-    })
+    Err(Problem::setup(Cause::PathUnseen, message, resolution))
 }
 
 fn require(path: &Path, access: Access, folder: &Path) -> Result<(), Problem> {

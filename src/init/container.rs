@@ -16,8 +16,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::{Clients, host_paths};
 use crate::sys::container::{self, Access, Namespace, OwnContainer, OwnMount};
 use crate::sys::exec::Job;
-use crate::sys::fs::real;
-use crate::sys::path::normal;
+
 use crate::sys::{env, trust};
 use crate::text::sanitize::shell_word;
 
@@ -164,7 +163,7 @@ impl OwnStack {
 fn needed(clients: &Clients<'_>, config: &Config) -> Result<BTreeMap<PathBuf, Access>, Problem> {
     let mut folders = BTreeMap::new();
     let unseen = |path: &PathBuf| {
-        Some(real(&normal(path))).filter(|it| it.is_absolute() && !container::sees(it))
+        (path.is_absolute() && !container::sees(path)).then(|| container::end_of(path))
     };
     for service in config.here() {
         let paths = host_paths(clients, config, service)?;

@@ -41,6 +41,8 @@ pub struct Draft {
     pub(super) repo: BTreeMap<&'static str, serde_json::Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     state_dir: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    run_on_start: Option<bool>,
     #[serde(skip_serializing_if = "Fields::is_empty")]
     control: Fields,
     #[serde(skip_serializing_if = "Fields::is_empty")]
@@ -156,6 +158,8 @@ Problem::setup(Cause::Config, message, resolution)
         let mut mounts = running.iter().filter_map(|container| container.mount_around(&usual));
         if container::is_inside() {
             require_same("the working tree", top)?;
+            // No first sync by hand comes before the daemon.
+            self.run_on_start = Some(true);
             self.state_dir = Some(self.path.with_file_name(".renew")).filter(|it| *it != usual);
         } else if let Some(unit) = unit_of(&self.path) {
             // The folders that renew.service and renew@.service create.

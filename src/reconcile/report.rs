@@ -249,7 +249,8 @@ impl ServiceReport {
             left_by_failure,
             left_by_order,
         } = self.baseline;
-        let images = images.into_iter().map(|(key, image)| (key, hide(&image))).collect();
+        let [images, left_by_order] = [images, left_by_order]
+            .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).collect());
         let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures, approval_id }| {
             let unasked = unasked.into_iter().map(|(image, failure)| {
                 let LookupFailure { why, resolution, kind } = failure;
@@ -268,10 +269,7 @@ impl ServiceReport {
             warnings: self.warnings.into_iter().map(Problem::without_secrets).collect(),
             obstacles: self.obstacles.into_iter().map(Problem::without_secrets).collect(),
             baseline: Baseline {
-                left_by_order: left_by_order
-                    .into_iter()
-                    .map(|(key, image)| (key, hide(&image)))
-                    .collect(),
+                left_by_order,
                 from,
                 commit,
                 used,

@@ -10,6 +10,7 @@ use chrono::{DateTime, Utc};
 use super::env;
 use super::fs::real;
 use super::mount_table::{self, MountEntry};
+use super::path::follow_links;
 use crate::text::sanitize::shell_word;
 
 /// The variable that renew's image sets.
@@ -202,7 +203,12 @@ pub(crate) fn sight(path: &Path) -> Sight {
     let mut later: BTreeMap<_, _> =
         mount_table::of_first_process().into_iter().map(|it| (it.place, it.device)).collect();
     later.retain(|place, device| !ours.iter().any(|it| it.place == *place && it.device == *device));
-    own.sight(&real(path), &Vec::from_iter(later.into_keys()))
+    own.sight(&end_of(path), &Vec::from_iter(later.into_keys()))
+}
+
+/// The place that a path leads to, also through a link whose target is out of sight.
+pub(crate) fn end_of(path: &Path) -> PathBuf {
+    follow_links(path, |entry| entry.read_link().ok()).unwrap_or_else(|| path.to_owned())
 }
 
 /// Returns true if a look at a path tells something about the host.

@@ -67,6 +67,9 @@ if [ "$word" = cleared ]; then
     rm -rf "$root"
     exit
 fi
+# renew's own image may be shared with other sandboxes, and so has no label.
+docker rm -f "$id-renew"
+docker rmi "$id-renew:1" "$id-renew:1-base"
 containers=$(docker ps -aq --filter "label=$label=$id")
 # A volume without a name that compose took over from another container has a name to docker.
 kept=$(docker inspect -f '{{range .Mounts}}{{if eq .Type "volume"}}{{.Name}} {{end}}{{end}}' $containers)

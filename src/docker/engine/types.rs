@@ -179,6 +179,11 @@ impl Container {
         self.project == key.project && self.compose_service == key.service
     }
 
+    /// Returns true if it was made from renew's image.
+    pub(crate) fn is_renew(&self) -> bool {
+        self.labels.get("org.opencontainers.image.title").is_some_and(|title| title == "renew")
+    }
+
     /// Its addresses in all its networks.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.networks.iter().flat_map(|network| network.addresses.iter().copied())

@@ -84,7 +84,8 @@ impl Users {
 }
 
 /// Selects the mounts of the data or of a part of it, and the writable ones of a folder above it.
-/// One that only reads such a folder sees an exchange, and disturbs no copy.
+/// One that only reads such a folder sees an exchange, and disturbs no copy. Nor does another renew,
+/// such as the daemon beside a `docker compose run`.
 fn reaching<'c>(
     engine: &Engine,
     container: &'c Container,
@@ -95,7 +96,8 @@ fn reaching<'c>(
         let bound = if mount.name.is_empty() { None } else { engine.bound_path(&mount.name)? };
         let source = real(bound.as_deref().unwrap_or(Path::new(&mount.source)));
         let reaches = |place: &&Path| {
-            source.starts_with(place) || mount.writable && place.starts_with(&source)
+            source.starts_with(place)
+                || mount.writable && place.starts_with(&source) && !container.is_renew()
         };
         found.extend(places.iter().any(reaches).then_some(mount));
     }

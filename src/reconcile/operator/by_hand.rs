@@ -16,7 +16,7 @@ use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
 use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::spec::{StackSpec, scope_in_tree};
 use crate::reconcile::resolve::{Resolver, Revision};
-use crate::reconcile::source::open::open;
+use crate::reconcile::source::open::{check_container, open};
 use crate::reconcile::source::target;
 use crate::state::{Record, Resolved, StateDir};
 use crate::sys;
@@ -44,6 +44,7 @@ impl ByHand {
         config: &Config,
         service: &Service,
     ) -> Result<ByHand, Problem> {
+        check_container(clients, config)?;
         let in_tree = scopes(config, service, service.env_file.as_deref());
         let mut by_hand = ByHand { scopes: in_tree, files: Vec::new() };
         if !service.has_env_program() {

@@ -1,7 +1,5 @@
 //! The checks that a plan has to pass, and the kinds of run to which each applies. Pure.
 
-use self::Check::Approval;
-
 use super::scope::RunKind::{self, *};
 use Check::*;
 

@@ -108,7 +108,7 @@ pub fn open_for_plan<'a>(
 }
 
 /// In a container, checks that renew and the engine mean the same folders and the same host.
-fn check_container(clients: &Clients<'_>, config: &Config) -> Result<(), Problem> {
+pub fn check_container(clients: &Clients<'_>, config: &Config) -> Result<(), Problem> {
     if !container::is_inside() {
         return Ok(());
     }

@@ -2,7 +2,7 @@
 
 use super::nas::{Nas, sops};
 use crate::start_first::web;
-use crate::support::{Sandbox, free_address, needs};
+use crate::support::{free_address, needs};
 
 #[test]
 fn stacks_on_an_open_share_are_taken_over_built_and_started_first() {
@@ -40,11 +40,10 @@ fn stacks_on_an_open_share_are_taken_over_built_and_started_first() {
 
 #[test]
 fn sops_opens_secrets_that_outlive_renews_container() {
-    let Some(sandbox) = Sandbox::open() else { return };
     if sops().is_none() {
         return needs::left_out("it needs sops, which `make setup` could not fetch");
     }
-    let Some(nas) = Nas::within(sandbox, sops()) else { return };
+    let Some(nas) = Nas::open() else { return };
     let seal = "mkdir -p age; age-keygen -o age/keys.txt; export SOPS_AGE_RECIPIENTS=$(age-keygen -y age/keys.txt); \
                 cd /shop; echo TOKEN=plum >db.env; echo pear >password; sops -e -i db.env; sops -e -i password";
     nas.types(&format!("docker run --rm --network none -v ROOT/sops:/sops -w /sops -v ROOT/author/stacks/shop:/shop --entrypoint sh $IMAGE -ec '{seal}'")).expect(0);

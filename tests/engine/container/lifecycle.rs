@@ -49,7 +49,7 @@ fn a_stop_lets_a_change_finish_and_a_kill_loses_no_snapshot() {
 fn a_rollback_outlives_renews_container_and_the_engine() {
     let Some(mut sandbox) = Sandbox::open() else { return };
     sandbox.on_a_small_engine(2000);
-    let Some(nas) = Nas::within(sandbox, None) else { return };
+    let Some(nas) = Nas::within(sandbox) else { return };
     nas.install();
     nas.push("bad");
     nas.sync().expect(2);

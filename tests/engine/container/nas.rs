@@ -1,26 +1,29 @@
 //! A host with nothing but docker, on which renew runs from its real image.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 use serde_json::{Value, json};
 
-use crate::support::{LABEL, Output, Sandbox, needs, run, wait_for};
+use crate::support::{Output, Sandbox, needs, run, wait_for};
 
 const PROJECT: &str = env!("CARGO_MANIFEST_DIR");
 
-/// Builds the image as `make image` does, with the binary under test and the label of the sandbox.
-const BUILD: &str = r#"
-mkdir -p context/here/bin
-strip -o context/here/bin/renew "$BINARY"
-for sops in $SOPS; do cp "$sops" context/here/bin/sops; done
-base=$(docker import --change "LABEL $OWNER" "$PROJECT/target/image/base.tar")
-docker tag "$base" "$IMAGE-base"
-docker build --quiet --file "$PROJECT/packaging/image/Dockerfile" --network none --tag "$IMAGE" \
-    --build-arg "BASE=$IMAGE-base" --build-arg TARGETARCH=here context
-rm -r context
-"#;
+/// The steps that build the image as `make image` does, with the binary under test.
+const BUILD: [&str; 3] = [
+    r#"mkdir -p context/here/bin; strip -o context/here/bin/renew "$BINARY"; [ -z "$SOPS" ] || cp "$SOPS" context/here/bin/sops"#,
+    r#"docker import "$PROJECT/target/image/base.tar" $IMAGE-base"#,
+    r#"docker build --quiet --force-rm --file "$PROJECT/packaging/image/Dockerfile" --network none --tag $IMAGE \
+           --build-arg BASE=$IMAGE-base --build-arg TARGETARCH=here context
+       docker rmi $IMAGE-base; rm -r context"#,
+];
+
+/// The names of the image that tests use now, each with the socket of its engine. A build is slow, so tests
+/// that run together share one, which goes with its last name.
+static IN_USE: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
 /// A database that notes each version in a folder and in a volume. A `bad` one then exits, and a `slow`
 /// one waits for `/go`.
@@ -63,10 +66,10 @@ pub fn sops() -> Option<PathBuf> {
 impl Nas {
     /// A host that has the image, and a repository with version 1 of the shop.
     pub fn open() -> Option<Nas> {
-        Nas::within(Sandbox::open()?, None)
+        Nas::within(Sandbox::open()?)
     }
 
-    pub fn within(sandbox: Sandbox, sops: Option<PathBuf>) -> Option<Nas> {
+    pub fn within(sandbox: Sandbox) -> Option<Nas> {
         let base = Path::new(PROJECT).join("target/image/base.tar");
         needs::has("the base of the image: make setup-test", base.exists()).then_some(())?;
         let nas = Nas {
@@ -75,15 +78,25 @@ impl Nas {
             sandbox,
         };
         fs::create_dir(&nas.folder).expect("a folder");
-        let mut build = nas.shell(BUILD);
-        build
-            .env("PROJECT", PROJECT)
-            .env("BINARY", env!("CARGO_BIN_EXE_renew"))
-            .env("SOPS", sops.unwrap_or_default());
-        build.env("OWNER", format!("{LABEL}={}", nas.sandbox.id));
-        run(build).expect(0);
+        nas.provide_image();
         nas.push("1");
         Some(nas)
+    }
+
+    fn provide_image(&self) {
+        let (mut in_use, socket) =
+            (IN_USE.lock().unwrap_or_else(PoisonError::into_inner), self.sandbox.engine_socket());
+        if let Some((other, _)) = in_use.iter().find(|(_, engine)| **engine == socket) {
+            self.types(&format!("docker tag {other}:1 $IMAGE")).expect(0);
+        } else {
+            for mut step in BUILD.map(|step| self.shell(step)) {
+                step.env("PROJECT", PROJECT)
+                    .env("BINARY", env!("CARGO_BIN_EXE_renew"))
+                    .env("SOPS", sops().unwrap_or_default());
+                run(step).expect(0);
+            }
+        }
+        in_use.insert(self.name.clone(), socket);
     }
 
     /// As [`Sandbox::fill`], with `ROOT` for the folder of the sandbox.
@@ -214,6 +227,9 @@ impl Drop for Nas {
             );
         }
         self.types("docker rm --force $NAME");
+        let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+        self.types("docker rmi $IMAGE");
+        in_use.remove(&self.name);
     }
 }
 

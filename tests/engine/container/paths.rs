@@ -26,7 +26,7 @@ fn with_another_path_on_the_host_nothing_changes() {
         nas.push(&format!("for{}", field.replace('/', "-")));
         nas.amend(|config| *config.pointer_mut(field).expect("a field") = wrong.into());
         nas.up();
-        for command in ["sync", "plan", "doctor"] {
+        for command in ["sync", "plan", "doctor", "compose shop -- up -d"] {
             assert_eq!(
                 quoted(&nas.renew(command).expect(1), "- /"),
                 nas.fill(&format!("- {right}:{right}"))
@@ -67,7 +67,8 @@ fn data_out_of_sight_is_unknown_and_its_change_waits_for_the_printed_line() {
     }
     nas.sync().expect(0);
     assert_eq!(nas.shop(), "3, 1 2 3, 1 2 3");
-    nas.renew("rollback shop --with-data").expect(0);
+    // The daemon beside this container is no writer of the data.
+    nas.types("docker compose run --rm renew rollback shop --with-data").expect(0);
     assert_eq!(nas.shop(), "2, 1 2, 1 2");
 }
 
@@ -76,10 +77,11 @@ fn an_optional_env_file_out_of_sight_is_not_taken_for_missing() {
     let Some(nas) = Nas::open() else { return };
     let stack = |name: &str, required: bool| {
         nas.types(&format!("mkdir -p ROOT/keys/{name} ROOT/media/{name}/films; echo COLOUR=red >ROOT/keys/{name}/env")).expect(0);
+        nas.types(&format!("ln -s ROOT/media/{name}/films {name}")).expect(0);
         let text = format!(
             "name: SANDBOX-{name}\nservices:\n  {name}:\n    image: IMAGES/db:1\n    network_mode: none\n    \
              env_file: [{{ path: ROOT/keys/{name}/env, required: {required} }}]\n    devices: [/dev/fuse]\n    \
-             volumes: [{{ type: bind, source: ROOT/media/{name}/films, target: /films }}]\n"
+             volumes: [{{ type: bind, source: ROOT/renew/{name}, target: /films }}]\n"
         );
         nas.sandbox.commit(&[(&format!("stacks/{name}/compose.yaml"), &nas.fill(&text))], name);
     };
