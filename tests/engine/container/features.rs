@@ -35,7 +35,7 @@ fn stacks_on_an_open_share_are_taken_over_built_and_started_first() {
 
     site("new");
     assert_eq!(web::starts_and_exits(sandbox, || drop(nas.sync().expect(0))), "start die");
-    nas.renew("compose SANDBOX -- exec -T web cat /page").expect(0).shows(&["new"]);
+    nas.renew("compose shop -- exec -T web cat /page").expect(0).shows(&["new"]);
 }
 
 #[test]
@@ -68,7 +68,8 @@ fn a_workstation_pushes_from_the_image() {
     nas.renew("reload").expect(0);
     let invitation = nas.renew("invite").expect(0).stdout;
     let enrol = invitation.lines().find(|it| it.contains("renew fleet add")).expect("a command");
-    let function = r#"renew() { docker run --rm --network host -v ROOT/fleet:/root/.config/renew -v "$PWD:/work" -w /work $IMAGE "$@"; }"#;
+    let function = r#"renew() { docker run --rm --network host -v ROOT/fleet:/root/.config/renew -v "$PWD:/work" -w /work \
+        -e GIT_CONFIG_PARAMETERS="'safe.directory=/work'" $IMAGE "$@"; }"#;
     let edit = "cd ROOT/author; echo pushed >stacks/shop/db.conf; chown -R 501:20 .";
     nas.types(&format!("{function}\n{edit}\nrenew fleet init\n{enrol}\nrenew push --all"))
         .expect(0);

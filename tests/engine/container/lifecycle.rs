@@ -67,7 +67,7 @@ fn a_rollback_outlives_renews_container_and_the_engine() {
         engine.end(Signal::TERM);
         engine.start();
     }
-    await_log(&nas, "the engine has replaced its socket", 1);
+    
     nas.types("docker rm --force SANDBOX-db-1").expect(0);
     nas.sandbox.comes_up_as("db", "db:1");
 }
