@@ -91,11 +91,7 @@ fn refuse_own_stack(record: &Record, args: &Args) -> Result<(), Problem> {
             .iter()
             .any(|verb| word == verb)
     });
-    if !stops
-        || !container::own()
-            .and_then(|own| own.project.as_ref())
-            .is_some_and(|it| record.projects.contains_key(it))
-    {
+    if !stops || !container::compose().is_some_and(|it| record.projects.contains_key(&it.project)) {
         return Ok(());
     }
     Err(Problem::setup(

@@ -204,7 +204,11 @@ fn last_failures(services: &[ServicePart]) -> Vec<String> {
 fn truncate(message: &str) -> String {
     let line = one_line(message);
     match line.char_indices().nth(MESSAGE_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", line[..end].trim_end()),
+        Some((end, _)) => {
+            // Half a command is of no use.
+            let open = line[..end].rfind('`').filter(|_| line[..end].matches('`').count() % 2 == 1);
+            format!("{}…", line[..open.unwrap_or(end)].trim_end())
+        }
         None => line,
     }
 }

@@ -12,6 +12,7 @@ use crate::problem::Problem;
 use crate::reconcile::{self, Handback};
 use crate::state::Pause;
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::container;
 use crate::text::sanitize;
 
 /// The `leave` command.
@@ -64,10 +65,12 @@ fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<Strin
         }
     }
     let (subject, path) = (name.unwrap_or("every service"), config.path.display());
+    let program = container::own().map_or("renew".to_owned(), |own| own.command_in_new("renew"));
+    let again = [program.as_str(), "leave"].into_iter().chain(name).collect::<Vec<_>>().join(" ");
     let mut end = match &runner {
         Some(runner) => format!(
             "{subject} stays paused, so that {runner} does not take it over again. To finish, stop \
-             {runner} and run `renew leave` again, or remove the service from {path}."
+             {runner} and run `{again}` again, or remove the service from {path}."
         ),
         None => format!("A later sync takes {subject} over again, as long as it is in {path}."),
     };

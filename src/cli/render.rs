@@ -391,7 +391,7 @@ fn for_reader(message: &str) -> String {
 fn write_line(out: &mut impl Write, line: &str) -> io::Result<()> {
     match io::stderr().is_terminal() {
         true => write!(out, "{}", Screen::unwrapped_in_pipes().say(&[line.to_owned()])),
-        false => writeln!(out, "{}", one_line(line)),
+        false => writeln!(out, "{}", one_line(&hints::for_host(line))),
     }
 }
 

@@ -209,7 +209,8 @@ fn check_mounts(loaded: &Loaded, outlines: &Outlines, found: &mut Findings) {
                 reached.join(" and ")
             );
             let hint = format!(
-                "{MOUNT_LESS}: read-only it shows secrets, writable it is refused until `renew accept`"
+                "{MOUNT_LESS}: read-only it shows secrets, writable it is refused until `renew accept {}`",
+                loaded.config.services[place.service].name
             );
             found.warn(place, &Cause::ExposesRepository, ValueError::new(message, hint));
         }

@@ -96,6 +96,7 @@ mod tests {
         let (interval, now) = (Some(Duration::from_secs(30)), Duration::from_secs(100));
         let mut systemd = Systemd {
             notifier: SystemdNotifier::default(),
+            own_watchdog: None,
             status: String::new(),
             interval,
             ping_at: now,

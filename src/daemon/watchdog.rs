@@ -55,7 +55,7 @@ fn watch(pings: &Receiver<()>) -> Option<&'static str> {
     Some("the daemon is stuck")
 }
 
-#[expect(clippy::exit, reason = "the main thread may never return")]
+#[expect(clippy::exit, clippy::disallowed_methods, reason = "the main thread may never return")]
 fn exit(why: &'static str) {
     // The log may be what the daemon is stuck on.
     let (logged, done) = sync_channel::<()>(0);

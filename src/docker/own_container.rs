@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use crate::problem::{Cause, Problem};
-use crate::sys::container::{self, Access, Lifetime, Namespace, OwnMount, Sight};
+use crate::sys::container::{self, Access, Namespace, OwnMount, Sight};
 
 use crate::text::sanitize::shell_word;
 
@@ -16,6 +16,9 @@ const SYSTEM: [&str; 12] = [
 
 /// The folders of the image that may have mounts in them, but must not be replaced as a whole.
 const KEPT: [&str; 4] = ["/", "/root", "/tmp", "/var"];
+
+/// The words with which a message names a path that is not mounted.
+pub(crate) const CANNOT_SEE: &str = "renew's container cannot see";
 
 /// Returns true if a folder of the host can take the place of the image's.
 pub(crate) fn is_mountable(folder: &Path) -> bool {
@@ -92,14 +95,12 @@ pub(crate) fn require_exchange(place: &Path) -> Result<(), Problem> {
 }
 
 fn require(path: &Path, access: Access, folder: &Path) -> Result<(), Problem> {
-    let lacks = |verb| {
-        (format!("renew's container cannot {verb} {}", path.display()), add_mount(folder, access))
-    };
+    let lacks = |words| (format!("{words} {}", path.display()), add_mount(folder, access));
     let (message, resolution) = match container::sight(path) {
         Sight::Same(has) if has >= access => return Ok(()),
-        Sight::Same(_) => lacks("write"),
+        Sight::Same(_) => lacks("renew's container cannot write"),
         Sight::Covered(place) => covered(&place),
-        Sight::Other(_) | Sight::Unmounted => lacks("see"),
+        Sight::Other(_) | Sight::Unmounted => lacks(CANNOT_SEE),
     };
     Err(Problem::setup(Cause::PathUnseen, message, resolution))
 }
@@ -136,11 +137,11 @@ fn add_mount(folder: &Path, access: Access) -> String {
 }
 
 fn add(line: &str, option: &str) -> String {
-    match container::own().is_some_and(|own| own.lifetime == Lifetime::OneCommand) {
-        true => format!("run the command again with `{option}` before the name of the image"),
-        false => {
-            format!("add {line} to renew's compose file, and run `docker compose up -d` beside it")
+    match container::compose() {
+        Some(compose) => {
+            format!("add {line} to renew's compose file, and run `{}`", compose.command("up -d"))
         }
+        None => format!("repeat the `docker run` with `{option}` before the name of the image"),
     }
 }
 

@@ -78,10 +78,16 @@ pub(super) fn unseen(stack: &StackFacts) -> Vec<Finding> {
 
 /// Checks that the engine starts the daemon again.
 pub(super) fn restarts(
-    OwnContainer { name, lifetime, .. }: &OwnContainer,
+    OwnContainer { name, lifetime, compose, .. }: &OwnContainer,
 ) -> Result<String, Problem> {
     if *lifetime == Lifetime::Restarted {
         return Ok(format!("docker starts the container {name} again after an exit or a boot"));
+    }
+    if let (Lifetime::OneCommand, Some(compose)) = (lifetime, compose) {
+        return Ok(format!(
+            "not checked in a container for one command; `{}` starts the daemon",
+            compose.command("up -d")
+        ));
     }
     let message = format!("the container {name} may stay down after an exit or a boot");
     Err(Problem::setup(

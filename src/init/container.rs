@@ -57,11 +57,16 @@ impl OwnStack {
             .find(|name| others.iter().all(|it| it.name != *name && it.project != *name))
             .unwrap_or_default();
         let folder = config.parent().unwrap_or(config).to_path_buf();
-        if folder == Path::new("/") || !config.ends_with(FILE_NAME) {
-            let message =
-                format!("in a container, init writes {FILE_NAME} into a folder of the host");
-            let resolution = r#"leave out --config, and give docker `-v "$PWD:$PWD" -w "$PWD"`"#;
-            return Err(Problem::setup(Cause::PathDiffers, message, resolution));
+        let message = format!("in a container, init writes {FILE_NAME} into a folder of the host");
+        if !config.ends_with(FILE_NAME) {
+            return Err(Problem::setup(Cause::Config, message, "leave out --config"));
+        }
+        if folder == Path::new("/") {
+            return Err(Problem::setup(
+                Cause::PathDiffers,
+                message,
+                r#"repeat the `docker run` with `-v "$PWD:$PWD" -w "$PWD"`"#,
+            ));
         }
         require_same("the working directory", &folder)?;
         let is_taken = !default_files(&folder, &Path::is_file).is_empty();

@@ -258,5 +258,9 @@ pub fn refuse_existing(path: &Path) -> Result<(), Problem> {
         return Ok(());
     }
     let message = format!("{} exists already, and is not overwritten", path.display());
-    Err(Problem::setup(Cause::Config, message, "move it away, or name a new file with --config"))
+    let resolution = match container::is_inside() {
+        true => "edit it, or start over in an empty folder",
+        false => "move it away, or name a new file with --config",
+    };
+    Err(Problem::setup(Cause::Config, message, resolution))
 }

@@ -4,6 +4,7 @@ use super::draft::Draft;
 use super::entry::{DraftService, OBSERVE};
 use super::sops;
 use crate::decide::plan::{Action, Reason, Step};
+use crate::docker::own_container::CANNOT_SEE;
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::{self, Clients, PassRequest, Report};
 
@@ -45,9 +46,9 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
             None => {}
         }
         let lead = format!("{name}: ");
-        draft
-            .notes
-            .extend(report.notes.iter().map(|note| lead.clone() + note.trim_start_matches(&lead)));
+        // The compose file of renew gets the mounts that `init` lacks.
+        let notes = report.notes.iter().filter(|note| !note.contains(CANNOT_SEE));
+        draft.notes.extend(notes.map(|note| lead.clone() + note.trim_start_matches(&lead)));
         for service in draft.services.iter_mut().filter(|service| service.name == *name) {
             draft
                 .notes

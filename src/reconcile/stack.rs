@@ -122,7 +122,7 @@ impl Stack {
     /// another name than git has.
     pub(crate) fn runs_renew(&self) -> bool {
         container::own().is_some_and(|own| {
-            own.project.as_deref() == Some(self.project())
+            own.project() == Some(self.project())
                 || self.model().services().any(|(_, it)| it["container_name"] == *own.name)
         })
     }

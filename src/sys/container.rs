@@ -25,13 +25,29 @@ pub(crate) struct OwnContainer {
     pub name: String,
     /// The name of its image.
     pub image: String,
-    /// Its compose project, if compose has made it.
-    pub project: Option<String>,
+    pub compose: Option<ComposeOrigin>,
     pub lifetime: Lifetime,
     pub started_at: Option<DateTime<Utc>>,
     pub mounts: Vec<OwnMount>,
     /// The namespaces that it shares with the host.
     pub shared: Vec<Namespace>,
+}
+
+/// The call of compose that has made a container.
+#[derive(Debug)]
+pub(crate) struct ComposeOrigin {
+    pub project: String,
+    pub service: String,
+    pub files: Vec<String>,
+}
+
+impl ComposeOrigin {
+    /// The same call with other `arguments`, for a person on the host.
+    pub fn command(&self, arguments: &str) -> String {
+        let files: String =
+            self.files.iter().map(|file| format!(" -f {}", shell_word(file))).collect();
+        format!("docker compose -p {}{files} {arguments}", self.project)
+    }
 }
 
 /// What becomes of a container when its process ends.
@@ -114,16 +130,30 @@ impl Namespace {
 }
 
 impl OwnContainer {
+    pub fn project(&self) -> Option<&str> {
+        self.compose.as_ref().map(|it| it.project.as_str())
+    }
+
     /// The command with which a person on the host runs `program` as this container would.
     pub fn command(&self, program: &str) -> String {
-        if self.lifetime != Lifetime::OneCommand {
-            return format!("docker exec {} {program}", self.name);
+        match self.lifetime {
+            Lifetime::OneCommand => self.command_in_new(program),
+            Lifetime::UntilExit | Lifetime::Restarted => {
+                format!("docker exec {} {program}", self.name)
+            }
         }
-        let mut words = vec!["docker run --rm".to_owned()];
+    }
+
+    /// The same in a new container, which also works while this one is stopped.
+    pub fn command_in_new(&self, program: &str) -> String {
+        let mut words = vec!["run --rm".to_owned()];
+        words.extend((program != "renew").then(|| format!("--entrypoint {program}")));
+        if let Some(compose) = &self.compose {
+            return compose.command(&format!("{} {}", words.join(" "), compose.service));
+        }
         words.extend(self.shared.iter().map(|it| it.option()));
         words.extend(self.mounts.iter().map(|it| format!("-v {}", shell_word(it.text()))));
-        words.extend((program != "renew").then(|| format!("--entrypoint {program}")));
-        format!("{} -w {} {}", words.join(" "), shell_word(env::current_dir()), self.image)
+        format!("docker {} -w {} {}", words.join(" "), shell_word(env::current_dir()), self.image)
     }
 
     /// `later` are the mount points of the host that the container lacks.
@@ -182,6 +212,11 @@ pub(crate) fn is_inside() -> bool {
 /// The container, once the engine has described it.
 pub(crate) fn own() -> Option<&'static OwnContainer> {
     OWN.get()?.as_ref()
+}
+
+/// The call of compose that has made the container.
+pub(crate) fn compose() -> Option<&'static ComposeOrigin> {
+    own()?.compose.as_ref()
 }
 
 /// Keeps the first answer to `ask`, which gets the id of the container.

@@ -135,7 +135,7 @@ impl<'a> Updater<'a> {
         Err(Problem::setup(
             Cause::InContainer,
             "self_update is refused in a container: the image has to say which renew runs, and brings git and compose too",
-            "remove self_update; `docker compose up -d --pull always` beside renew's compose file updates it",
+            "pull or build a newer image, and recreate the container; renew.json needs no self_update",
         ))
     }
 

@@ -5,6 +5,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use crate::state::last_run::{LastRun, Runner};
 use crate::status::time::{ago, minute, rounded};
 use crate::status::{HostStatus, Live, LiveWorkers};
+use crate::sys::container;
 use crate::sys::env::hostname;
 
 /// From this age on, the line stresses the silence instead of the run.
@@ -27,7 +28,7 @@ pub fn lines(status: &HostStatus) -> Vec<String> {
             match status.services.iter().filter_map(|s| Some(s.history.last.as_ref()?.since)).max()
             {
                 None => format!("No run yet{runner}. `renew sync` makes one now."),
-                Some(at) if at > status.booted_at => {
+                Some(at) if at > status.booted_at || container::is_inside() => {
                     format!("Last known run {}{runner}.", ago(at, now))
                 }
                 Some(_) => format!("No run since the boot {}{runner}.", ago(status.booted_at, now)),
@@ -37,7 +38,10 @@ pub fn lines(status: &HostStatus) -> Vec<String> {
     let mut lines = vec![format!("{} at {}", hostname(), minute(now)), run];
     lines.extend(status.live.as_ref().map(|live| daemon(live, now)));
     if status.live.is_none() && status.timer.is_none() {
-        lines.push("  -> `renew doctor` says how to schedule the runs".to_owned());
+        lines.push(match container::compose() {
+            Some(compose) => format!("  -> `{}` starts the daemon", compose.command("up -d")),
+            None => "  -> `renew doctor` says how to schedule the runs".to_owned(),
+        });
     }
     lines
 }

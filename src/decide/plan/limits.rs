@@ -89,14 +89,18 @@ pub fn apply_observe_mode(mut actions: Vec<Action>, desired: &Desired) -> Vec<Ac
     for action in &mut actions {
         let declared = desired.service(&action.key());
         let changes = declared.map_or(&desired.changes, |service| &service.policy.changes);
-        if *changes != Changes::Observed && !desired.own_projects.contains(&action.key().project) {
+        let is_own = desired.own_projects.contains(&action.project);
+        if *changes != Changes::Observed && !is_own {
             continue;
         }
         if action.step != Step::Nothing || action.reason == Reason::Files {
             action.explain(Gist::Other, action.wanted_in_detail());
             action.cancel(Reason::Observed);
         } else if action.reason == Reason::Refused {
-            // The detail of a refusal already says what was wanted.
+            // The detail of a refusal already says what was wanted, but no `accept` helps renew's own stack.
+            if is_own {
+                action.explain(Gist::Other, "it differs from git".to_owned());
+            }
             action.cancel(Reason::Observed);
         }
     }

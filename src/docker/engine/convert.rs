@@ -13,7 +13,9 @@ use super::wire::{
     RestartPolicy,
 };
 use crate::docker::digest::Digest;
-use crate::sys::container::{self, Access, Lifetime, Namespace, OwnContainer, OwnMount};
+use crate::sys::container::{
+    self, Access, ComposeOrigin, Lifetime, Namespace, OwnContainer, OwnMount,
+};
 use crate::sys::ports::{Port, Protocol};
 
 /// The row of `DriverStatus` by which an engine shows that it uses the containerd image store.
@@ -160,6 +162,7 @@ impl From<Inspected> for OwnContainer {
         let (uts_mode, is_removed) =
             (raw.host_config.uts_mode.clone(), raw.host_config.auto_remove);
         let seen = types::Inspected::from(raw);
+        let label = |name: &str| seen.labels.get(&format!("com.docker.compose.{name}")).cloned();
         let modes = Namespace::ALL.into_iter().zip([seen.network_mode, seen.pid_mode, uts_mode]);
         let mounts =
             seen.mounts.into_iter().filter(|it| !it.source.is_empty()).map(|it| OwnMount {
@@ -170,7 +173,17 @@ impl From<Inspected> for OwnContainer {
         OwnContainer {
             name: seen.name,
             image: seen.image_ref,
-            project: seen.labels.get("com.docker.compose.project").cloned(),
+            compose: label("project").zip(label("service")).map(|(project, service)| {
+                ComposeOrigin {
+                    project,
+                    service,
+                    files: label("project.config_files")
+                        .unwrap_or_default()
+                        .split_terminator(',')
+                        .map(str::to_owned)
+                        .collect(),
+                }
+            }),
             lifetime: match seen.restart_policy {
                 _ if is_removed => Lifetime::OneCommand,
                 types::RestartPolicy::Always | types::RestartPolicy::UnlessStopped => {

@@ -75,7 +75,7 @@ impl EngineError {
         let way = match self {
             EngineError::BadHost(_) => "name a socket, as in unix:///var/run/docker.sock",
             EngineError::NotRunning(socket) if container::is_inside() && !socket.exists() => {
-                "mount its socket into renew's container: `/var/run/docker.sock:/var/run/docker.sock`"
+                "mount its socket into renew's container, as with `-v /var/run/docker.sock:/var/run/docker.sock`"
             }
             EngineError::NotRunning(_) => {
                 "start it with `systemctl start docker`, or name its socket in docker.host"

@@ -17,10 +17,10 @@ pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Proble
     let message =
         format!("renew runs in this stack, as the container {}, and so only observes it", own.name);
     let files =
-        service.stacks.get(index).filter(|_| stacks.leaving.is_none() && own.project.is_some());
+        service.stacks.get(index).filter(|_| stacks.leaving.is_none() && own.compose.is_some());
     let resolution = files.map_or("change it with the tool that started it".to_owned(), |files| {
         let scope = Scope {
-            project: own.project.clone(),
+            project: own.project().map(str::to_owned),
             ..scope_in_tree(service, files, here, service.env_file.clone())
         };
         let options = Vec::from_iter(scope.args().into_iter().map(shell_word)).join(" ");

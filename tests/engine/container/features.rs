@@ -1,6 +1,6 @@
 //! The features that need the programs of the image.
 
-use super::nas::{Nas, sops};
+use super::nas::{Nas, quoted, sops};
 use crate::start_first::web;
 use crate::support::{free_address, needs};
 
@@ -36,6 +36,21 @@ fn stacks_on_an_open_share_are_taken_over_built_and_started_first() {
     site("new");
     assert_eq!(web::starts_and_exits(sandbox, || drop(nas.sync().expect(0))), "start die");
     nas.renew("compose shop -- exec -T web cat /page").expect(0).shows(&["new"]);
+
+    let left = nas.renew("leave shop").expect(0);
+    nas.types(&format!("docker stop $NAME; {}", quoted(&left, "leave shop")))
+        .expect(0)
+        .shows(&["A later sync"]);
+}
+
+#[test]
+fn a_takeover_mounts_the_data_of_a_users_clone_and_does_not_warn_of_it() {
+    let Some(nas) = Nas::open() else { return };
+    nas.sandbox.host_pull();
+    nas.types("cd ROOT/SANDBOX/stacks/shop; docker compose up -d --wait; chown -R 4321 ROOT/SANDBOX ROOT/remote.git").expect(0);
+    let told = nas.init("-v ROOT/SANDBOX:ROOT/SANDBOX", "").expect(0);
+    assert!(!told.stdout.contains("cannot see"), "{told}");
+    nas.types("cat compose.yaml").shows(&["/tank:", "/etc/passwd:ro"]);
 }
 
 #[test]

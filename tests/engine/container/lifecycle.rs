@@ -67,7 +67,7 @@ fn a_rollback_outlives_renews_container_and_the_engine() {
         engine.end(Signal::TERM);
         engine.start();
     }
-    
+
     nas.types("docker rm --force SANDBOX-db-1").expect(0);
     nas.sandbox.comes_up_as("db", "db:1");
 }
@@ -102,7 +102,11 @@ fn its_own_stack_is_only_observed_and_status_says_how_to_update_it() {
         nas.renew("compose renew -- down").expect(1);
         assert_eq!(life(), before);
         let status = nas.renew("status").shows(&["own_stack"]);
-        assert!(!status.stdout.contains("\"mode\""), "{}", status.stdout);
+        assert!(
+            !status.stdout.contains("\"mode\"") && !status.stdout.contains("accept"),
+            "{}",
+            status.stdout
+        );
         nas.types(quoted(&status, " up -d")).expect(0);
         assert_eq!(nas.own("{{.Config.Labels.round}}"), round);
         nas.sync().expect(0);

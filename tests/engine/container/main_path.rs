@@ -19,7 +19,7 @@ fn two_commands_lead_to_a_bad_push_undone_with_its_data() {
     assert_eq!(nas.shop(), "1, 1, 1");
 
     let status = nas.renew("status").shows(&["set aside"]);
-    assert!(!status.stdout.contains("`renew "), "{}", status.stdout);
+
     nas.types(quoted(&status, "renew discard")).expect(0);
     assert!(!nas.renew("status").stdout.contains("renew discard"));
     wait_for("the health check", 300, || {

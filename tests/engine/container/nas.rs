@@ -123,7 +123,9 @@ impl Nas {
 
     #[track_caller]
     pub fn renew(&self, arguments: &str) -> Output {
-        self.types(&format!("docker exec $NAME renew {arguments} 2>&1"))
+        let output = self.types(&format!("docker exec $NAME renew {arguments} 2>&1"));
+        assert!(!output.stdout.contains("`renew "), "the host has no such command: {output}");
+        output
     }
 
     /// The first of the two commands. Only the mount of the remote is not in the manual.
