@@ -46,7 +46,7 @@ fn the_last_run_is_known_without_a_write_to_disk() {
     age_last_run(&sandbox, Duration::from_secs(3 * 3600));
     let silent = sandbox.renew(["status", "--check"]).expect(2);
     assert!(!silent.stdout.contains("NEXT"), "{silent}");
-    silent.shows(&["No run for 3 h, no daemon, no timer", "`renew run --config renew.json`"]);
+    silent.shows(&["No run for 3 h, no daemon, no timer", "`renew run`"]);
     sandbox.renew(["plan"]).expect(0);
     assert_eq!(status(&sandbox)["needs_human"][0]["reason"], "not_running", "a plan is no run");
 
@@ -99,10 +99,7 @@ fn a_rollback_is_explained_in_one_time_zone_with_complete_commands() {
         "web:latest {} built 2026-01-01",
         &text(&sandbox.container("web"), "/Image")[7..19]
     );
-    let (retry, back) = (
-        "`renew retry app --config renew.json`",
-        "`renew rollback app --to 1 --config renew.json`",
-    );
+    let (retry, back) = ("`renew retry app`", "`renew rollback app --to 1`");
     for output in [
         sandbox.renew_with(["status", "--check"], india).expect(2).shows(&[
             &version,
@@ -128,6 +125,10 @@ fn a_rollback_is_explained_in_one_time_zone_with_complete_commands() {
             "{output}"
         );
     }
+    let elsewhere =
+        sandbox.renew_by_shell(r#"cd /; "$1" --config "$OLDPWD/renew.json" status"#, []);
+    elsewhere
+        .shows(&[&format!("`renew retry app --config {}/renew.json`", sandbox.root().display())]);
     let why = sandbox.renew(["why", "app", "--json"]).expect(0).json();
     assert_eq!(
         (&why["state"], &why["change"]["beside_git"]),
