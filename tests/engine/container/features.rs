@@ -49,7 +49,7 @@ fn a_takeover_mounts_the_data_of_a_users_clone_and_does_not_warn_of_it() {
     nas.sandbox.host_pull();
     nas.types("cd ROOT/SANDBOX/stacks/shop; docker compose up -d --wait; chown -R 4321 ROOT/SANDBOX ROOT/remote.git").expect(0);
     let told = nas.init("-v ROOT/SANDBOX:ROOT/SANDBOX", "").expect(0);
-    assert!(!told.stdout.contains("cannot see"), "{told}");
+    assert!(!told.stdout.contains("snapshot"), "{told}");
     nas.types("cat compose.yaml").shows(&["/tank:", "/etc/passwd:ro"]);
 }
 

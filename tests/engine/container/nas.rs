@@ -115,10 +115,14 @@ impl Nas {
         shell
     }
 
-    /// Types a command on the host, in renew's folder.
+    /// Types a command on the host, in renew's folder. An event of the engine may start a run of the daemon at
+    /// any time, and then the command is typed again, as it advises.
     #[track_caller]
     pub fn types(&self, command: &str) -> Output {
-        run(self.shell(command))
+        let has_begun = |it: &Output| {
+            [&it.stdout, &it.stderr].iter().all(|it| !it.contains("-> wait for that run to end"))
+        };
+        wait_for("a free service", 600, || Some(run(self.shell(command))).filter(has_begun))
     }
 
     #[track_caller]
@@ -177,8 +181,11 @@ impl Nas {
             let status: Value =
                 serde_json::from_str(&self.types("docker exec $NAME renew status --json").stdout)
                     .ok()?;
-            let workers = &status["daemon"]["workers"];
-            (workers["busy"] == 0 && workers["waiting"] == 0).then_some(())
+            let services = status["daemon"]["services"].as_array()?;
+            services
+                .iter()
+                .all(|it| it["running"].is_null() && it["wanted"].is_null())
+                .then_some(())
         });
     }
 
