@@ -55,6 +55,8 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let unchecked = asked.map(|remarks| unchecked_images(remarks, status.since));
     let is_open = report.error.is_some() || !report.undecided.is_empty();
     let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
+    // An engine that hangs would cost one timeout for each image.
+    let asks_versions = (change.is_some() || has_adopted) && !matches!(seen, Some(Err(_)));
     let lasting_warnings = report
         .warnings
         .iter()
@@ -67,11 +69,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         is_eventful.then(|| cx.state.record(&report.name).ok()).flatten().unwrap_or_default();
     let details = RunDetails {
         runs_now,
-        versions: if change.is_some() || has_adopted {
-            versions(cx, &record)
-        } else {
-            BTreeMap::new()
-        },
+        versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
         approval: record.approvals.request,
         warnings: lasting_warnings.map(StoredProblem::from).collect(),
         seen,
