@@ -143,7 +143,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "push/host/keys.rs",
             "push/sender/fleet.rs",
             "sys/dns.rs",
-            "sys/folders.rs",
+            "sys/mount_table.rs",
             "sys/processes.rs",
             "sys/zone.rs",
         ],
