@@ -16,8 +16,13 @@ pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Proble
     let index = stacks.list.iter().position(|stack| stack.runs_renew())?;
     let message =
         format!("renew runs in this stack, as the container {}, and so only observes it", own.name);
-    let files =
-        service.stacks.get(index).filter(|_| stacks.leaving.is_none() && own.compose.is_some());
+    // Compose by hand would lift the limits of `contained`, and has neither plain text nor `env_command`.
+    let works_by_hand = own.compose.is_some()
+        && stacks.leaving.is_none()
+        && service.contained.is_none()
+        && service.env_command.is_empty()
+        && stacks.list[index].resolved.decrypted.is_empty();
+    let files = service.stacks.get(index).filter(|_| works_by_hand);
     let resolution = files.map_or("change it with the tool that started it".to_owned(), |files| {
         let scope = Scope {
             project: own.project().map(str::to_owned),

@@ -95,6 +95,7 @@ pub fn conclude(
     // Alone, the failure of the new version would read as that of the old one.
     if let (Some(new), Some(old), Some(Outcome::Failed)) =
         (&mut report.error, returning.values().next(), forward.result)
+        && !forward.tried.is_empty()
     {
         new.message =
             format!("{}; the new version was started again: {}", old.message, new.message);
