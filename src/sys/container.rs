@@ -1,7 +1,6 @@
 //! The container that renew itself runs in, and the paths of the host that it can see. On a host there
 //! is none, and every path is visible.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, OnceLock};
 
@@ -70,7 +69,7 @@ pub(crate) struct OwnMount {
     pub access: Access,
 }
 
-/// What renew may do below a mount.
+/// What a container may do below a mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Access {
     Read,
@@ -156,8 +155,8 @@ impl OwnContainer {
         format!("docker {} -w {} {}", words.join(" "), shell_word(env::current_dir()), self.image)
     }
 
-    /// `later` are the mount points of the host that the container lacks.
-    fn sight(&self, path: &Path, later: &[PathBuf]) -> Sight {
+    /// `disk` is the place of a mount of the host over the path, which the container lacks.
+    fn sight(&self, path: &Path, disk: Option<&Path>) -> Sight {
         let around = self
             .mounts
             .iter()
@@ -168,10 +167,7 @@ impl OwnContainer {
         if real(&mount.on_host) != real(&mount.inside) {
             return Sight::Other(mount.on_host.iter().chain(rest).collect());
         }
-        match later.iter().find(|it| path.starts_with(it) && it.starts_with(&mount.inside)) {
-            Some(place) => Sight::Covered(place.clone()),
-            None => Sight::Same(mount.access),
-        }
+        disk.map_or(Sight::Same(mount.access), |place| Sight::Covered(place.to_owned()))
     }
 }
 
@@ -233,12 +229,8 @@ pub(crate) fn sight(path: &Path) -> Sight {
     let Some(own) = own() else {
         return if is_inside() { Sight::Unmounted } else { Sight::Same(Access::Write) };
     };
-    let ours = mount_table::own();
-    // Of the mounts at one place the last one counts, as above an automount.
-    let mut later: BTreeMap<_, _> =
-        mount_table::of_first_process().into_iter().map(|it| (it.place, it.device)).collect();
-    later.retain(|place, device| !ours.iter().any(|it| it.place == *place && it.device == *device));
-    own.sight(&end_of(path), &Vec::from_iter(later.into_keys()))
+    let (path, host) = (end_of(path), mount_table::of_first_process());
+    own.sight(&path, mount_table::disk_over(&path, &mount_table::own(), &host))
 }
 
 /// The place that a path leads to, also through a link whose target is out of sight.
@@ -291,15 +283,10 @@ mod tests {
             ("/tank/apps", Sight::Same(Access::Write)),
             ("/tank/apps/keys/a", Sight::Same(Access::Read)),
             ("/tank/apps/moved/a", Sight::Other("/pool/other/a".into())),
-            ("/tank/apps/disk/a", Sight::Covered("/tank/apps/disk".into())),
             ("/tank/apps2", Sight::Unmounted),
             ("/tank", Sight::Unmounted),
         ] {
-            assert_eq!(
-                own.sight(path.as_ref(), &["/".into(), "/tank/apps/disk".into()]),
-                sight,
-                "{path}"
-            );
+            assert_eq!(own.sight(path.as_ref(), None), sight, "{path}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! The mounts that a process has (`proc_pid_mountinfo(5)`).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// One line of the table.
 #[derive(Debug, PartialEq, Eq)]
@@ -11,6 +11,32 @@ pub(crate) struct MountEntry {
     pub root: String,
     /// The mount point.
     pub place: PathBuf,
+}
+
+impl MountEntry {
+    /// The file system and the path in it that this mount would show at `path`.
+    fn shows(&self, path: &Path) -> Option<(&str, PathBuf)> {
+        Some((&self.device, Path::new(&self.root).join(path.strip_prefix(&self.place).ok()?)))
+    }
+}
+
+/// The place of a disk that the `host` has mounted over `path`, while `ours` still show what lies under it.
+pub(super) fn disk_over<'h>(
+    path: &Path,
+    ours: &[MountEntry],
+    host: &'h [MountEntry],
+) -> Option<&'h Path> {
+    let (own, disk) = (innermost(ours, path)?, innermost(host, path)?);
+    let is_within = disk.place.starts_with(&own.place);
+    // A disk further up proves nothing by itself, because a link on it may lead to another.
+    let is_hidden = host.iter().any(|it| it.shows(path) == own.shows(path));
+    (disk.shows(path) != own.shows(path) && (is_within || is_hidden)).then_some(&disk.place)
+}
+
+/// Of the mounts at one place the last one counts, as above an automount.
+fn innermost<'t>(table: &'t [MountEntry], path: &Path) -> Option<&'t MountEntry> {
+    let around = table.iter().filter(|it| path.starts_with(&it.place));
+    around.max_by_key(|it| it.place.iter().count())
 }
 
 /// The mounts of this process.
@@ -39,4 +65,29 @@ pub(super) fn entries(table: &str) -> Vec<MountEntry> {
         })
     };
     table.lines().filter_map(entry).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_disk_is_found_below_at_and_above_a_mount() {
+        for (ours, disks, place) in [
+            ("8:1 /pool/apps", &[][..], None),
+            ("8:1 /pool/apps", &["8:2 / /pool/apps/db"], Some("/pool/apps/db")),
+            ("8:1 /pool/apps", &["8:2 / /pool/apps"], Some("/pool/apps")),
+            ("8:1 /pool/apps", &["8:2 / /pool"], Some("/pool")),
+            ("8:1 /pool/apps", &["8:1 /other /pool"], Some("/pool")),
+            ("8:1 /pool/apps", &["8:2 / /pool/apps/web"], None),
+            ("8:2 /apps", &["0:9 / /pool", "8:2 / /pool"], None),
+            ("8:1 /linked", &["8:2 / /pool"], None),
+        ] {
+            let own = entries(&format!("1 0 0:1 / /\n2 1 {ours} /pool/apps"));
+            let later: String = disks.iter().map(|it| format!("\n4 3 {it}")).collect();
+            let host = entries(&format!("3 0 8:1 / /{later}"));
+            let found = disk_over("/pool/apps/db".as_ref(), &own, &host);
+            assert_eq!(found, place.map(Path::new), "{ours} with {disks:?}");
+        }
+    }
 }
