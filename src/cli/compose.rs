@@ -6,10 +6,9 @@ use super::{load, output};
 use crate::config::{Config, ConfigFile, Service};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::ByHand;
-use crate::state::{Record, StateDir};
+use crate::state::StateDir;
 use crate::sys;
 use crate::sys::clock::SystemClock;
-use crate::sys::container;
 use crate::sys::exec::attached;
 use crate::sys::stop::Stop;
 
@@ -29,6 +28,10 @@ const STACK: Flag = Flag::with_value(
     "a compose file or its folder",
     "only the stack with this compose file or folder, as in renew.json",
 );
+
+/// The commands of compose that can stop a container.
+const STOPPING: [&str; 10] =
+    ["up", "create", "down", "stop", "kill", "restart", "pause", "rm", "scale", "watch"];
 
 const HELP: &str = "Usage: renew [--config PATH] compose [--stack PATH] NAME -- ARGS
 
@@ -62,15 +65,21 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
     let service = narrowed(config.service_here(name)?, args.value(STACK))?;
     let record = StateDir::at(&config.state_dir).record(name).unwrap_or_default();
-    refuse_own_stack(&record, args)?;
-    let creates =
-        args.rest.iter().any(|word| ["up", "create", "run"].iter().any(|verb| word == verb));
-    if creates && (record.hold.is_some() || !record.quarantine.is_empty()) {
+    let has = |verbs: &[&str]| args.rest.iter().any(|word| verbs.iter().any(|verb| word == verb));
+    if has(&["up", "create", "run"]) && (record.hold.is_some() || !record.quarantine.is_empty()) {
         log::warn!("{name} went back to an earlier version: `up` may deploy the newer one again");
     }
     let clock = SystemClock::default();
     let clients = clients(&clock, config, Stop::default());
     let (compose, by_hand) = (clients.compose()?, ByHand::new(&clients, config, &service)?);
+    // Compose would end with the container that it runs in, and leave the stack down.
+    if has(&STOPPING) && by_hand.runs_renew(&compose, &record) {
+        return Err(Problem::setup(
+            Cause::OwnStack,
+            "renew runs in this stack, and would stop itself",
+            "run compose on the host; `renew status` shows the command",
+        ));
+    }
     let jobs = by_hand.scopes.iter().map(|scope| compose.for_terminal(scope).args(&args.rest));
     let builds = args.rest.first().is_some_and(|verb| verb == "build");
     let run = if builds { attached::wait_for_all } else { attached::run_all };
@@ -82,23 +91,6 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
         ByHand::note_builds(&clients, &record, &args.rest);
     }
     Ok(code)
-}
-
-/// Compose would end with the container that it runs in, and leave the stack down.
-fn refuse_own_stack(record: &Record, args: &Args) -> Result<(), Problem> {
-    let stops = args.rest.iter().any(|word| {
-        ["up", "create", "down", "stop", "kill", "restart", "pause", "rm", "scale"]
-            .iter()
-            .any(|verb| word == verb)
-    });
-    if !stops || !container::compose().is_some_and(|it| record.projects.contains_key(&it.project)) {
-        return Ok(());
-    }
-    Err(Problem::setup(
-        Cause::OwnStack,
-        "renew runs in this stack, and would stop itself",
-        "run compose on the host; `renew status` shows the command",
-    ))
 }
 
 /// The service with only the stacks that have a compose file at, or directly in, `path`.

@@ -30,7 +30,6 @@ use crate::reconcile::model::Model;
 use crate::reconcile::resolve::encrypted::encrypted_values;
 use crate::reconcile::resolve::spec::{StackSpec, inputs};
 use crate::state::{Resolved, ServiceRecord, UnsetVariable};
-use crate::sys::container;
 use crate::sys::fs::Stamp;
 
 pub use stacks::Stacks;
@@ -118,13 +117,9 @@ impl Stack {
         self.model().project()
     }
 
-    /// Returns true if renew itself runs in a container of this stack. A NAS may have given the project
-    /// another name than git has.
+    /// Returns true if renew itself runs in a container of this stack.
     pub(crate) fn runs_renew(&self) -> bool {
-        container::own().is_some_and(|own| {
-            own.project() == Some(self.project())
-                || self.model().services().any(|(_, it)| it["container_name"] == *own.name)
-        })
+        own::runs_renew(self.model())
     }
 
     /// The platform for which compose pulls the image of a compose service; else that of the host.

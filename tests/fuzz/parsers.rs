@@ -73,6 +73,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/resolve/export/filtered.rs",
             "reconcile/resolve/export/lay_out.rs",
             "reconcile/takeover/origin.rs",
+            "reconcile/operator/by_hand.rs",
             "reconcile/operator/leave.rs",
             "init/running.rs",
             "reconcile/handover/partners.rs",

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use crate::config::{Config, Service};
-use crate::docker::compose::Scope;
+use crate::docker::compose::{Compose, Scope};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::images::tags::tag;
@@ -14,10 +14,11 @@ use crate::reconcile::observe::local_image::local_id;
 use crate::reconcile::resolve::env_command::env_of;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
 use crate::reconcile::resolve::plain_files::PlainFiles;
-use crate::reconcile::resolve::spec::{StackSpec, scope_in_tree};
+use crate::reconcile::resolve::spec::{DEADLINE, StackSpec, scope_in_tree};
 use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::source::open::{check_container, open};
 use crate::reconcile::source::target;
+use crate::reconcile::stack::own;
 use crate::state::{Record, Resolved, StateDir};
 use crate::sys;
 use crate::sys::exec::attached::MemoryFile;
@@ -69,6 +70,20 @@ impl ByHand {
             by_hand.decrypt(service, &env, &resolver, clients)?;
         }
         Ok(by_hand)
+    }
+
+    /// Returns true if renew itself runs in one of the stacks. Compose also stops a stack that does not
+    /// resolve, so the `record` answers for those.
+    pub(crate) fn runs_renew(&self, compose: &Compose<'_>, record: &Record) -> bool {
+        let Some(origin) = sys::container::compose() else { return false };
+        self.scopes.iter().any(|scope| match compose.config(scope, DEADLINE) {
+            Ok((text, _)) => {
+                own::runs_renew(Model::new(&serde_json::from_slice(&text).unwrap_or_default()))
+            }
+            Err(_) => {
+                scope.project.iter().chain(record.projects.keys()).any(|it| *it == origin.project)
+            }
+        })
     }
 
     /// Lets the next run see that `build` with these `arguments` has succeeded. It goes by the time at

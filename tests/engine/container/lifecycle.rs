@@ -123,3 +123,39 @@ fn its_own_stack_is_only_observed_and_status_says_how_to_update_it() {
     nas.sync();
     assert_eq!((life(), nas.shop().as_str()), (before, "2, 1 2, 1 2"));
 }
+
+#[test]
+fn compose_spares_its_own_stack_before_the_first_sync() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    nas.types("mkdir remote/own; cp compose.yaml remote/own").expect(0);
+    nas.amend(|config| {
+        config["run_on_start"] = false.into();
+        config["services"] = json!([{ "name": "own", "compose_files": ["own/compose.yaml"] }]);
+    });
+    nas.renew("compose own -- kill").expect(1).shows(&["would stop itself"]);
+    nas.renew("compose own -- ps").expect(0).shows(&[&nas.name]);
+}
+
+#[test]
+fn no_command_is_offered_that_would_run_its_own_stack_without_its_settings() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    let own = format!(
+        "name: SANDBOX-own\nservices:\n  app:\n    image: IMAGES/db:1\n    container_name: {}\n",
+        nas.name
+    );
+    nas.sandbox.commit(&[("own/compose.yaml", &own)], "Take renew's name");
+    for (field, value) in [("env_command", json!(["echo", "A=b"])), ("contained", json!({}))] {
+        nas.amend(|config| {
+            config["services"] = json!([{
+                "name": "own", "compose_files": ["own/compose.yaml"],
+                "compose_project_name": nas.fill("SANDBOX-own"), field: value,
+            }]);
+        });
+        nas.renew("reload").expect(0);
+        nas.sync();
+        let status = nas.renew("status").shows(&["the tool that started it"]);
+        assert!(!status.stdout.contains(" up -d"), "{field}: {status}");
+    }
+}
