@@ -39,7 +39,7 @@ use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::reconcile::model::complete::complete;
 use crate::reconcile::model::private_paths::refuse_private;
-use crate::reconcile::model::privileges::asked_paths;
+use crate::reconcile::model::privileges::all_asked_paths;
 use crate::reconcile::model::providers::refuse_providers;
 use crate::reconcile::model::{Model, parse};
 use crate::reconcile::source::repository::Repository;
@@ -365,7 +365,7 @@ impl<'a> Resolver<'a> {
         model: Model<'_>,
     ) -> Result<(MountedPaths, BTreeSet<String>), Problem> {
         let top = self.git.top();
-        for path in model.services().flat_map(|(name, _)| asked_paths(model, name)) {
+        for path in all_asked_paths(model) {
             if let Some(inside) = self.git.inside(Path::new(&path)) {
                 export.follow(Path::new(&path));
                 export.check_way_to(inside)?;

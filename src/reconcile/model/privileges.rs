@@ -15,6 +15,7 @@ use super::Model;
 use super::variables::plain;
 use crate::config::value::choice::{Thing, Whole};
 use crate::config::value::privilege::Ask;
+use crate::sys::container::Access;
 
 use tables::{
     DEFAULT_CAPABILITIES, HARMLESS, HOOK_KEYS, LOG_DRIVERS, NAMESPACED_SYSCTLS, SAFE_SECURITY_OPTS,
@@ -45,13 +46,9 @@ pub fn asked_paths(model: Model<'_>, name: &str) -> impl Iterator<Item = String>
     asks(model, name).into_iter().filter_map(into_path)
 }
 
-/// A container's access to a mount.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Access {
-    /// Read-only access.
-    Read,
-    /// Read and write access.
-    Write,
+/// Lists the [`asked_paths`] of all compose services.
+pub fn all_asked_paths(model: Model<'_>) -> impl Iterator<Item = String> {
+    model.services().flat_map(move |(name, _)| asked_paths(model, name))
 }
 
 /// Lists the host paths that a compose service mounts: binds, volumes backed by folders, and the

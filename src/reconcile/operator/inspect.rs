@@ -9,7 +9,7 @@ use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::data::survey::Surveyor;
-use crate::reconcile::model::privileges::asked_paths;
+use crate::reconcile::model::privileges::all_asked_paths;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
@@ -140,12 +140,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         followed: followed(service, stack),
         unset: stack.resolved.warnings.clone(),
         encrypted: stack.encrypted(),
-        host_paths: stack
-            .model()
-            .services()
-            .flat_map(|(name, _)| asked_paths(stack.model(), name))
-            .map(PathBuf::from)
-            .collect(),
+        host_paths: all_asked_paths(stack.model()).map(PathBuf::from).collect(),
     });
     let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
     let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);

@@ -11,9 +11,10 @@ use crate::decide::plan::{Desired, ServiceKey, exposing};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::model::Model;
-use crate::reconcile::model::privileges::{Access, mounted_paths};
+use crate::reconcile::model::privileges::mounted_paths;
 use crate::reconcile::stack::Stack;
 use crate::state::Record;
+use crate::sys::container::Access;
 use crate::sys::fs::real;
 
 /// A directory of renew that a compose service can reach.

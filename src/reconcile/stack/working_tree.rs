@@ -12,7 +12,7 @@ use crate::git::{Tracked, tracked};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
-use crate::reconcile::model::privileges::asked_paths;
+use crate::reconcile::model::privileges::all_asked_paths;
 use crate::reconcile::resolve::env_file::BYTES_MAX;
 use crate::reconcile::resolve::inputs::included::with_included;
 use crate::reconcile::resolve::inputs::survey::{Authors, NamedFiles, Reached, Survey};
@@ -108,9 +108,7 @@ pub(crate) fn host_paths(
         if let Ok((text, _)) = compose.config(&survey.scope, DEADLINE) {
             let model: Value = serde_json::from_slice(&text).unwrap_or_default();
             let model = Model::new(&model);
-            paths.sources.extend(
-                model.services().flat_map(|(name, _)| asked_paths(model, name)).map(PathBuf::from),
-            );
+            paths.sources.extend(all_asked_paths(model).map(PathBuf::from));
             continue;
         }
         for document in survey.scope.files.iter().filter_map(|file| survey.document(file).ok()) {

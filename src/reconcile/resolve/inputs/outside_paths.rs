@@ -11,7 +11,7 @@ use crate::docker::compose::Scope;
 use crate::docker::own_container::require_sight;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
-use crate::reconcile::model::privileges::asked_paths;
+use crate::reconcile::model::privileges::{all_asked_paths, asked_paths};
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
 use crate::reconcile::resolve::export::{Export, needed};
@@ -157,7 +157,7 @@ impl Resolver<'_> {
         model: Model<'_>,
     ) -> BTreeMap<String, String> {
         let mut linked = BTreeMap::new();
-        for path in model.services().flat_map(|(name, _)| asked_paths(model, name)) {
+        for path in all_asked_paths(model) {
             let Some(inside) = self.git().inside(Path::new(&path)) else { continue };
             // Even a path that stays in the tree may end at an untracked file.
             let end = export.links().on_host(inside);
