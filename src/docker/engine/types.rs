@@ -179,9 +179,10 @@ impl Container {
         self.project == key.project && self.compose_service == key.service
     }
 
-    /// Returns true if it was made from renew's image.
+    /// Returns true if it was made from renew's image, and has the socket without which renew cannot run.
     pub(crate) fn is_renew(&self) -> bool {
         self.labels.get("org.opencontainers.image.title").is_some_and(|title| title == "renew")
+            && self.mounts.iter().any(|mount| mount.destination.ends_with(".sock"))
     }
 
     /// Its addresses in all its networks.
