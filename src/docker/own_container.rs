@@ -5,7 +5,6 @@ use std::path::Path;
 
 use crate::problem::{Cause, Problem};
 use crate::sys::container::{self, Access, Namespace, OwnMount, Sight};
-
 use crate::text::sanitize::shell_word;
 
 /// The folders of a system's programs and devices. The image needs its own.
@@ -95,7 +94,14 @@ pub(crate) fn require_exchange(place: &Path) -> Result<(), Problem> {
 }
 
 fn require(path: &Path, access: Access, folder: &Path) -> Result<(), Problem> {
-    let lacks = |words| (format!("{words} {}", path.display()), add_mount(folder, access));
+    let shown = path.display();
+    // In place of a missing file, the engine would make a folder.
+    let first = if folder == path {
+        format!("create {shown} if the host lacks it, ")
+    } else {
+        String::new()
+    };
+    let lacks = |words| (format!("{words} {shown}"), first + &add_mount(folder, access));
     let (message, resolution) = match container::sight(path) {
         Sight::Same(has) if has >= access => return Ok(()),
         Sight::Same(_) => lacks("renew's container cannot write"),

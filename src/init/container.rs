@@ -16,7 +16,6 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::{Clients, host_paths};
 use crate::sys::container::{self, Access, Namespace, OwnContainer, OwnMount};
 use crate::sys::exec::Job;
-
 use crate::sys::{env, trust};
 use crate::text::sanitize::shell_word;
 
@@ -125,7 +124,7 @@ impl OwnStack {
         let mut mounts = self.own.mounts.clone();
         mounts.sort_by(|one, other| one.inside.cmp(&other.inside));
         let is_new = |path: &Path| self.own.mounts.iter().all(|it| !path.starts_with(&it.inside));
-        let folders = folded(needed(clients, config)?);
+        let folders = folded(self.needed(clients, config)?);
         mounts.extend(
             folders
                 .iter()
@@ -149,6 +148,36 @@ impl OwnStack {
         Ok(volumes)
     }
 
+    /// The folders that show what the stacks use. Data is writable, since a commit may ask for its snapshot.
+    fn needed(
+        &self,
+        clients: &Clients<'_>,
+        config: &Config,
+    ) -> Result<BTreeMap<PathBuf, Access>, Problem> {
+        let mut folders = BTreeMap::new();
+        let unseen = |path: &PathBuf| {
+            (path.is_absolute() && !container::sees(path)).then(|| container::end_of(path))
+        };
+        for service in config.here() {
+            let paths = host_paths(clients, config, service)?;
+            for file in paths.inputs.iter().filter_map(unseen).filter(|it| !it.exists()) {
+                // In place of a missing file that is mounted by itself, the engine would make a folder.
+                if folder_for(&file) != file || self.can_mount(clients, &file, "") {
+                    folders.entry(folder_for(&file).to_owned()).or_insert(Access::Read);
+                }
+            }
+            let sources = paths.sources.iter().filter_map(unseen).filter(|it| is_mountable(it));
+            folders.extend(sources.map(|it| (folder_for(&it).to_owned(), Access::Write)));
+            if !service.decrypt_command.is_empty() {
+                folders.insert(trust::home().join(".config/sops"), Access::Read);
+            }
+        }
+        folders.extend(
+            clients.info().map(|info| (Path::new(&info.root_dir).join("volumes"), Access::Write)),
+        );
+        Ok(folders)
+    }
+
     /// Tries a mount in a container that ends at once. Unlike `-v`, `--mount` creates no missing source.
     fn can_mount(&self, clients: &Clients<'_>, source: &Path, options: &str) -> bool {
         let source = source.to_string_lossy().replace('"', "\"\"");
@@ -162,29 +191,6 @@ impl OwnStack {
             ]);
         clients.exec.run(&job).is_ok_and(|done| done.ok())
     }
-}
-
-/// The folders that show what the stacks use. Data is writable, since a commit may ask for its snapshot.
-fn needed(clients: &Clients<'_>, config: &Config) -> Result<BTreeMap<PathBuf, Access>, Problem> {
-    let mut folders = BTreeMap::new();
-    let unseen = |path: &PathBuf| {
-        (path.is_absolute() && !container::sees(path)).then(|| container::end_of(path))
-    };
-    for service in config.here() {
-        let paths = host_paths(clients, config, service)?;
-        for file in paths.inputs.iter().filter_map(unseen).filter(|it| !it.exists()) {
-            folders.entry(folder_for(&file).to_owned()).or_insert(Access::Read);
-        }
-        let sources = paths.sources.iter().filter_map(unseen).filter(|it| is_mountable(it));
-        folders.extend(sources.map(|it| (folder_for(&it).to_owned(), Access::Write)));
-        if !service.decrypt_command.is_empty() {
-            folders.insert(trust::home().join(".config/sops"), Access::Read);
-        }
-    }
-    folders.extend(
-        clients.info().map(|info| (Path::new(&info.root_dir).join("volumes"), Access::Write)),
-    );
-    Ok(folders)
 }
 
 /// Replaces many siblings by their parent, and drops each folder that another one brings.

@@ -1,7 +1,7 @@
 //! A container that lacks a mount or a namespace, or has a wrong one.
 
 use super::nas::{Nas, quoted};
-use crate::support::Output;
+use crate::support::{Output, needs};
 
 /// Adds the volume that a message names to renew's compose file.
 fn follow(nas: &Nas, advice: &Output) {
@@ -99,4 +99,54 @@ fn an_optional_env_file_out_of_sight_is_not_taken_for_missing() {
     follow(&nas, &refusal);
     nas.sync().expect(0);
     assert_eq!(colour("later"), "red\n");
+}
+
+#[test]
+fn init_mounts_no_missing_file_since_docker_would_make_it_a_folder() {
+    let Some(nas) = Nas::open() else { return };
+    let stack = "name: SANDBOX\nservices:\n  db:\n    image: IMAGES/db:1\n    \
+                 env_file: [{ path: /etc/SANDBOX.env, required: false }]\n";
+    nas.sandbox.commit(&[("stacks/shop/compose.yaml", stack)], "Read a file of the host");
+    nas.init("", "ROOT/remote.git").expect(0);
+    let written = nas.types("cat compose.yaml").expect(0);
+    assert!(!written.stdout.contains(".env"), "{written}");
+    nas.adapt();
+    nas.up();
+    nas.sync().expect(1).shows(&[&nas.fill("create /etc/SANDBOX.env if the host lacks it")]);
+}
+
+#[test]
+fn a_disk_that_comes_late_above_a_mount_is_unknown_until_a_restart() {
+    let Some(nas) = Nas::open() else { return };
+    let stack = "name: SANDBOX\nservices:\n  db:\n    image: IMAGES/db:1\n    \
+                 volumes: [ROOT/pool/apps/db:/data]\n";
+    nas.sandbox.commit(&[("stacks/shop/compose.yaml", &nas.fill(stack))], "Use the pool");
+    nas.install();
+    let told = nas.types(
+        "mount -t tmpfs none ROOT/pool; trap 'umount -l ROOT/pool' EXIT
+         grep -q ROOT/pool /proc/1/mountinfo || exit 77
+         docker exec $NAME renew doctor || :
+         echo RESTART; docker restart $NAME; docker exec $NAME renew doctor || :",
+    );
+    if told.code == 77 {
+        return needs::left_out("the engine's host does not share the mounts of the tests");
+    }
+    let (before, after) = told.stdout.split_once("RESTART").unwrap_or_else(|| panic!("{told}"));
+    assert!(before.contains(&format!("`docker restart {}`", nas.name)), "{told}");
+    assert!(after.contains("shares the host's") && !after.contains("path_unseen"), "{told}");
+}
+
+#[test]
+fn a_container_of_renews_image_without_the_engine_is_a_writer_like_any_other() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    nas.push("2");
+    nas.types(
+        "trap 'docker rm --force SANDBOX-job' EXIT
+         docker run -d --name SANDBOX-job --network none -v ROOT/tank:/tank --entrypoint sleep $IMAGE 900
+         docker exec $NAME renew sync 2>&1",
+    )
+    .expect(2)
+    .shows(&["no snapshot is possible"]);
+    assert_eq!(nas.shop(), "1, 1, 1");
 }
