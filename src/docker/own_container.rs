@@ -96,7 +96,7 @@ pub(crate) fn require_exchange(place: &Path) -> Result<(), Problem> {
 fn require(path: &Path, access: Access, folder: &Path) -> Result<(), Problem> {
     let shown = path.display();
     // In place of a missing file, the engine would make a folder.
-    let first = if folder == path {
+    let first = if folder == path && access == Access::Read {
         format!("create {shown} if the host lacks it, ")
     } else {
         String::new()

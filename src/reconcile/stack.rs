@@ -30,6 +30,7 @@ use crate::reconcile::model::Model;
 use crate::reconcile::resolve::encrypted::encrypted_values;
 use crate::reconcile::resolve::spec::{StackSpec, inputs};
 use crate::state::{Resolved, ServiceRecord, UnsetVariable};
+use crate::sys::container;
 use crate::sys::fs::Stamp;
 
 pub use stacks::Stacks;
@@ -119,7 +120,7 @@ impl Stack {
 
     /// Returns true if renew itself runs in a container of this stack.
     pub(crate) fn runs_renew(&self) -> bool {
-        own::runs_renew(self.model())
+        runs_renew(self.model())
     }
 
     /// The platform for which compose pulls the image of a compose service; else that of the host.
@@ -150,6 +151,15 @@ impl Stack {
         // For these, `up` adds mounts or variables before it hashes.
         ["use_api_socket", "models"].into_iter().find(|key| !service[key].is_null())
     }
+}
+
+/// Returns true if renew's container is one of a model. A NAS may have given the project another name
+/// than git has.
+pub(crate) fn runs_renew(model: Model<'_>) -> bool {
+    container::own().is_some_and(|own| {
+        own.project() == Some(model.project())
+            || model.services().any(|(_, it)| it["container_name"] == *own.name)
+    })
 }
 
 /// Finds the declaration of a compose service, and the stack that contains it.

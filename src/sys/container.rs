@@ -288,6 +288,8 @@ mod tests {
         ] {
             assert_eq!(own.sight(path.as_ref(), None), sight, "{path}");
         }
+        let disk = Path::new("/tank/apps/disk");
+        assert_eq!(own.sight(&disk.join("a"), Some(disk)), Sight::Covered(disk.into()));
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::reconcile::resolve::spec::{DEADLINE, StackSpec, scope_in_tree};
 use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::source::open::{check_container, open};
 use crate::reconcile::source::target;
-use crate::reconcile::stack::own;
+use crate::reconcile::stack;
 use crate::state::{Record, Resolved, StateDir};
 use crate::sys;
 use crate::sys::exec::attached::MemoryFile;
@@ -78,7 +78,7 @@ impl ByHand {
         let Some(origin) = sys::container::compose() else { return false };
         self.scopes.iter().any(|scope| match compose.config(scope, DEADLINE) {
             Ok((text, _)) => {
-                own::runs_renew(Model::new(&serde_json::from_slice(&text).unwrap_or_default()))
+                stack::runs_renew(Model::new(&serde_json::from_slice(&text).unwrap_or_default()))
             }
             Err(_) => {
                 scope.project.iter().chain(record.projects.keys()).any(|it| *it == origin.project)

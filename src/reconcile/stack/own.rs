@@ -1,4 +1,4 @@
-//! Recognises the stack that renew itself runs in, and tells how to update it.
+//! Tells how to update the stack that renew itself runs in.
 
 use std::path::Path;
 
@@ -6,19 +6,9 @@ use super::Stacks;
 use crate::config::Service;
 use crate::docker::compose::Scope;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::Model;
 use crate::reconcile::resolve::spec::scope_in_tree;
 use crate::sys::container;
 use crate::text::sanitize::shell_word;
-
-/// Returns true if renew's container is one of a model. A NAS may have given the project another name
-/// than git has.
-pub fn runs_renew(model: Model<'_>) -> bool {
-    container::own().is_some_and(|own| {
-        own.project() == Some(model.project())
-            || model.services().any(|(_, it)| it["container_name"] == *own.name)
-    })
-}
 
 /// The warning of a service with that stack. `here` is its `repo.dir`.
 pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Problem> {
