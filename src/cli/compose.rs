@@ -73,7 +73,7 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
     let clients = clients(&clock, config, Stop::default());
     let (compose, by_hand) = (clients.compose()?, ByHand::new(&clients, config, &service)?);
     // Compose would end with the container that it runs in, and leave the stack down.
-    if has(&STOPPING) && by_hand.runs_renew(&compose, &record) {
+    if has(&STOPPING) && by_hand.runs_renew(&compose)? {
         return Err(Problem::setup(
             Cause::OwnStack,
             "renew runs in this stack, and would stop itself",

@@ -191,6 +191,16 @@ impl<'a> Compose<'a> {
         Ok(pairs.map(|(name, hash)| (name.to_owned(), hash.trim().to_owned())).collect())
     }
 
+    /// The ids of the containers that a command of compose would act on.
+    pub(crate) fn container_ids(
+        &self,
+        scope: &Scope,
+        deadline: Duration,
+    ) -> Result<BTreeSet<String>, Problem> {
+        let job = self.scoped(scope, deadline).args(["ps", "--all", "--quiet"]);
+        Ok(self.run_config(&job, scope)?.text().lines().map(str::to_owned).collect())
+    }
+
     fn run_config(&self, job: &Job, scope: &Scope) -> Result<Done, Problem> {
         let done = self.exec.run(job).map_err(|error| self.exec_problem(&error))?;
         if done.ok() {

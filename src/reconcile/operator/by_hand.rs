@@ -21,6 +21,7 @@ use crate::reconcile::source::target;
 use crate::reconcile::stack;
 use crate::state::{Record, Resolved, StateDir};
 use crate::sys;
+use crate::sys::container;
 use crate::sys::exec::attached::MemoryFile;
 use crate::sys::files::Files;
 use crate::sys::fs::{read_bounded, real};
@@ -72,18 +73,22 @@ impl ByHand {
         Ok(by_hand)
     }
 
-    /// Returns true if renew itself runs in one of the stacks. Compose also stops a stack that does not
-    /// resolve, so the `record` answers for those.
-    pub(crate) fn runs_renew(&self, compose: &Compose<'_>, record: &Record) -> bool {
-        let Some(origin) = sys::container::compose() else { return false };
-        self.scopes.iter().any(|scope| match compose.config(scope, DEADLINE) {
-            Ok((text, _)) => {
-                stack::runs_renew(Model::new(&serde_json::from_slice(&text).unwrap_or_default()))
+    /// Returns true if renew itself runs in one of the stacks.
+    pub(crate) fn runs_renew(&self, compose: &Compose<'_>) -> Result<bool, Problem> {
+        let Some(own_id) = container::compose().and(container::id()) else { return Ok(false) };
+        for scope in &self.scopes {
+            let is_own = match compose.config(scope, DEADLINE) {
+                Ok((text, _)) => stack::runs_renew(Model::new(
+                    &serde_json::from_slice(&text).unwrap_or_default(),
+                )),
+                // Compose also stops a stack that does not resolve, if it can tell the project.
+                Err(_) => compose.container_ids(scope, DEADLINE)?.contains(own_id),
+            };
+            if is_own {
+                return Ok(true);
             }
-            Err(_) => {
-                scope.project.iter().chain(record.projects.keys()).any(|it| *it == origin.project)
-            }
-        })
+        }
+        Ok(false)
     }
 
     /// Lets the next run see that `build` with these `arguments` has succeeded. It goes by the time at

@@ -135,6 +135,12 @@ fn compose_spares_its_own_stack_before_the_first_sync() {
     });
     nas.renew("compose own -- kill").expect(1).shows(&["would stop itself"]);
     nas.renew("compose own -- ps").expect(0).shows(&[&nas.name]);
+
+    nas.types("echo 'broken: [' >>remote/own/compose.yaml").expect(0);
+    nas.types("echo COMPOSE_PROJECT_NAME=$NAME >remote/own/.env").expect(0);
+    nas.renew("compose own -- kill").expect(1).shows(&["would stop itself"]);
+    nas.types("echo COMPOSE_PROJECT_NAME=$NAME-other >remote/own/.env").expect(0);
+    nas.renew("compose own -- stop").expect(0);
 }
 
 #[test]
