@@ -17,7 +17,7 @@ mod preview;
 mod progress;
 mod rollback;
 pub mod scope;
-pub mod target;
+pub mod targets;
 mod ties;
 mod verify;
 mod withheld;
@@ -44,13 +44,13 @@ use change::todo::Todo;
 use change::{files, ordered, revival};
 use copies::data_record;
 use finish::{outcome, summary};
-use images::{build, old_images};
+use images::{builds, old_images};
 use plan::Plan;
 use preview::predict_run;
 use progress::{Progress, Stage};
 use rollback::probation;
 use scope::{LockedRecord, RunScope};
-use target::{Target, settings, settled};
+use targets::{Target, settings, settled};
 use verify::Verifying;
 
 pub use preview::{preview, resolve_only};
@@ -87,7 +87,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
     *stage = match stage {
         Stage::AwaitHooks(wait) => {
             wait.advance(scope, plan)?;
-            build::replan(scope, plan, record, applied)?;
+            builds::replan(scope, plan, record, applied)?;
             Stage::build(scope, plan, record)?
         }
         // 6. Build

@@ -15,7 +15,7 @@
 mod support;
 
 mod api;
-mod build {
+mod builds {
     pub mod main_cases;
     #[allow(dead_code, reason = "as above")]
     pub mod shop;

@@ -13,7 +13,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
-mod build {
+mod builds {
     pub mod failures;
     pub mod keys;
     pub mod killed;

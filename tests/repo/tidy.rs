@@ -204,6 +204,19 @@ fn project_files() -> Vec<(PathBuf, String)> {
     found
 }
 
+/// Editors, `rsync --exclude` and global ignore files drop such folders.
+#[test]
+fn no_source_folder_is_named_like_the_output_of_a_build() {
+    let mut problems = Vec::new();
+    for (path, _) in ["src", "tests", "benches"].into_iter().flat_map(sources) {
+        let path = path.strip_prefix(env!("CARGO_MANIFEST_DIR")).expect("in the project");
+        if path.iter().any(|name| name == "target" || name == "build") {
+            problems.push(format!("{}: give its folder another name", path.display()));
+        }
+    }
+    complain(&problems);
+}
+
 #[test]
 fn files_name_no_local_paths_or_package_mirrors() {
     // Hosts of package registries and mirrors, and places of whoever wrote it. In two parts each,

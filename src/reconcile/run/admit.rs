@@ -18,7 +18,7 @@ use super::applied::Applied;
 use super::backoff;
 use super::check::Check;
 use super::copies::snapshot_need;
-use super::images::{build, skipped_updates};
+use super::images::{builds, skipped_updates};
 use super::plan::Plan;
 use super::scope::RunScope;
 use crate::decide::plan::Action;
@@ -63,7 +63,7 @@ impl Admission {
             match check {
                 Check::Gate => plan.ask_gate_again(scope, tried)?,
                 Check::Updates => skipped_updates::go_ahead(scope, plan, record, tried)?,
-                Check::Builds => build::veto_unbuilt(scope, plan),
+                Check::Builds => builds::veto_unbuilt(scope, plan),
                 Check::Approval => {
                     if plan.target.approval.falls_due() {
                         plan.observe_again(scope, record)?;

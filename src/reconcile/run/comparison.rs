@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::applied::Applied;
 use super::plan::Plan;
-use super::target::Target;
+use super::targets::Target;
 use crate::decide::plan::{Action, ServiceKey, is_change};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::record::goal;

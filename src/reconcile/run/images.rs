@@ -1,6 +1,6 @@
 //! The build and pull steps of a run, and the images that its way back needs.
 
-pub mod build;
+pub mod builds;
 pub mod meanwhile;
 pub mod old_images;
 pub mod pull;

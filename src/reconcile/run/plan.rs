@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use super::check::Check;
 use super::scope::RunScope;
-use super::target::Target;
+use super::targets::Target;
 use super::ties::all_dependencies;
 use crate::config::Mode;
 use crate::decide::data::{DataTies, Keys};

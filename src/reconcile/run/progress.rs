@@ -9,7 +9,7 @@ use super::change::snapshot::Snapshotting;
 use super::change::todo::Todo;
 use super::change::{self, Applying, early, evidence, ordered, restore, revival};
 use super::copies::data_record;
-use super::images::build::Building;
+use super::images::builds::Building;
 use super::images::meanwhile::Meanwhile;
 use super::images::pull::Pulling;
 use super::plan::Plan;

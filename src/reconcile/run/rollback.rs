@@ -10,7 +10,7 @@ use super::comparison::Comparison;
 use super::copies::snapshot_need::names;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use super::target::Target;
+use super::targets::Target;
 use super::ties::demands_rollback;
 use super::verify::failure::Failure;
 use super::withheld::not_rolled_back;

@@ -9,7 +9,7 @@ use super::stack::{
     PRE_START, commit, configure, hold, knowing, post_start, pre_start, ran, release, running,
     wait_for_hook,
 };
-use crate::build::shop::inside;
+use crate::builds::shop::inside;
 use crate::support::text;
 
 /// The word of a hook that names the push of its image: `1`, `2`.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::build::shop::{self, inside};
+use crate::builds::shop::{self, inside};
 use crate::support::{Sandbox, needs};
 
 /// A shop with a `site` that mounts `source`, and crashes if that has the version `bad`.

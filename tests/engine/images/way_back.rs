@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::build::shop::{self, DOCKERFILE, STACK, version};
+use crate::builds::shop::{self, DOCKERFILE, STACK, version};
 use crate::support::{Sandbox, needs};
 
 /// A shop that was built by hand under a name of the registry, and that renew has taken over.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use crate::build::shop::inside;
+use crate::builds::shop::inside;
 use crate::support::Sandbox;
 
 const STACK: &str = "services:

@@ -146,7 +146,7 @@ const RUN_ROWS: &[&[&str]] = &[
     &["images", "copies"],
     &["backoff", "comparison"],
     &["plan", "applied"],
-    &["target"],
+    &["targets"],
     &["check", "pause", "ties", "withheld"],
     &["scope"],
 ];

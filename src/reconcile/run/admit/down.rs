@@ -9,7 +9,7 @@ use crate::problem::Problem;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::target::settled::is_refused_elsewhere;
+use crate::reconcile::run::targets::settled::is_refused_elsewhere;
 use crate::state::Record;
 
 /// Finds such compose services among those that were not `tried`, and plans to heal them.

@@ -14,7 +14,7 @@ use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::images::pull_jobs;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::target::Target;
+use crate::reconcile::run::targets::Target;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::stack::containment::not_allowed;

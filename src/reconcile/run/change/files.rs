@@ -8,7 +8,7 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::target::{Target, shared_files};
+use crate::reconcile::run::targets::{Target, shared_files};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;

@@ -10,7 +10,7 @@ use crate::reconcile::run::change::evidence;
 use crate::reconcile::run::images::skipped_updates::awaits_age;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::target::{Target, waits};
+use crate::reconcile::run::targets::{Target, waits};
 use crate::reconcile::run::verify::soak;
 use crate::reconcile::run::withheld::{command, not_rolled_back};
 use crate::reconcile::verify::Verdict;

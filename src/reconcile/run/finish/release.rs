@@ -18,7 +18,7 @@ use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::target::shared_files;
+use crate::reconcile::run::targets::shared_files;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Probation, Record, releases};

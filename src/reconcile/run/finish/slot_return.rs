@@ -10,7 +10,7 @@ use crate::reconcile::run::admit::lease::{journal_key, refusal, slot};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::target::waits;
+use crate::reconcile::run::targets::waits;
 use crate::reconcile::source::target::short;
 use crate::reconcile::verify::Verdict;
 use crate::state::Record;

@@ -15,7 +15,7 @@ use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::images::skipped_updates;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::target::{Target, sealed_env, sealed_files, settings};
+use crate::reconcile::run::targets::{Target, sealed_env, sealed_files, settings};
 use crate::reconcile::run::verify::own_url;
 use crate::reconcile::scripts::Scripts;
 use crate::reconcile::stack::builds::Sources;

@@ -17,7 +17,7 @@ use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::target::Target;
+use crate::reconcile::run::targets::Target;
 use crate::reconcile::run::{backoff, pause};
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::wait::{Halt, Resumable};
