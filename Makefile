@@ -1,6 +1,6 @@
 # Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture image
+.PHONY: build test test-features test-rest setup-rest thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture image
 PREFIX ?= /usr/local
 
 build:
@@ -18,20 +18,33 @@ endif
 
 # The seconds that one test may take. A test that was asked for more than its fixed sample gets a day.
 DEADLINE ?= $(if $(SEEDS)$(STACKS)$(TRIALS)$(REPO_MB),86400,1200)
-# Eight at a time on any machine: the tests mostly wait.
-SUPERVISED = RUST_TEST_THREADS=8 DEADLINE=$(DEADLINE) \
+# The tests mostly wait, so four run on each core, and at most eight at a time.
+THREADS ?= $(if $(filter 1,$(shell nproc)),4,8)
+SUPERVISED = RUST_TEST_THREADS=$(THREADS) DEADLINE=$(DEADLINE) scripts/tally \
 	cargo test --config "target.'cfg(all())'.runner=['$(CURDIR)/scripts/supervise-tests']" --no-fail-fast $(CARGO_FLAGS)
+MAIN_FEATURES = $(shell awk '/^[a-z]/ { print $$1 }' tests/engine/main_features.txt)
 
-# Every test that needs no engine, and the main path of every feature on a real docker engine.
-test: setup-test
-	RENEW_ENGINE_TIER=required SHARD= $(SUPERVISED)
+# Every test that needs no engine, and then one test of each main feature on a real docker engine.
+# What this machine or user cannot run is left out by name; with RENEW_ENGINE_TIER=required it fails.
+test:
+	@scripts/setup test || echo "make test: the tests that need what is missing cannot run; the others follow"
+	cargo test --no-run $(CARGO_FLAGS) --lib --test local --test repo --test engine
+	@scripts/tally $(MAKE) --no-print-directory --keep-going --jobs=1 unit test-features
+
+# The second half of `make test`.
+test-features:
+	@SHARD= $(SUPERVISED) --test engine -- --exact $(MAIN_FEATURES)
+
+# The other engine tests that every change must pass, as root. SHARD=2/4 runs a quarter.
+test-rest: setup-rest
+	@RENEW_ENGINE_TIER=required $(SUPERVISED) --test engine -- --exact $(addprefix --skip ,$(MAIN_FEATURES))
 
 # The remaining tests: failures and rare cases. TESTS="heal:: git::" selects some, SHARD=2/4 a quarter.
 thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
 	RENEW_ENGINE_TIER=required $(SUPERVISED) --test thorough -- $(TESTS)
 
 # Random histories of a stack with data, from SEED on.
-histories: setup-test
+histories: setup-rest
 	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- data::histories --nocapture
 
 # A hundred thousand ticks of the daemon. Part of `thorough`.
@@ -47,12 +60,12 @@ chaos: setup $(if $(POINT)$(RESUME),,leases)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 
 # A hundred kills of the holder of a lease slot: between its requests to etcd, then in a change on three hosts. Part of `chaos`.
-leases: setup-test
+leases: setup-rest
 	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test thorough -- fleet::lease::no_slot
 	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test engine -- fleet::lease_rollout::
 
 # A daemon that ticks every second for 20 minutes: it must not grow. MINUTES=2 for less.
-soak: setup-test
+soak: setup-rest
 	RENEW_ENGINE_TIER=required MINUTES=$(MINUTES) cargo test $(CARGO_FLAGS) --test soak -- --nocapture
 
 # Fuzzes the parsers of untrusted input for a minute. SECONDS=600 runs longer, SEED=7 tries other inputs,
@@ -89,9 +102,9 @@ lint: clippy
 matrix: setup
 	scripts/matrix $(MATRIX)
 
-# The engine tests of `make test` on the newest engine of the matrix, with the containerd store and the
-# newest compose. TESTS="heal:: git::" selects among all engine tests instead.
-current: $(if $(TESTS),setup,setup-test)
+# The engine tests of `make test` and `make test-rest` on the newest engine of the matrix, with the containerd
+# store and the newest compose. TESTS="heal:: git::" selects among all engine tests instead.
+current: $(if $(TESTS),setup,setup-rest)
 	scripts/matrix current $(if $(TESTS),-- $(TESTS),--main)
 
 # KEEP=1 keeps the demo's repository and containers.
@@ -99,7 +112,7 @@ demo:
 	scripts/demo
 
 # Measures time and memory against their budgets.
-bench: setup-test
+bench: setup-rest
 	cargo bench $(CARGO_FLAGS)
 
 # A static binary that runs on any Linux of this architecture.
@@ -118,15 +131,17 @@ image:
 deny:
 	cargo deny check
 
-# Installs the tools of all tests, or only those of `make test`.
-setup:
+# Installs the tools of all tests, or only those of `make test-rest` or `make test`.
+setup: setup-rest
 	scripts/setup all
+
+setup-rest:
+	scripts/setup rest
 	packaging/image/base
-	-packaging/image/sops
+	@packaging/image/sops || echo "setup: the tests with real sops will be left out"
 
 setup-test:
 	scripts/setup test
-	packaging/image/base
 
 # The program with its units, man page and completions; nothing is switched on.
 install:

@@ -52,7 +52,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        goal: [test, current, thorough SHARD=1/4, thorough SHARD=2/4, thorough SHARD=3/4, thorough SHARD=4/4]
+        goal: [test test-rest, current, thorough SHARD=1/4, thorough SHARD=2/4, thorough SHARD=3/4, thorough SHARD=4/4]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -63,6 +63,6 @@ jobs:
         env:
           GOAL: ${{ matrix.goal }}
         run: |
-          docker run --rm --init --privileged --cgroupns host --env CI \
+          docker run --rm --init --privileged --cgroupns host --env CI --env RENEW_ENGINE_TIER=required \
             --volume "$PWD:/checkout:ro" --volume /var/lib/docker --volume /tmp "rust:$RUST-bookworm" \
             sh -c "chmod 1777 /tmp && cp -r /checkout /renew && make -C /renew $GOAL CARGO_FLAGS=--locked"

@@ -1,6 +1,7 @@
-//! The engine tests of `make test`: the main path of each feature, with the real binary against a
-//! real engine, registry, compose and git. Each test has its own sandbox, and checks the plan
-//! against the sync wherever something changes. Failures and rare cases are in `thorough.rs`.
+//! The engine tests that every change must pass, with the real binary against a real engine,
+//! registry, compose and git. `make test` runs those of `main_features.txt`, and `make test-rest` the
+//! others. Each test has its own sandbox, and checks the plan against the sync wherever something
+//! changes. Failures and rare cases are in `thorough.rs`.
 
 #![allow(
     clippy::expect_used,
@@ -132,6 +133,11 @@ mod secrets {
     pub mod files;
     pub mod redaction;
     pub mod sealed;
+}
+mod self_update {
+    mod main_path;
+    #[allow(dead_code, reason = "as above")]
+    mod site;
 }
 mod start_first {
     pub mod behind_nginx;

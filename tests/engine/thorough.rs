@@ -187,7 +187,16 @@ mod secrets {
     pub mod sealed;
     pub mod unset_variables;
 }
-mod self_update;
+mod self_update {
+    mod cargo;
+    mod daemon;
+    mod fleet;
+    mod kills;
+    mod launcher;
+    mod site;
+    mod sources;
+    mod systemd;
+}
 mod start_first {
     pub mod behind_proxies;
     pub mod failures;

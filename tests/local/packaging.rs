@@ -172,6 +172,9 @@ fn sandbox(unit: &str) -> Vec<String> {
 
 #[test]
 fn every_unit_has_the_same_narrow_sandbox() {
+    if !needs::programs(&["systemd-analyze"]) {
+        return;
+    }
     let own = sandbox("renew.service");
     assert!(own.len() > 15, "{own:?}");
     for unit in ["renew.service", "renew@.service", "renew-sync.service"] {

@@ -1,4 +1,4 @@
-//! Checks of the repository itself: the layers of the source, the docs, and the test supervisor.
+//! Checks of the repository itself: the layers of the source, the docs, and the scripts of the tests.
 
 #![allow(
     clippy::expect_used,
@@ -9,5 +9,7 @@
 
 mod docs;
 mod reference;
+mod setup;
 mod supervision;
+mod tally;
 mod tidy;

@@ -55,10 +55,8 @@ pub fn digest(bytes: &[u8]) -> String {
 /// The layer that all images of one sandbox begin with. None is shared between sandboxes: one may
 /// be deleted while another is pulled.
 pub fn base(sandbox: &str) -> Blob {
-    let busybox = ["/bin/busybox", "/usr/bin/busybox"]
-        .iter()
-        .find_map(|path| std::fs::read(path).ok())
-        .expect("a static busybox: run scripts/setup");
+    let busybox = super::prerequisites::static_busybox().expect("a static busybox");
+    let busybox = std::fs::read(busybox).expect("to read busybox");
     let mut base = Tar::default();
     base.file("bin/busybox", 0o755, &busybox);
     for applet in ["sh", "sleep", "cat", "true", "false"] {

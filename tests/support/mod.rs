@@ -16,6 +16,7 @@ mod machine;
 pub mod needs;
 mod parity;
 pub mod port;
+pub mod prerequisites;
 mod process;
 mod programs;
 mod random;

@@ -33,18 +33,31 @@ pub fn root() -> bool {
 #[must_use]
 #[track_caller]
 pub fn programs(names: &[&str]) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let dirs: Vec<PathBuf> = std::env::split_paths(&path).chain(["/usr/sbin".into()]).collect();
     let mut missing = names.to_vec();
-    missing.retain(|name| !dirs.iter().any(|dir| dir.join(name).is_file()));
+    missing.retain(|name| find_program(name).is_none());
     has(&missing.join(", "), missing.is_empty())
+}
+
+/// Returns the path of an installed program.
+pub fn find_program(name: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let dirs = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
+    dirs.map(|dir| dir.join(name)).find(|file| file.is_file())
 }
 
 /// Says that the rest of this test does not run. Called directly only for a trait of the host that
 /// no set-up can change.
+///
+/// The harness will call the test `ok`, so `scripts/tally` corrects its count from the file that
+/// `RENEW_LEFT_OUT` names. Only the test's own thread has its name: ask before starting others.
+#[allow(clippy::expect_used, reason = "a test fails by panicking")]
 pub fn left_out(why: &str) {
     let thread = std::thread::current();
-    let line = format!("left out: {}: {why}\n", thread.name().unwrap_or("a part of a test"));
+    let line = format!("{}: {why}\n", thread.name().unwrap_or("a part of a test"));
     // The harness captures the print macros, and drops their output if the test passes.
-    let _ = std::io::stderr().write_all(line.as_bytes());
+    let _ = std::io::stderr().write_all(format!("left out: {line}").as_bytes());
+    if let Some(path) = std::env::var_os("RENEW_LEFT_OUT") {
+        let mut list = std::fs::File::options().append(true).open(path).expect("the list");
+        list.write_all(line.as_bytes()).expect("a line in the list");
+    }
 }

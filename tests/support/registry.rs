@@ -14,7 +14,7 @@ use super::wait_for;
 
 /// Runs the registry until this shell's input ends, which it does even if the test is killed.
 const GUARD: &str = r#"
-docker-registry serve "$1" >"$2" 2>&1 &
+"$program" serve "$1" >"$2" 2>&1 &
 trap '' TERM
 cat >/dev/null
 kill $!
@@ -108,6 +108,7 @@ impl Registry {
         fs::write(&config, text).expect("the registry's configuration");
         let _ = fs::remove_file(&log);
         let guard = Command::new("/bin/sh")
+            .env("program", super::prerequisites::registry().expect("a registry"))
             .args(["-c", GUARD, "guard"])
             .args([&config, &log])
             // Its heap is tiny, so by default it collects garbage all the time.
@@ -119,7 +120,7 @@ impl Registry {
             .spawn()
             .expect("the registry's guard");
         self.guard = Some(guard);
-        self.port = wait_for("the registry to listen (is docker-registry installed?)", 120, || {
+        self.port = wait_for("the registry to listen", 120, || {
             port_in(&fs::read_to_string(&log).unwrap_or_default(), &self.host)
         });
     }

@@ -9,18 +9,18 @@ use std::os::unix::process::CommandExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Condvar, Mutex, OnceLock};
+use std::sync::{Condvar, Mutex};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::image::{self, Blob, LABEL, Machine};
-use super::needs;
 use super::process::{Output, Running, run};
 use super::programs::Program;
 use super::registry::Registry;
 use super::wrappers::{Started, Wrappers};
+use super::{needs, prerequisites};
 
 /// The guard's script. It waits for the end of its input, then removes everything with the
 /// sandbox's id, unless the input was `keep`. A logged process is killed only if its command line
@@ -121,10 +121,7 @@ impl Sandbox {
     /// A sandbox with one commit (a README) and a config of one service, `app`, in `compose.yaml`.
     /// `None` if the test is left out, see [`needs`].
     pub fn open() -> Option<Sandbox> {
-        if !(needs::has("a docker engine", engine_answers())
-            && needs::root()
-            && needs::programs(&["docker-registry", "busybox"]))
-        {
+        if !prerequisites::are_met() {
             return None;
         }
         let turn = Turn::take();
@@ -419,7 +416,7 @@ impl Sandbox {
 
     /// Lets renew use the compose plugin that is installed on this machine while `work` runs.
     pub fn with_installed_compose(&self, work: impl FnOnce()) {
-        self.wrappers.use_compose(&super::wrappers::installed_compose());
+        self.wrappers.use_compose(&prerequisites::installed_compose().expect("a compose plugin"));
         work();
         self.wrappers.use_compose(self.real_compose());
     }
@@ -473,14 +470,6 @@ fn reaper(id: &str, root: &Path) -> Child {
         .process_group(0)
         .spawn()
         .expect("the reaper")
-}
-
-fn engine_answers() -> bool {
-    static ANSWERS: OnceLock<bool> = OnceLock::new();
-    *ANSWERS.get_or_init(|| {
-        let docker = Command::new("docker").args(["version"]).stdin(Stdio::null()).output();
-        docker.is_ok_and(|output| output.status.success())
-    })
 }
 
 /// A permit for a sandbox. Only a few exist at a time, regardless of the number of test threads,

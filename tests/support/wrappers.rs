@@ -5,13 +5,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-/// Where docker's own search finds the compose plugin.
-const PLUGIN_DIRS: &[&str] = &[
-    "/usr/local/lib/docker/cli-plugins",
-    "/usr/local/libexec/docker/cli-plugins",
-    "/usr/lib/docker/cli-plugins",
-    "/usr/libexec/docker/cli-plugins",
-];
+use super::needs::find_program;
+use super::prerequisites;
 
 /// One process that renew started.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,8 +35,8 @@ pub struct Wrappers {
 impl Wrappers {
     /// Writes the wrappers below `root`.
     pub fn install(root: &Path) -> Wrappers {
-        let docker = find_docker();
-        let compose = find_compose();
+        let docker = find_program("docker").expect("docker");
+        let compose = prerequisites::compose().expect("a compose plugin");
         let wrappers = Wrappers {
             bin_dir: root.join("bin"),
             docker_config: root.join("docker"),
@@ -92,9 +87,7 @@ impl Wrappers {
     /// Adds a wrapper for git, and returns the file that it logs to.
     pub fn record_git_calls(&self) -> PathBuf {
         let log = self.bin_dir.with_file_name("git.log");
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let real = std::env::split_paths(&path).map(|dir| dir.join("git"));
-        let real = real.into_iter().find(|path| path.is_file()).expect("git");
+        let real = find_program("git").expect("git");
         let (at, shown) = (self.bin_dir.join("git"), log.display());
         let text =
             format!("#!/bin/sh\necho \"$*\" >>'{shown}'\nexec '{}' \"$@\"\n", real.display());
@@ -118,23 +111,4 @@ impl Wrappers {
     pub fn forget(&self) {
         let _ = fs::remove_file(&self.log);
     }
-}
-
-/// The plugin that `RENEW_TEST_COMPOSE` names, else this machine's.
-fn find_compose() -> PathBuf {
-    std::env::var_os("RENEW_TEST_COMPOSE").map_or_else(installed_compose, PathBuf::from)
-}
-
-/// This machine's compose plugin.
-pub fn installed_compose() -> PathBuf {
-    let mut plugins = PLUGIN_DIRS.iter().map(|dir| Path::new(dir).join("docker-compose"));
-    plugins.find(|path| path.is_file()).expect("the compose plugin: run scripts/setup")
-}
-
-fn find_docker() -> PathBuf {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path)
-        .map(|dir| dir.join("docker"))
-        .find(|path| path.is_file())
-        .expect("docker: run scripts/setup")
 }

@@ -1,7 +1,8 @@
 //! The features that need the programs of the image.
 
-use super::nas::{Nas, quoted, sops};
+use super::nas::{Nas, quoted};
 use crate::start_first::web;
+use crate::support::prerequisites::fetched_sops;
 use crate::support::{free_address, needs};
 
 #[test]
@@ -60,7 +61,7 @@ fn a_takeover_mounts_the_data_of_a_users_clone_and_does_not_warn_of_it() {
 
 #[test]
 fn sops_opens_secrets_that_outlive_renews_container() {
-    if sops().is_none() {
+    if fetched_sops().is_none() {
         return needs::left_out("it needs sops, which `make setup` could not fetch");
     }
     let Some(nas) = Nas::open() else { return };

@@ -8,6 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde_json::{Value, json};
 
+use crate::support::prerequisites::fetched_sops;
 use crate::support::{Output, Sandbox, needs, run, wait_for};
 
 const PROJECT: &str = env!("CARGO_MANIFEST_DIR");
@@ -57,12 +58,6 @@ pub struct Nas {
     pub folder: PathBuf,
 }
 
-/// The sops that `make setup` has fetched.
-pub fn sops() -> Option<PathBuf> {
-    let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    Some(Path::new(PROJECT).join(format!("target/image/sops-{arch}"))).filter(|it| it.exists())
-}
-
 impl Nas {
     /// A host that has the image, and a repository with version 1 of the shop.
     pub fn open() -> Option<Nas> {
@@ -71,7 +66,7 @@ impl Nas {
 
     pub fn within(sandbox: Sandbox) -> Option<Nas> {
         let base = Path::new(PROJECT).join("target/image/base.tar");
-        needs::has("the base of the image: make setup-test", base.exists()).then_some(())?;
+        needs::has("the base of the image: make setup-rest", base.exists()).then_some(())?;
         let nas = Nas {
             name: sandbox.fill("SANDBOX-renew"),
             folder: sandbox.root().join("renew"),
@@ -92,7 +87,7 @@ impl Nas {
             for mut step in BUILD.map(|step| self.shell(step)) {
                 step.env("PROJECT", PROJECT)
                     .env("BINARY", env!("CARGO_BIN_EXE_renew"))
-                    .env("SOPS", sops().unwrap_or_default());
+                    .env("SOPS", fetched_sops().unwrap_or_default());
                 run(step).expect(0);
             }
         }

@@ -299,6 +299,9 @@ impl History {
 
 #[test]
 fn no_history_loses_a_confirmed_write() {
+    if !crate::support::prerequisites::are_met() {
+        return;
+    }
     let number = |name| std::env::var(name).ok()?.parse::<u64>().ok();
     let first = number("SEED").unwrap_or(1);
     let seeds = std::sync::Mutex::new(first..first + number("SEEDS").unwrap_or(3));

@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{EtcdCluster, HOSTS, ThreeHosts, trials, wait_for};
+use crate::support::{EtcdCluster, HOSTS, ThreeHosts, needs, trials, wait_for};
 
 #[test]
 fn two_hosts_are_never_down_at_once() {
     let Some(hosts) = ThreeHosts::open() else { return };
+    if !needs::programs(&["etcd", "etcdctl"]) {
+        return;
+    }
     let etcd = EtcdCluster::start(hosts.sandbox.root(), 3);
     hosts.configure_all(&json!({ "lease": { "url": etcd.url(), "timeout": "30s" } }));
     for trial in 1..=trials(1) {

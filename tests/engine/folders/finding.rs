@@ -59,6 +59,8 @@ fn an_override_file_is_never_left_out_in_silence() {
         sandbox.renew_by_shell(&format!("chattr -i {folders}"), []).expect(0);
         output.expect(0);
         assert!(sandbox.has_env("blog", "LEVEL=2"));
+    } else {
+        crate::support::needs::left_out("a part of it needs a file system with `chattr +i`");
     }
 
     let patterns = ["sparse-checkout", "set", "--no-cone", "/*", "!/apps/wiki/*.override.yaml"];

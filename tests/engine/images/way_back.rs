@@ -129,7 +129,8 @@ fn second_tags_come_back_follow_the_releases_and_go_with_the_service() {
     };
     let tags = second_tags(&sandbox);
     if !sandbox.has_containerd_store() {
-        return assert_eq!(tags, [""; 0]);
+        assert_eq!(tags, [""; 0]);
+        return needs::left_out("only the containerd store gets second tags: make current");
     }
     assert_eq!(tags.len(), 2);
     sandbox.docker(["rmi", &tags[0]]);

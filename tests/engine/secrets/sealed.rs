@@ -5,6 +5,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use crate::support::prerequisites::fetched_sops;
 use crate::support::{Output, Sandbox, needs};
 
 /// The place of the key, where sops looks for it.
@@ -43,9 +44,12 @@ impl Tool {
         if !needs::programs(&["age", "age-keygen"]) {
             return None;
         }
-        if matches!(self, Tool::Sops) && sandbox.renew_by_shell("command -v sops", []).code != 0 {
-            needs::left_out("it needs sops, which Debian does not have");
-            return None;
+        if matches!(self, Tool::Sops) {
+            let Some(sops) = fetched_sops().or_else(|| needs::find_program("sops")) else {
+                needs::left_out("it needs sops, which `make setup-rest` has not fetched");
+                return None;
+            };
+            std::os::unix::fs::symlink(sops, sandbox.root().join("bin/sops")).expect("a link");
         }
         sandbox.write("unseal", UNSEAL);
         sandbox.write("counted", COUNTED);

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Site, patched, v};
+use super::site::{Site, patched, v};
 
 fn tag_crate(site: &Site, major: u32, rust: &str, body: &str) {
     let package = format!("name = \"renew\"\nversion = \"{}\"\n", v(major));

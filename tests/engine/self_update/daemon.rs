@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use serde_json::json;
 
-use super::{PACKAGE, Site, WEB, patched, stop, v};
+use super::site::{PACKAGE, Site, WEB, patched, stop, v};
 use crate::support::{Running, wait_for};
 
 #[test]

@@ -3,7 +3,7 @@
 use chrono::{TimeDelta, Utc};
 use serde_json::json;
 
-use super::{Site, WEB, stop, v};
+use super::site::{Site, WEB, stop, v};
 use crate::support::{EtcdCluster, HOSTS, wait_for};
 
 #[test]

@@ -1,7 +1,7 @@
 //! The kill matrix of self-update. In each phase, strace delivers SIGKILL before each system call that
 //! changes a file or makes it durable.
 
-use super::{Site, v};
+use super::site::{Site, v};
 
 /// The names differ between architectures, so these are patterns.
 const CALLS: [&str; 5] = ["/^mkdir", "/chmod", "fsync", "/^rename", "unlinkat"];

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::{PACKAGE, Site, asset, stop, target, v};
+use super::site::{PACKAGE, Site, asset, stop, target, v};
 use crate::support::{Front, Turn, wait_for};
 
 #[test]

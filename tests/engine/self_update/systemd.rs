@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Site, patched, v};
+use super::site::{Site, patched, v};
 use crate::support::{Machine, Sandbox, wait_for};
 
 /// Keeps the packaged restart settings. The sandbox is in the machine's `/tmp`.

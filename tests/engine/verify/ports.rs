@@ -33,6 +33,8 @@ fn a_version_must_listen_where_the_old_one_did_and_the_target_still_wants_it() {
     let run = sandbox.plan_then_sync(2);
     run.result("app", "rolled_back").trouble().says("not_listening", &["port 80"], "push a fix");
 
+    // From here on nothing has to run into the timeout, and a busy machine must not.
+    sandbox.amend_config(|all| all["services"][0]["verify"]["timeout"] = json!("2m"));
     // Nobody has named 81, and nobody has listened on 82.
     push(&sandbox, "sleep 2; busybox httpd -p 80", ports);
     sandbox.plan_then_sync(0).result("app", "changed");

@@ -55,7 +55,8 @@ fn the_check_agrees_with_chrono() {
             "TZ={value}: {said}"
         );
     }
-    if std::path::Path::new("/usr/share/zoneinfo/Europe/Rome").exists() {
+    if crate::needs::has("tzdata", std::path::Path::new("/usr/share/zoneinfo/Europe/Rome").exists())
+    {
         assert_eq!(ask_with("Europe/Rome"), "good 60 120");
         assert_eq!(ask_with(":Europe/Rome"), "good 60 120");
         assert_eq!(ask_with("/usr/share/zoneinfo/Europe/Rome"), "good 60 120");

@@ -320,6 +320,9 @@ fn compare(members: &[Member]) {
 
 /// Compares the changes of these seeds, four at a time. Reports every seed that failed.
 pub fn does_no_harm(seeds: impl Iterator<Item = u64> + Send) {
+    if !crate::support::prerequisites::are_met() {
+        return;
+    }
     let (seeds, failed) = (Mutex::new(seeds), Mutex::new(Vec::new()));
     let next = || seeds.lock().expect("the seeds").next();
     std::thread::scope(|scope| {

@@ -1,14 +1,6 @@
 //! Self-update, with real signatures, tags and processes. Another version of renew is a copy of this build
 //! with its version number patched. A faulty version is a shell script that wraps such a copy.
 
-mod cargo;
-mod daemon;
-mod fleet;
-mod kills;
-mod launcher;
-mod sources;
-mod systemd;
-
 use std::fs;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -17,23 +9,23 @@ use std::sync::Mutex;
 
 use serde_json::{Value, json};
 
-use crate::support::{Output, Running, Sandbox, run, text, wait_for};
+use crate::support::{Output, Running, Sandbox, needs, run, text, wait_for};
 
-const PACKAGE: &str = env!("CARGO_PKG_VERSION");
-const WEB: &str = "services:\n  web: {image: IMAGES/web:1, network_mode: none, \
+pub const PACKAGE: &str = env!("CARGO_PKG_VERSION");
+pub const WEB: &str = "services:\n  web: {image: IMAGES/web:1, network_mode: none, \
                    healthcheck: {test: [CMD, /bin/true], interval: 5s}}\n";
 
 /// A version above the package, with the same length: only the first digit differs.
-fn v(major: u32) -> String {
+pub fn v(major: u32) -> String {
     format!("{major}{}", &PACKAGE[1..])
 }
 
-fn target() -> String {
+pub fn target() -> String {
     format!("{}-unknown-linux-musl", std::env::consts::ARCH)
 }
 
 /// This build as version `major`, made once per build.
-fn patched(major: u32) -> PathBuf {
+pub fn patched(major: u32) -> PathBuf {
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("renew-{major}"));
@@ -47,7 +39,7 @@ fn patched(major: u32) -> PathBuf {
 }
 
 /// A sandbox with a signing key, a folder of releases and a repository of tags.
-struct Site(Sandbox);
+pub struct Site(pub Sandbox);
 
 impl Deref for Site {
     type Target = Sandbox;
@@ -59,16 +51,17 @@ impl Deref for Site {
 
 impl Site {
     /// A host on which nothing has run.
-    fn bare() -> Option<Site> {
-        Some(Site::of(Sandbox::open()?))
+    pub fn bare() -> Option<Site> {
+        let sandbox = Sandbox::open()?;
+        needs::programs(&["minisign", "strip"]).then(|| Site::of(sandbox))
     }
 
     /// A host with one container.
-    fn open() -> Option<Site> {
+    pub fn open() -> Option<Site> {
         Some(Site::bare()?.deployed())
     }
 
-    fn of(sandbox: Sandbox) -> Site {
+    pub fn of(sandbox: Sandbox) -> Site {
         let site = Site(sandbox);
         site.sh("minisign -G -W -p key.pub -s key; git init -q source
                  git -C source commit -q --allow-empty -m Begin; touch starts");
@@ -88,20 +81,20 @@ impl Site {
         site
     }
 
-    fn deployed(self) -> Site {
+    pub fn deployed(self) -> Site {
         self.publish("web:1");
         self.commit(&[("compose.yaml", WEB)], "Web");
         self.renew(["sync"]).expect(0);
         self
     }
 
-    fn set(&self, key: &str, value: impl Into<Value>) {
+    pub fn set(&self, key: &str, value: impl Into<Value>) {
         self.amend_config(|config| config["self_update"][key] = value.into());
     }
 
     /// Runs a script in the sandbox's folder.
     #[track_caller]
-    fn sh(&self, script: &str) -> String {
+    pub fn sh(&self, script: &str) -> String {
         let mut shell = Command::new("sh");
         shell.args(["-ec", script]).current_dir(self.root()).env("GIT_CONFIG_GLOBAL", "/dev/null");
         shell.envs([("GIT_AUTHOR_NAME", "Ada"), ("GIT_COMMITTER_NAME", "Ada"), ("EMAIL", "a@b.c")]);
@@ -109,7 +102,7 @@ impl Site {
     }
 
     /// Signs, publishes and tags a file with the project's release script.
-    fn release_file(&self, major: u32, file: &Path) {
+    pub fn release_file(&self, major: u32, file: &Path) {
         let (top, file, version) = (env!("CARGO_MANIFEST_DIR"), file.display(), v(major));
         self.sh(&format!(
             "'{top}/scripts/publish' --key key --to out --repo source --binary '{file}' \
@@ -119,7 +112,7 @@ impl Site {
 
     /// Releases a version that logs each `run` and `sync` to the file `starts`, and first runs the shell code
     /// `fault`. In that code `$renew` is the working binary.
-    fn release(&self, major: u32, fault: &str) {
+    pub fn release(&self, major: u32, fault: &str) {
         let (root, real) = (self.root().display(), patched(major));
         self.sh(&format!("ln '{0}' . || cp '{0}' .", real.display()));
         let script = format!(
@@ -132,14 +125,14 @@ impl Site {
 
     /// Releases a version and puts it on trial.
     #[track_caller]
-    fn install(&self, major: u32, fault: &str) {
+    pub fn install(&self, major: u32, fault: &str) {
         self.release(major, fault);
         self.renew(["self-update"]).expect(0).shows(&[&v(major), "goes on trial"]);
     }
 
     /// Passes the current trial with two syncs, and a minute of recorded time between them.
     #[track_caller]
-    fn pass_trial(&self) {
+    pub fn pass_trial(&self) {
         let version = self.slots()["trial"]["version"].clone();
         self.renew(["sync"]).expect(0);
         self.spend(60);
@@ -149,29 +142,29 @@ impl Site {
     }
 
     /// Sets the age of the trial, since no test waits for an hour.
-    fn spend(&self, seconds: u64) {
+    pub fn spend(&self, seconds: u64) {
         self.amend_slots(|slots| slots["trial"]["spent_s"] = json!(seconds));
     }
 
-    fn amend_slots(&self, change: impl FnOnce(&mut Value)) {
+    pub fn amend_slots(&self, change: impl FnOnce(&mut Value)) {
         let mut slots = self.slots();
         slots.as_object_mut().expect("an object").remove("seal");
         change(&mut slots);
         self.write("state/self/slots.json", &slots.to_string());
     }
 
-    fn slots(&self) -> Value {
+    pub fn slots(&self) -> Value {
         self.read_json("state/self/slots.json")
     }
 
-    fn read_json(&self, name: &str) -> Value {
+    pub fn read_json(&self, name: &str) -> Value {
         let text = fs::read(self.root().join(name));
         text.map_or(Value::Null, |text| serde_json::from_slice(&text).expect("whole JSON"))
     }
 
     /// Waits until the text at `pointer` in the slots has `part` in it.
     #[track_caller]
-    fn await_slots(&self, pointer: &str, part: &str) {
+    pub fn await_slots(&self, pointer: &str, part: &str) {
         wait_for(&format!("{part:?} at {pointer}"), 600, || {
             self.slots().pointer(pointer)?.to_string().contains(part).then_some(())
         });
@@ -179,7 +172,7 @@ impl Site {
 
     /// Asserts that version `major` is the last one marked bad, for the reason `why`.
     #[track_caller]
-    fn assert_marked_bad(&self, major: u32, why: &str) {
+    pub fn assert_marked_bad(&self, major: u32, why: &str) {
         let slots = self.slots();
         let bad = slots["bad"].as_array().and_then(|all| all.last()).unwrap_or(&Value::Null);
         assert!(bad["version"] == v(major) && text(bad, "/why").contains(why), "{slots}");
@@ -188,29 +181,29 @@ impl Site {
     }
 
     /// The scripted versions that have started since the last call, like `2 2 3`.
-    fn starts(&self) -> String {
+    pub fn starts(&self) -> String {
         self.sh("echo $(cat starts); : >starts")
     }
 
-    fn count_events(&self, reason: &str) -> usize {
+    pub fn count_events(&self, reason: &str) -> usize {
         let events = fs::read_to_string(self.state().join("events.jsonl")).unwrap_or_default();
         events.matches(&format!("\"reason\":\"{reason}\"")).count()
     }
 
     #[track_caller]
-    fn await_event(&self, reason: &str) {
+    pub fn await_event(&self, reason: &str) {
         wait_for(reason, 300, || (self.count_events(reason) > 0).then_some(()));
     }
 
     /// Starts the daemon, and waits until `version` runs.
-    fn daemon(&self, version: &str) -> Running {
+    pub fn daemon(&self, version: &str) -> Running {
         let daemon = self.start_renew(["run"]);
         daemon.wait_for_log(&format!("renew {version} runs"));
         daemon
     }
 
     /// Runs renew from a shell script in the background, in which `"$@"` is the command.
-    fn start_by_shell(&self, script: &str, args: &[&str]) -> Running {
+    pub fn start_by_shell(&self, script: &str, args: &[&str]) -> Running {
         let (renew, mut shell) = (self.renew_command(args, &[]), Command::new("/bin/sh"));
         shell.args(["-c", script, "sh"]).arg(renew.get_program()).args(renew.get_args());
         shell.current_dir(self.root()).env_clear();
@@ -220,12 +213,12 @@ impl Site {
 }
 
 /// The published file of a version.
-fn asset(major: u32) -> String {
+pub fn asset(major: u32) -> String {
     format!("out/v{0}/renew-{0}-{1}", v(major), target())
 }
 
 #[track_caller]
-fn stop(daemon: Running) -> Output {
+pub fn stop(daemon: Running) -> Output {
     daemon.terminate();
     daemon.finish().expect(0)
 }
