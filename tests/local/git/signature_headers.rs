@@ -150,14 +150,19 @@ fn one_openpgp_signature_is_checked_and_no_other() {
     let later_in_2099 = ["--faked-system-time", "20990101T010000"];
     let signer = |name, gpg, at, expected| Signer { name, gpg: Some(gpg), at, expected };
     let by_gone = signer(&gone, &[], IN_2024, Err("key_revoked"));
+    let keys = export(&world, &[], &[&good, &old, &early, &gone]);
+    // gpg 2.2 does not import a key from the future. Version 2.4 does, and rejects its signature.
+    let mut by_early = signer(&early, &later_in_2099, IN_2099, Err("unknown_signer"));
+    let version = std::process::Command::new("gpg").arg("--version").output().unwrap().stdout;
+    if !version.starts_with(b"gpg (GnuPG) 2.2.") {
+        by_early.expected = Err("bad_signature");
+    }
     let all = [
         signer(&good, &[], IN_2024, Ok(())),
         signer(&old, &later_in_2020, IN_2024, Err("key_expired")),
-        // gpg does not import a key from the future.
-        signer(&early, &later_in_2099, IN_2099, Err("unknown_signer")),
+        by_early,
         signer(&unlisted, &[], IN_2024, Err("unknown_signer")),
     ];
-    let keys = export(&world, &[], &[&good, &old, &early, &gone]);
     check_placements(&world, &keys, &all);
     // A revoked key cannot sign, so the revocation goes into a separate keyring.
     let payload = payload(&world, IN_2024).into_bytes();
