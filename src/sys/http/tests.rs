@@ -108,9 +108,11 @@ fn over_a_unix_socket() {
 fn a_listener_that_never_accepts_does_not_hang_us() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("s");
-    let _listener = UnixListener::bind(&path).unwrap();
+    let listener = UnixListener::bind(&path).unwrap();
+    // The usual backlog holds more sockets than a user may have open.
+    rustix::net::listen(&listener, 1).unwrap();
     let mut held = Vec::new();
-    let full = (0..5000).any(|_| {
+    let full = (0..100).any(|_| {
         let socket = rustix::net::socket_with(
             rustix::net::AddressFamily::UNIX,
             rustix::net::SocketType::STREAM,

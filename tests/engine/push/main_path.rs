@@ -8,6 +8,9 @@ const WEB: &str = "services:\n  web:\n    image: IMAGES/web:1\n    network_mode:
 
 #[test]
 fn a_working_tree_is_deployed_and_a_bad_one_is_rolled_back() {
+    if !crate::support::needs::programs(&["curl"]) {
+        return;
+    }
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!("2s"));
