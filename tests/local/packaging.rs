@@ -175,6 +175,10 @@ fn every_unit_has_the_same_narrow_sandbox() {
     if !needs::programs(&["systemd-analyze"]) {
         return;
     }
+    // Where systemd has never run, the tool creates its folder.
+    if !std::path::Path::new("/run/systemd").exists() && !needs::root() {
+        return;
+    }
     let own = sandbox("renew.service");
     assert!(own.len() > 15, "{own:?}");
     for unit in ["renew.service", "renew@.service", "renew-sync.service"] {
