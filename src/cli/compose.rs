@@ -1,12 +1,14 @@
 //! `renew compose`: runs docker compose on the stacks of a service. Takes no lock and writes no state.
 
+use std::ffi::OsString;
+
 use super::clients::clients;
 use super::command::{Args, Command, Flag, Operands, Usage};
 use super::{load, output};
 use crate::config::{Config, ConfigFile, Service};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::ByHand;
-use crate::state::StateDir;
+use crate::state::{Record, StateDir};
 use crate::sys;
 use crate::sys::clock::SystemClock;
 use crate::sys::exec::attached;
@@ -17,7 +19,7 @@ pub(super) const COMMAND: Command = Command {
     name: "compose",
     summary: "run docker compose with the files and variables of a service",
     help: HELP,
-    options: &[STACK],
+    options: &[STACK, AS_IT_IS],
     operands: Operands::ServiceAndArguments,
     run,
 };
@@ -29,16 +31,25 @@ const STACK: Flag = Flag::with_value(
     "only the stack with this compose file or folder, as in renew.json",
 );
 
+const AS_IT_IS: Flag =
+    Flag::switch("--as-it-is", "take files and tags as they are, even if that starts what waits");
+
+/// The commands of compose that can create a container.
+const CREATING: [&str; 5] = ["up", "create", "run", "scale", "watch"];
+
 /// The commands of compose that can stop a container.
 const STOPPING: [&str; 10] =
     ["up", "create", "down", "stop", "kill", "restart", "pause", "rm", "scale", "watch"];
 
-const HELP: &str = "Usage: renew [--config PATH] compose [--stack PATH] NAME -- ARGS
+const HELP: &str = "Usage: renew [--config PATH] compose [OPTIONS] NAME -- ARGS
 
 Runs `docker compose ARGS` with the project, files, profiles and variables that
 renew uses for service NAME, in the working tree. Variables of your shell have
 no effect. With several stacks it runs for each in turn, until one fails. The
 output is compose's own: `config` shows secrets.
+
+A compose service whose change waits or has failed keeps the version of its
+release, with your own edits.
 
 The next run of renew starts what you stop: `renew pause NAME` first.
 
@@ -66,12 +77,23 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
     let service = narrowed(config.service_here(name)?, args.value(STACK))?;
     let record = StateDir::at(&config.state_dir).record(name).unwrap_or_default();
     let has = |verbs: &[&str]| args.rest.iter().any(|word| verbs.iter().any(|verb| word == verb));
-    if has(&["up", "create", "run"]) && (record.hold.is_some() || !record.quarantine.is_empty()) {
-        log::warn!("{name} went back to an earlier version: `up` may deploy the newer one again");
-    }
     let clock = SystemClock::default();
     let clients = clients(&clock, config, Stop::default());
-    let (compose, by_hand) = (clients.compose()?, ByHand::new(&clients, config, &service)?);
+    let compose = clients.compose()?;
+    let by_hand = if has(&CREATING) && !args.has(AS_IT_IS) {
+        refuse_fetching(name, &record, &args.rest)?;
+        ByHand::keeping_to(&clients, config, &service, &record).inspect_err(|_| {
+            log::warn!("cannot leave pending changes out; `--as-it-is` uses the files as they are");
+        })?
+    } else {
+        ByHand::new(&clients, config, &service)?
+    };
+    if !by_hand.held_back.is_empty() {
+        log::warn!(
+            "the pending change of {} is left out; `renew plan {name}` shows it",
+            by_hand.held_back.join(", ")
+        );
+    }
     // Compose would end with the container that it runs in, and leave the stack down.
     if has(&STOPPING) && by_hand.runs_renew(&compose)? {
         return Err(Problem::setup(
@@ -91,6 +113,29 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
         ByHand::note_builds(&clients, &record, &args.rest);
     }
     Ok(code)
+}
+
+/// Refuses the options with which compose would pull or build a waiting image, and start it.
+fn refuse_fetching(name: &str, record: &Record, arguments: &[OsString]) -> Result<(), Problem> {
+    let pulls = arguments.windows(2).any(|pair| pair == ["--pull", "always"])
+        || arguments.iter().any(|word| word == "--pull=always");
+    let builds = arguments.iter().any(|word| word == "--build");
+    for change in record.pending.changes.iter().filter(|change| change.has_new_image) {
+        let is_built =
+            record.service(&change.key).is_some_and(|past| record.images.is_built(&past.image_id));
+        if pulls || builds && is_built {
+            let option = if pulls { "--pull always" } else { "--build" };
+            return Err(Problem::setup(
+                Cause::StartsByHand,
+                format!(
+                    "`{option}` could start the new image of {}, which renew holds back",
+                    change.key.service
+                ),
+                format!("leave that option out, or put `--as-it-is` before `{name}`"),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The service with only the stacks that have a compose file at, or directly in, `path`.

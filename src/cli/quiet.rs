@@ -103,8 +103,8 @@ fn compare(
     (SyncOutput::All(resolved), after)
 }
 
-/// Returns the images that are not followed and the requests for approval that were not `reported` yet,
-/// keyed `SERVICE/IMAGE` and `SERVICE/ID`, and forgets those that are over.
+/// Returns the images that are not followed, the requests for approval and the warnings about compose by
+/// hand that were not `reported` yet, keyed `SERVICE/…`, and forgets those that are over.
 /// Nothing is broken by them, so they are said only once.
 fn new_remarks(
     report: &Report,
@@ -127,6 +127,10 @@ fn new_remarks(
                 "",
             );
             found.insert(format!("{prefix}{id}"), asked.reported(now));
+        }
+        if let Some(warning) = service.starts_by_hand() {
+            let lasting = Lasting::of(warning, Outcome::Deferred);
+            found.insert(format!("{prefix}{}", warning.message), lasting.reported(now));
         }
         reported.retain(|key, _| !key.starts_with(&prefix) || found.contains_key(key));
     }

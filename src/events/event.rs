@@ -122,6 +122,8 @@ pub struct RunDetails<'a> {
     pub seen: Option<Sighting>,
     /// The warnings about its stacks that hold from run to run.
     pub warnings: Vec<StoredProblem>,
+    /// The one among them that people have to hear of, if it is new.
+    pub new_warning: Option<StoredProblem>,
     /// What runs, in a sentence, if it had an error or no verdict.
     pub runs_now: Option<String>,
     /// The versions of the images of the release, by id, if the run acted or adopted.

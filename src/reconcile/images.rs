@@ -7,6 +7,7 @@ pub mod prune;
 pub mod pull;
 pub mod pull_job;
 mod pull_permits;
+pub mod pulled_tags;
 pub mod retain;
 pub mod second_tags;
 mod sizes;

@@ -261,6 +261,14 @@ impl<'m> Model<'m> {
         Value::Object(whole)
     }
 
+    /// Returns true if `up` may pull or build the image of a service although it is on this host.
+    pub fn fetches_at_start(&self, service: &Value) -> bool {
+        !matches!(
+            service["pull_policy"].as_str(),
+            None | Some("" | "never" | "missing" | "if_not_present")
+        )
+    }
+
     /// SHA-256 of [`Model::definition`].
     pub fn definition_hash(&self, service: &Value) -> String {
         sha256(&self.definition(service).to_string())

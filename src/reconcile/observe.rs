@@ -38,7 +38,6 @@ use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::Sources;
 use crate::state::{Record, ServiceRecord};
 use aging::Aging;
-use builds::HeldImages;
 use definition::made_from;
 use images::ImageSurvey;
 use sharing::Joins;
@@ -117,11 +116,11 @@ pub fn observe(
     service: &Service,
     stacks: &Stacks,
     desired: &Desired,
-    fallback: Option<(&Desired, &HeldImages)>,
+    fallback: Option<&Desired>,
     record: &Record,
 ) -> Result<Observation, Problem> {
     let clients = cx.clients;
-    let running = fallback.map_or(desired, |(fallback, _)| fallback);
+    let running = fallback.unwrap_or(desired);
     let (containers, outgoing) = list(cx, stacks, running)?;
     let top = cx.git.top();
     let files = stacks.list.iter().map(|stack| stack.files_label(top)).collect();
@@ -171,7 +170,7 @@ pub fn observe(
     let aging = Aging::of(desired, &sources);
     let survey = ImageSurvey { clients, service, aging: &aging, containers: &containers };
     let mut images = BTreeMap::new();
-    if let Some((fallback, _)) = fallback {
+    if let Some(fallback) = fallback {
         images = survey.facts(fallback, &BTreeMap::new(), &record)?;
         mounts::add_image_volumes(clients, fallback, &facts, &record, &mut images)?;
     }
@@ -181,7 +180,7 @@ pub fn observe(
     mark_failed(&record, &mut images);
     aging.apply(clients, &facts, stacks, &mut record, &mut images)?;
     builds::compare(clients, &sources, &record, &mut images)?;
-    builds::stage(&sources, desired, fallback.map(|(_, held)| held), &mut images);
+    builds::stage(&sources, desired, &mut images);
     mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;

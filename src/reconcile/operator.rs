@@ -5,6 +5,7 @@ pub mod accept;
 pub mod approve;
 pub mod by_hand;
 pub mod data;
+mod held_back;
 pub mod inspect;
 pub mod leave;
 pub mod push;
@@ -106,6 +107,7 @@ fn reopen_attempts(record: &mut Record) {
                 began: None,
                 well_since: None,
                 left_because: None,
+                by_hand: false,
                 begun_now: false,
             };
             let attempts = record.attempts.entry(project.clone()).or_default();
@@ -344,6 +346,7 @@ mod tests {
                     began: None,
                     well_since: None,
                     left_because: None,
+                    by_hand: false,
                     begun_now: false,
                 };
                 let attempts = BTreeMap::from([("web".to_owned(), attempt)]);

@@ -228,6 +228,11 @@ impl ServiceReport {
         Some(Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice))
     }
 
+    /// The warning that compose by hand would start a version which waits.
+    pub(crate) fn starts_by_hand(&self) -> Option<&Problem> {
+        self.warnings.iter().find(|warning| warning.cause == Cause::StartsByHand)
+    }
+
     /// The images whose tags could not be checked, with the reasons.
     pub(crate) fn unasked(&self) -> &[(String, LookupFailure)] {
         self.remarks.as_ref().map_or(&[], |remarks| &remarks.unasked)

@@ -11,6 +11,7 @@ mod comparison;
 mod copies;
 mod finish;
 mod images;
+mod opening;
 pub mod pause;
 mod plan;
 mod preview;
@@ -38,19 +39,17 @@ use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::secrets::{self, RunSecrets};
 use crate::state::{Record, ServiceLock, commits, skipped};
 use crate::sys::child_record::ChildRecord;
-use admit::{Admission, handover, succession};
-use applied::Applied;
+use admit::{Admission, handover};
 use change::todo::Todo;
-use change::{files, ordered, revival};
+use change::{files, revival};
 use copies::data_record;
 use finish::{outcome, summary};
 use images::{builds, old_images};
-use plan::Plan;
+use opening::Opening;
 use preview::predict_run;
 use progress::{Progress, Stage};
-use rollback::probation;
 use scope::{LockedRecord, RunScope};
-use targets::{Target, settings, settled};
+use targets::settings;
 use verify::Verifying;
 
 pub use preview::{preview, resolve_only};
@@ -65,22 +64,17 @@ type State = Option<Progress>;
 /// has to wait leaves through `?` like an error; its stage stays, and the next call continues it.
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
     let Some(Progress { stage, plan, applied, report }) = run else {
+        data_record::resume(scope, record)?;
         // 1. Review probation
-        let withheld = review(scope, record)?;
         // 2. Resolve
-        let mut target = Target::resolve(scope, record)?;
-        let service = Arc::clone(&target.service);
-        let scope = scope.with(&service);
-        let report = summary::begin(scope, &target, record);
         // 3. Observe
-        let observation = settled::observe(scope, &mut target, record)?;
         // 4. Plan
-        let mut plan = Plan::draft(scope, target, observation, record);
         // 5. Ask the gate
-        plan.ask_gate(scope)?;
+        let Opening { mut plan, applied, report } = opening::open(scope, record, predict_run)?;
+        let service = Arc::clone(&plan.target.service);
+        let scope = scope.with(&service);
         data_record::review(scope, &plan, record)?;
         old_images::secure(scope, &mut plan, record);
-        let applied = Applied { withheld, ..Applied::new(&plan.observation, record) };
         *run = Some(Progress { stage: Stage::first(scope, &plan, record)?, plan, applied, report });
         return Ok(());
     };
@@ -150,14 +144,6 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         Stage::Done(_) => return Ok(()),
     };
     Ok(())
-}
-
-/// Brings the record up to date with what has happened since the last run.
-fn review(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resumable<withheld::Withheld> {
-    data_record::resume(scope, record)?;
-    succession::review(scope, record, predict_run)?;
-    ordered::rehearse(scope, record)?;
-    Ok(probation::review(scope, record)?)
 }
 
 /// Takes steps until the run ends or has to wait.

@@ -33,7 +33,7 @@ use crate::state::{Resolved, ServiceRecord, UnsetVariable};
 use crate::sys::container;
 use crate::sys::fs::Stamp;
 
-pub use stacks::Stacks;
+pub use stacks::{Stacks, Unusable};
 
 /// One resolved stack.
 #[derive(Clone)]
@@ -87,6 +87,7 @@ impl Stack {
         settings::Declaration {
             model: &self.resolved.model,
             file,
+            names: Some(&self.resolved.services),
             places: self.resolved.settings.as_ref(),
         }
     }

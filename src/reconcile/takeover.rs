@@ -184,7 +184,8 @@ impl StackTakeover<'_> {
         let listed = listed.map(|file| file.to_string_lossy().into_owned());
         let files: BTreeSet<String> = listed.chain(read.keys().cloned()).collect();
         for commit in cx.git.last_changes(target, &files, COMMITS_MAX)? {
-            if self.explains_all(all_unrecorded) {
+            let knows_tree = !self.has_older_files() || self.with_other_files().is_some();
+            if knows_tree && self.explains_all(all_unrecorded) {
                 break;
             }
             if tried.insert(commit.id.clone()) {
@@ -221,7 +222,20 @@ impl StackTakeover<'_> {
 
     /// The origin of the whole stack: the working tree if files are unmoved, else the target.
     fn stack_origin(&self) -> &Origin {
-        self.others.first().filter(|_| !self.unmoved.0.is_empty()).unwrap_or(&self.target)
+        let older = self.with_other_files().filter(|_| self.has_older_files());
+        let checked_out = self.others.first().filter(|_| !self.unmoved.0.is_empty());
+        older.or(checked_out).unwrap_or(&self.target)
+    }
+
+    /// Returns true if files that define the stack stay behind the target, as for a change that waits.
+    fn has_older_files(&self) -> bool {
+        self.unmoved.touches_any(&self.target.stack.resolved.tracked)
+    }
+
+    /// The first candidate that other files define than the target.
+    fn with_other_files(&self) -> Option<&Origin> {
+        let newest = &self.target.stack.resolved.tracked;
+        self.others.iter().find(|origin| origin.stack.resolved.tracked != *newest)
     }
 
     /// Builds the record of an unrecorded compose service.

@@ -10,7 +10,7 @@ use super::projects::ServiceRecord;
 use crate::sys::ports::InnerPorts;
 
 /// One change of one compose service.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Attempt {
     /// The intended state, without containers: their ids are not known beforehand.
     pub goal: ServiceRecord,
@@ -39,6 +39,9 @@ pub struct Attempt {
     /// The reason why the change was left in place without being good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_because: Option<String>,
+    /// True if somebody has started the version by hand while it waited.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub by_hand: bool,
     /// True if the current run began the change, so nobody else created its containers.
     #[serde(skip)]
     pub begun_now: bool,

@@ -122,7 +122,10 @@ impl StateDir {
     /// Removes the files of runs, and the directory if nothing else is in it. Models stay, and so
     /// does every file that renew did not make. The caller sees from the directory if anything is left.
     pub fn clear(&self) {
-        for folder in FOLDERS.iter().chain(&["self", "receivers"]).map(|name| self.root.join(name))
+        for folder in FOLDERS
+            .iter()
+            .chain(&["self", "receivers", "departed"])
+            .map(|name| self.root.join(name))
         {
             let _ = match folder == self.models() {
                 true => Files::OWN.remove_dir(&folder),

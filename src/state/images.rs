@@ -49,6 +49,33 @@ pub struct Images {
     /// The ids of the images of releases that are kept for the sake of their snapshots.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub for_snapshots: BTreeSet<String>,
+    /// The newest image that renew has pulled for each tag that moved, by reference.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pulled_tags: BTreeMap<String, PulledTag>,
+}
+
+/// A pulled image, and where renew has put its local tag. If the tag names any other image, somebody
+/// else has moved it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PulledTag {
+    /// The id of the pulled image.
+    pub(crate) id: String,
+    /// The id of the image that has the tag while the pulled one waits.
+    pub(crate) left_on: String,
+    /// True if renew has moved the tag to the pulled image. Written before it does.
+    pub(crate) is_moved: bool,
+}
+
+impl PulledTag {
+    /// Returns true if the pulled image waits behind the `tagged` one.
+    pub(crate) fn waits_behind(&self, tagged: &str) -> bool {
+        self.left_on == tagged && self.id != tagged
+    }
+
+    /// Returns true if the `tagged` image has the tag by renew's will.
+    pub(crate) fn explains(&self, tagged: &str) -> bool {
+        self.left_on == tagged || self.is_moved && self.id == tagged
+    }
 }
 
 /// A pull that delays the next one: `pull_policy` sets a period, or the pull did not bring the

@@ -16,6 +16,7 @@ use super::file::{self, FileFormat, is_zero};
 use super::images::Images;
 use super::left_down::LeftDown;
 use super::order::RollbackOrder;
+use super::pending::Pending;
 use super::projects::{Projects, ServiceRecord};
 use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
 use super::secrets::RecordSecrets;
@@ -103,6 +104,9 @@ pub struct Record {
     /// The changes that wait for a person, or have been approved.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub approvals: Approvals,
+    /// The changes that the last run left undone.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub pending: Pending,
     /// The settings from its compose files.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub settings: StackSettings,
@@ -387,6 +391,7 @@ mod tests {
         for golden in [
             include_str!("../../tests/golden/service-record-v1-successor.json"),
             include_str!("../../tests/golden/service-record-v1-settings.json"),
+            include_str!("../../tests/golden/service-record-v1-pending.json"),
         ] {
             let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
             let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();

@@ -10,7 +10,7 @@ pub(crate) const KEYS: &[&str] = &[
     "ambiguous_schedule", "config_in_repository", "env_file_open", "exposes_repository",
     "lease_taken", "no_effect", "override_unlisted", "peer_down", "privileges_unknown",
     "quorum_unreachable", "restarts_proxy", "sealed_file",
-    "shared_project", "snapshot_with_peers", "state_mounted", "stops_first",
+    "shared_project", "snapshot_with_peers", "starts_by_hand", "state_mounted", "stops_first",
     "unset_variable", "unused_privilege", "window_missed", "own_stack", "path_unseen",
     "certificate_due", "clock_behind", "clock_unsynchronized", "clock_wrong", "clone_behind",
     "disk_unknown", "engine_podman", "engine_rootless", "engine_snap", "listen", "new_stack",
@@ -28,7 +28,7 @@ const OF_SERVICES: &[Cause] = &[
     Cause::PeerDown, Cause::PrivilegesUnknown, Cause::QuorumUnreachable, Cause::SharedProject,
     Cause::StateMounted, Cause::StopsFirst, Cause::UnsetVariable, Cause::UnusedPrivilege,
     Cause::WindowMissed, Cause::SnapshotWithPeers, Cause::RestartsProxy, Cause::SealedFile,
-    Cause::OwnStack, Cause::PathUnseen,
+    Cause::OwnStack, Cause::PathUnseen, Cause::StartsByHand,
 ];
 
 /// Returns true if the list of one service silences this warning for that service only.

@@ -224,11 +224,12 @@ named_enum! {
         /// - actions: `none`
         /// - what you can do: set `mode` to `apply`
         Observed = "observed",
-        /// No [window](rules/healing.md#windows) is open, a moved tag is [too new](rules/images.md#minimum-age)
+        /// The change needs [approval](updates.md#ask-before-an-update), a job runs on its data,
+        /// no [window](rules/healing.md#windows) is open, a moved tag is [too new](rules/images.md#minimum-age)
         /// (`image_too_new`), or the change failed for a temporary cause and is [retried
         /// later](rules/failures.md#quarantine); the detail has the time and the wanted action.
         /// - actions: `none`
-        /// - what you can do: wait; `renew sync --now` for a window or an age, `renew retry NAME` after a failure
+        /// - what you can do: wait; `renew approve NAME`; `renew sync --now` for a window or an age, `renew retry NAME` after a failure
         Deferred = "deferred",
         /// A person paused the service; it was not observed, and the action shows the recorded state.
         /// - actions: `none`

@@ -24,6 +24,8 @@ pub enum Gist {
     AfterCopy,
     /// The obstacle with this key is in the way.
     Obstacle(String),
+    /// Somebody has made the change while it waited.
+    StartedByHand,
 }
 
 /// Names some networks, as in "networks back, front".

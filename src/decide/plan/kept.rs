@@ -8,6 +8,11 @@ use super::key::ServiceKey;
 use super::types::{ImageFact, KeptImage, KeptUntil, Observed, Registry};
 
 impl ImageFact {
+    /// Returns true if the local image is the one with this id.
+    pub(crate) fn is(&self, id: &str) -> bool {
+        self.local_id.as_deref() == Some(id) || self.aliases.contains(id)
+    }
+
     /// The facts as they hold for one compose service.
     pub(crate) fn seen_by(&self, key: &ServiceKey) -> Cow<'_, ImageFact> {
         let Some(kept) = self.kept.get(key) else { return Cow::Borrowed(self) };

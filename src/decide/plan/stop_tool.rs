@@ -6,6 +6,7 @@ use crate::decide::named::named_enum;
 
 named_enum! {
     /// A tool whose stops are respected under any `heal`.
+    #[derive(PartialOrd, Ord)]
     pub enum StopTool {
         /// offen/docker-volume-backup, which stops a container while it copies the data.
         Backup = "docker-volume-backup",

@@ -84,6 +84,14 @@ impl Desired {
         Some(ServiceKey::new(&renamed.from, &key.service))
     }
 
+    /// The compose services of all stacks.
+    pub(crate) fn services(&self) -> impl Iterator<Item = (ServiceKey, &DesiredService)> {
+        self.stacks.iter().flat_map(|stack| {
+            let services = stack.services.iter();
+            services.map(|(name, service)| (ServiceKey::new(&stack.project, name), service))
+        })
+    }
+
     /// One compose service.
     pub fn service(&self, key: &ServiceKey) -> Option<&DesiredService> {
         self.stacks.iter().find_map(|stack| stack.service(key))
@@ -421,7 +429,7 @@ pub enum KeptUntil {
     Aged(DateTime<Utc>),
     /// This run has pulled the image in the registry.
     Pulled,
-    /// A later run, since this one cannot ask the registry or pull from it.
+    /// A later run, since this one cannot ask the registry, pull from it, or deploy the image.
     LaterRun,
 }
 

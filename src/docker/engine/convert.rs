@@ -309,7 +309,10 @@ impl From<Image> for types::Image {
     fn from(mut raw: Image) -> types::Image {
         // The containerd store makes a digest of every tag.
         raw.repo_digests.retain(|name| {
-            !matches!(name.split('@').next(), Some(types::SECOND_TAGS | types::BUILD_MARKS))
+            !matches!(
+                name.split('@').next(),
+                Some(types::SECOND_TAGS | types::BUILD_MARKS | types::WAITING_TAGS)
+            )
         });
         types::Image {
             id: ImageId(raw.id),

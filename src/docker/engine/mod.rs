@@ -42,7 +42,7 @@ pub use types::{
     Healthcheck, Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected,
     Platform, RestartPolicy, State,
 };
-pub(crate) use types::{BUILD_MARKS, SECOND_TAGS};
+pub(crate) use types::{BUILD_MARKS, SECOND_TAGS, WAITING_TAGS};
 pub use view::EngineView;
 pub(crate) use view::ViewRules;
 

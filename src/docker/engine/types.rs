@@ -430,3 +430,6 @@ pub(crate) const SECOND_TAGS: &str = "renew-kept";
 
 /// The repository of the tags that say what an image was built from. No registry has it.
 pub(crate) const BUILD_MARKS: &str = "renew-source";
+
+/// The repository of the private names of pulled images that wait for their tag.
+pub(crate) const WAITING_TAGS: &str = "renew-waiting";

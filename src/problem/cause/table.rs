@@ -199,6 +199,8 @@ causes! {
         PushOff = "push_off" in Push: "Push to its branch instead.";
         /// A setting lacks another that it needs, a placeholder is unknown, a command is one word with spaces, or `discover` misses a stack.
         NoEffect = "no_effect" in Warning: "Correct it, or remove it.";
+        /// Compose by hand would [start a version that waits](rules/waiting.md) or has failed.
+        StartsByHand = "starts_by_hand" in Warning: "Use `renew compose` until the wait has ended.";
         /// renew runs in a container of this stack, and [only observes it](container.md#update-renew).
         OwnStack = "own_stack" in Warning: "Update it with the printed command.";
         /// Cron reads the days of a [schedule](schedules.md) in a way that surprises.

@@ -35,9 +35,7 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
     refuse_private(stack.model(), names.iter().copied(), work.apply.state)?;
     let mut model = model_for(work.apply.clients, stack, names)?;
     for &name in names {
-        let images = &work.apply.observation.observed.images;
-        let image = work.services.get(name).and_then(|declared| images.get(&declared.image));
-        if let Some(id) = image.and_then(|image| image.pinned_for(&work.key(name))) {
+        if let Some(id) = id_unless_named(work, name)? {
             model["services"][name]["image"] = id.into();
         }
         pin_mounted_images(work.apply.clients, stack.model(), &mut model["services"][name])?;
@@ -48,6 +46,21 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
         return Ok(scope);
     }
     write_model(work, &model)
+}
+
+/// The id of the image that the plan has for a compose service, if the reference in its model names
+/// another by now. That one may be waiting, or have failed.
+fn id_unless_named(work: &StackWork<'_>, name: &str) -> Result<Option<String>, Problem> {
+    let model = work.stack.model();
+    let Some((declared, service)) = work.services.get(name).zip(model.service(name)) else {
+        return Ok(None);
+    };
+    let fact = work.apply.observation.observed.image_of(&work.key(name), &declared.image);
+    let planned = fact.and_then(|fact| fact.local_id.clone()).unwrap_or(declared.image.clone());
+    let reference = model.image(name, service);
+    let is_named = planned == reference
+        || local_id(work.apply.clients, &reference)?.is_some_and(|named| named.0 == planned);
+    Ok((!is_named).then_some(planned))
 }
 
 /// Lets a service mount the planned images by their ids where their names have moved, as in a rollback.

@@ -8,7 +8,7 @@ use super::second_tags::SecondTags;
 use super::{UnavailableImages, images_to_pull};
 use crate::config::Service;
 use crate::decide::plan::Action;
-use crate::docker::engine::{BUILD_MARKS, Engine, EngineError, Image, ImageId};
+use crate::docker::engine::{BUILD_MARKS, Engine, EngineError, Image, ImageId, WAITING_TAGS};
 use crate::docker::reference::{Reference, listed};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -108,6 +108,8 @@ impl Needed {
         for other in cx.config.services.iter().filter(|other| other.name != service.name) {
             let record = cx.state.record(other.name.as_str())?;
             ids.extend(record.needed_images().map(str::to_owned));
+            let waiting = record.images.pulled_tags.values().filter(|pulled| !pulled.is_moved);
+            ids.extend(waiting.map(|pulled| pulled.id.clone()));
             names.extend(record.image_pairs().filter_map(|(name, _)| listed(name)));
         }
         Ok(Needed { in_use: cx.clients.engine()?.images_in_use()?, ids, names })
@@ -115,12 +117,15 @@ impl Needed {
 
     /// Returns true if an image may be removed: it is unneeded and has only tags that renew pulled.
     fn allows(&self, image: &Image, pulled_as: &BTreeSet<String>) -> bool {
-        // The containerd store lists the digest by which an aged image was pulled as a tag.
+        // The containerd store lists the digest by which an image was pulled as a tag.
         let is_ours = |tag: &String| match tag.split_once('@') {
             Some((name, _)) if pulled_as.iter().any(|it| it.starts_with(&format!("{name}:"))) => {
                 true
             }
-            _ => pulled_as.contains(tag) || tag.split(':').next() == Some(BUILD_MARKS),
+            _ => {
+                pulled_as.contains(tag)
+                    || matches!(tag.split(':').next(), Some(BUILD_MARKS | WAITING_TAGS))
+            }
         };
         !self.in_use.contains(&image.id)
             && !self.ids.contains(image.id.as_str())
@@ -160,8 +165,8 @@ fn remove_all(
 /// Removes an image and its tags. Returns false if it has come into use meanwhile.
 fn try_remove(engine: &Engine, image: &Image) -> Result<bool, Problem> {
     let id = [image.id.as_str().to_owned()];
-    let names = if image.repo_tags.is_empty() { id.as_slice() } else { &image.repo_tags };
-    for name in names {
+    // The digest of a pulled image outlasts its private name, so the id comes last.
+    for name in image.repo_tags.iter().chain(&id) {
         match engine.remove_image(name) {
             Ok(()) | Err(EngineError::Refused { status: 404, .. }) => {}
             Err(EngineError::Refused { status: 409, .. }) => return Ok(false),

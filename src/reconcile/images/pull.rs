@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use super::UnavailableImages;
 use super::disk_space::{Expected, add_disk_details, check_room, expect, spare_bytes};
-use super::pull_job::{PullJob, PullJobs};
+use super::pull_job::{Naming, PullJob, PullJobs};
 use super::pull_permits::{PullPermit, count_download};
 use super::tags::tag;
 use crate::docker::engine::{ImageId, ImagePull, PullProgress};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::observe::local_image::local_id;
+use crate::reconcile::observe::local_image::{is_here, local_id, suits};
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
 
 /// The time between two log lines about one pull.
@@ -40,6 +40,8 @@ enum PullState {
 
 struct Running {
     pull: ImagePull,
+    /// The image that gets its tag back, after a private pull that had to go by the tag.
+    keeps_tag: Option<ImageId>,
     began: Duration,
     logged_at: Duration,
     /// The count of all downloads at the last poll.
@@ -59,8 +61,18 @@ impl Pulls {
     /// Continues the pulls, and returns the images that are not available at the end. A pull is
     /// given up after `stall` without progress.
     pub fn advance(&mut self, cx: &Context<'_>, stall: Duration) -> Resumable<UnavailableImages> {
-        while let Some(job) = self.wanted.front() {
+        while let Some(job) = self.wanted.front_mut() {
             match self.present.advance(cx, job, stall) {
+                // A cache may name a digest that it cannot deliver, and the tag may have moved on.
+                Err(Halt::Failed(problem))
+                    if problem.cause == Cause::ImageNotFound
+                        && job.digest().is_some()
+                        && job.aged.is_none() =>
+                {
+                    job.naming = Naming::Private(None);
+                    self.present = PullState::NotBegun;
+                    continue;
+                }
                 Err(Halt::Failed(problem)) => {
                     self.failed.insert(job.reference.clone(), job.explain(problem));
                 }
@@ -74,8 +86,19 @@ impl Pulls {
 }
 
 impl PullState {
-    fn advance(&mut self, cx: &Context<'_>, job: &PullJob, stall: Duration) -> Resumable<()> {
-        let (clients, reference) = (cx.clients, job.reference.as_str());
+    fn advance(&mut self, cx: &Context<'_>, job: &mut PullJob, stall: Duration) -> Resumable<()> {
+        let clients = cx.clients;
+        if !matches!(self, PullState::Running(_))
+            && let Naming::Private(Some(digest)) = &job.naming
+            && is_here(clients, digest)?
+        {
+            if suits(clients, digest, job.platform.as_deref(), None)? {
+                return Ok(name_image(clients, job, None)?);
+            }
+            // The classic store gives a digest to one platform only.
+            job.naming = Naming::Private(job.aged.clone());
+        }
+        let reference = job.reference.as_str();
         let (began, size) = match self {
             PullState::Running(running) => return running.poll(cx, job, stall),
             _ if clients.cancel.is_set() => return Err(Problem::interrupted().into()),
@@ -92,6 +115,7 @@ impl PullState {
         // Another run may have pulled the same image meanwhile.
         if let PullState::Queued { local, .. } = self
             && job.platform.is_none()
+            && job.naming == Naming::Public
             && local_id(clients, reference)?.is_some_and(|id| Some(id) != *local)
         {
             clients.note_pull(reference);
@@ -111,7 +135,12 @@ impl Running {
         log::info!("pulling {}", job.reference);
         let auth = clients.pull_auth(&image)?;
         let began = clients.clock.monotonic();
+        let keeps_tag = match job.naming {
+            Naming::Private(None) => local_id(clients, &job.reference)?,
+            Naming::Private(Some(_)) | Naming::Public => None,
+        };
         Ok(Running {
+            keeps_tag,
             pull: ImagePull::start_for(clients.engine()?, &image, platform, auth.as_ref(), began)?,
             began,
             logged_at: began,
@@ -129,10 +158,7 @@ impl Running {
         }
         let polled = self.pull.poll(now, stall, &clients.cancel);
         if polled.map_err(|error| add_disk_details(cx, job, error.into()))? {
-            if let Some(aged) = &job.aged {
-                tag(clients, aged, reference)?;
-            }
-            clients.note_pull(reference);
+            name_image(clients, job, self.keeps_tag.as_ref())?;
             log::info!("pulled {reference} in {:.1} s", (now - self.began).as_secs_f64());
             return Ok(());
         }
@@ -147,6 +173,23 @@ impl Running {
         }
         Err(Halt::keep_waiting(clients.clock, self.began, WaitReason::Pull))
     }
+}
+
+/// Gives a pulled image its local name, and then the tag back to the image that `keeps_tag`.
+fn name_image(
+    clients: &Clients<'_>,
+    job: &PullJob,
+    keeps_tag: Option<&ImageId>,
+) -> Result<(), Problem> {
+    let pulled_as = job.digest().unwrap_or(&job.reference);
+    if *pulled_as != job.local_name() {
+        tag(clients, pulled_as, &job.local_name())?;
+    }
+    if let Some(old) = keeps_tag {
+        tag(clients, old.as_str(), &job.reference)?;
+    }
+    clients.note_pull(&job.reference);
+    Ok(())
 }
 
 fn describe_progress(progress: &PullProgress) -> String {

@@ -3,9 +3,16 @@
 use std::collections::BTreeSet;
 
 use crate::decide::plan::{ImageFact, Policy, Registry};
-use crate::docker::reference::{Named, Reference};
+use crate::docker::engine::WAITING_TAGS;
+use crate::docker::reference::{Named, Reference, listed};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::local_image::parse;
+use crate::sys::sha256::sha256;
+
+/// The name of the image that waits for a tag. Like the tag, it belongs to the whole host.
+pub fn waiting_name(reference: &str) -> String {
+    format!("{WAITING_TAGS}:{:.16}", sha256(&listed(reference).unwrap_or_default()))
+}
 
 /// One pull.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +23,17 @@ pub struct PullJob {
     pub platform: Option<String>,
     /// The image that has aged, as `NAME@DIGEST`. The tag may move on before the pull begins.
     pub aged: Option<String>,
+    /// The name that the image gets.
+    pub naming: Naming,
+}
+
+/// The name that a pull gives its image.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Naming {
+    /// The reference.
+    Public,
+    /// A private one, so that the local tag stays. Has the registry's `NAME@DIGEST`, if that is known.
+    Private(Option<String>),
 }
 
 /// The pulls of a run.
@@ -24,7 +42,12 @@ pub type PullJobs = BTreeSet<PullJob>;
 impl PullJob {
     /// Asks for whatever a reference names, for this host.
     pub fn plain(reference: &str) -> PullJob {
-        PullJob { reference: reference.to_owned(), platform: None, aged: None }
+        PullJob {
+            reference: reference.to_owned(),
+            platform: None,
+            aged: None,
+            naming: Naming::Public,
+        }
     }
 
     /// Asks for an image for a compose service with this `policy`.
@@ -35,7 +58,23 @@ impl PullJob {
                 && fact.local_id.is_some()
         };
         let aged = fact.filter(has_aged).and_then(|fact| fact.meant.clone());
-        PullJob { reference: reference.to_owned(), platform: policy.platform.clone(), aged }
+        PullJob { platform: policy.platform.clone(), aged, ..PullJob::plain(reference) }
+    }
+
+    /// The `NAME@DIGEST` by which the image can be pulled without moving its tag.
+    pub fn digest(&self) -> Option<&String> {
+        match &self.naming {
+            Naming::Public => self.aged.as_ref(),
+            Naming::Private(digest) => digest.as_ref(),
+        }
+    }
+
+    /// The name that the image has after the pull.
+    pub fn local_name(&self) -> String {
+        match self.naming {
+            Naming::Public => self.reference.clone(),
+            Naming::Private(_) => waiting_name(&self.reference),
+        }
     }
 
     /// The name to ask the registry for.
@@ -43,7 +82,7 @@ impl PullJob {
     /// # Errors
     /// Fails if the reference is not valid, or is an image id.
     pub fn name(&self) -> Result<Named, Problem> {
-        let reference = self.aged.as_ref().unwrap_or(&self.reference);
+        let reference = self.digest().unwrap_or(&self.reference);
         match parse(reference)? {
             Reference::Named(name) => Ok(name),
             Reference::Id(_) => Err(Problem::engine(

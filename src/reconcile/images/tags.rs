@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use super::build::take_builder;
 use crate::config::{Mode, Service};
-use crate::decide::plan::{Action, ContainerState, Desired, Lifetime};
 use crate::docker::engine::{BUILD_MARKS, EngineError};
 use crate::docker::reference::{Named, Reference, listed};
 use crate::problem::{Cause, Problem};
@@ -67,8 +66,8 @@ pub fn name_publicly(
 /// The lineage of an image whose sources are those of no known target.
 const OUTDATED: &str = "outdated";
 
-/// The beginning of the mark of a reference: a tag that goes with the public name, and ends in the lineage
-/// of the image. It outlives the state. A label would make the image differ from one built by hand.
+/// A built image also gets the tag `renew-source:NAMEHASH-SOURCEHASH`, its mark. Returns the part before
+/// SOURCEHASH. The mark outlives the state; a label would make the image differ from one built by hand.
 fn mark_prefix(reference: &str) -> String {
     format!("{BUILD_MARKS}:{:.12}-", sha256(&listed(reference).unwrap_or_default()))
 }
@@ -134,39 +133,21 @@ pub fn mark_adopted(
     }
 }
 
-/// Moves the public names of those built images that the `actions` create containers from, or that
-/// no container is waiting for.
+/// Gives a built image its public names in place of the private one.
 ///
 /// # Errors
 /// As [`tag`].
 pub fn publish(
     cx: &Context<'_>,
     service: &Service,
-    desired: &Desired,
-    observation: &Observation,
-    actions: &[Action],
+    images: &Images,
+    reference: &str,
+    id: &str,
 ) -> Result<(), Problem> {
-    for (reference, image) in &observation.observed.images {
-        let Some(id) = image.local_id.as_ref().filter(|_| image.is_untagged) else { continue };
-        let is_used = |action: &Action| action.image.declared.as_ref() == Some(reference);
-        let mut containers = observation.observed.containers.iter().filter(|container| {
-            let declared = desired.service(&container.key()).filter(|it| it.image == *reference);
-            declared.is_some_and(|declared| match container.state {
-                ContainerState::Absent => false,
-                // A rollback leaves the container of a failed one-shot, for its output.
-                ContainerState::Exited(1..) => declared.lifetime == Lifetime::Lasting,
-                _ => true,
-            })
-        });
-        if actions.iter().any(|action| action.makes() && is_used(action))
-            || containers.all(|container| container.image_id == *id)
-        {
-            name_publicly(cx.clients, &observation.record.images, reference, id)?;
-            let private = private_name(cx, service, reference);
-            if local_id(cx.clients, &private)?.is_some_and(|named| named.0 == *id) {
-                untag(cx.clients, &private)?;
-            }
-        }
+    name_publicly(cx.clients, images, reference, id)?;
+    let private = private_name(cx, service, reference);
+    if local_id(cx.clients, &private)?.is_some_and(|named| named.0 == id) {
+        untag(cx.clients, &private)?;
     }
     Ok(())
 }

@@ -12,9 +12,6 @@ use crate::reconcile::stack::builds::{Source, Sources};
 use crate::state::{BaseImages, BuiltImage, Recipe, Record};
 use crate::sys::sha256::sha256;
 
-/// The id of the current release's image, by each built reference whose compose services all wait.
-pub type HeldImages = BTreeMap<String, String>;
-
 /// The base images that renew pulls for its builds, each with the place to look for a newer one.
 pub(super) fn bases<'s>(service: &Service, sources: &Sources<'s>) -> BTreeMap<&'s str, ImageCheck> {
     let mut all = BTreeMap::new();
@@ -58,12 +55,10 @@ pub(super) fn compare(
     Ok(())
 }
 
-/// Lets each reference that renew builds stand for the image that it is to name: the `held` one, or
-/// else that of the target.
+/// Lets each reference that renew builds stand for the image of the target, once that is built.
 pub(super) fn stage(
     sources: &Sources<'_>,
     desired: &Desired,
-    held: Option<&HeldImages>,
     images: &mut BTreeMap<String, ImageFact>,
 ) {
     for (reference, _) in sources.own() {
@@ -72,8 +67,7 @@ pub(super) fn stage(
             users.any(|user| user.image == *reference && user.policy.changes != Changes::Observed);
         let Some(image) = images.get_mut(reference) else { continue };
         let ready = image.build.as_ref().filter(|build| !build.is_due);
-        let id = held.and_then(|held| held.get(reference));
-        let id = id.or(ready.and_then(|build| build.image_id.as_ref())).cloned();
+        let id = ready.and_then(|build| build.image_id.clone());
         if id.is_some() && id != image.local_id && may_move {
             let build = image.build.take();
             *image = ImageFact { local_id: id, is_untagged: true, build, ..ImageFact::default() };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::aging::Aging;
-use super::local_image::{claims_of, is_here, platform_of, suits};
+use super::local_image::{claims_of, is_here, parse, platform_of, suits};
 use super::origin::{self, Origin};
 use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
@@ -56,8 +56,10 @@ impl ImageSurvey<'_> {
         for (name, is_due) in wanted {
             let reference = parsed.get(name);
             let image = reference.and_then(|r| local.get(r)).and_then(Option::as_ref);
+            let waiting = waiting_image(clients, desired, record, name, image)?;
+            let image = waiting.as_ref().or(image);
             let users = || containers_declaring(name, desired, containers);
-            let mut fact = ImageFact::default();
+            let mut fact = ImageFact { is_untagged: waiting.is_some(), ..ImageFact::default() };
             if let Some(image) = image {
                 fact.local_id = Some(image.id.0.clone());
                 fact.aliases = aliases(clients, image, users())?;
@@ -98,6 +100,25 @@ impl ImageSurvey<'_> {
         }
         Ok(facts)
     }
+}
+
+/// The image that renew has pulled for a reference, and that waits behind the `tagged` one. It is the
+/// target only while some compose service follows that tag.
+fn waiting_image(
+    clients: &Clients<'_>,
+    desired: &Desired,
+    record: &Record,
+    reference: &str,
+    tagged: Option<&Image>,
+) -> Result<Option<Image>, Problem> {
+    let Some(pulled) = record.images.pulled_tags.get(reference) else { return Ok(None) };
+    let mut users = desired.services().filter(|(_, user)| user.image == reference);
+    if users.any(|(_, user)| user.policy.fetch.follows() && !user.build)
+        && tagged.is_some_and(|tagged| pulled.waits_behind(tagged.id.as_str()))
+    {
+        return clients.observed_image(&parse(&pulled.id)?);
+    }
+    Ok(None)
 }
 
 /// The steps from the images of `containers` to the local one, unless a pull is to replace that.

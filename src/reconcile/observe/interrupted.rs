@@ -35,6 +35,7 @@ pub fn apply_attempts(
                 let labels = &attempt.goal.labels;
                 match &container.config_hash {
                     _ if attempt.before.contains(&container.id.0) => false,
+                    Some(hash) if attempt.by_hand && labels.contains(hash) => true,
                     _ if Path::new(from).starts_with(models) => true,
                     _ if files.contains(from) && attempt.begun_now => true,
                     Some(hash) if files.contains(from) && labels.contains(hash) => true,

@@ -5,7 +5,7 @@ use crate::docker::engine::{ImageId, Platform};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
-use crate::state::ServiceRecord;
+use crate::state::{Images, ServiceRecord};
 
 /// Parses the `image` of a compose service.
 ///
@@ -55,6 +55,19 @@ pub fn suits(
 pub fn is_here(clients: &Clients<'_>, id: &str) -> Result<bool, Problem> {
     let Ok(id) = Reference::parse(id) else { return Ok(false) };
     Ok(clients.observed_image(&id)?.is_some())
+}
+
+/// A name for the image of a release that cannot move: its id, or its digest if it has to be pulled again.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn fixed_name(
+    clients: &Clients<'_>,
+    images: &Images,
+    past: &ServiceRecord,
+) -> Result<String, Problem> {
+    let is_lost = !is_here(clients, &past.image_id)?;
+    Ok(images.pullable(past).filter(|_| is_lost).unwrap_or(&past.image_id).clone())
 }
 
 /// The `platform:` of a recorded compose service.

@@ -64,8 +64,8 @@ fn store(
         return if is_given { Ok(None) } else { Err(outdated(name, &meant, request.as_ref())) };
     }
     let Some(request) = request else { return Ok(None) };
-    approvals.given.retain(|it| target.approval.targets.iter().all(|new| new.key != it.target.key));
-    let given = target.approval.targets.drain(..).map(|target| Approved {
+    approvals.given.retain(|it| target.question.targets.iter().all(|new| new.key != it.target.key));
+    let given = target.question.targets.drain(..).map(|target| Approved {
         target,
         id: request.id.clone(),
         by: by.to_owned(),

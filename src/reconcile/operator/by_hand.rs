@@ -1,9 +1,11 @@
 //! The options with which a person runs compose on a service's files in the working tree. Fetches
 //! nothing.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use super::held_back::keep_to_release;
 use crate::config::{Config, Service};
 use crate::docker::compose::{Compose, Scope};
 use crate::problem::{Cause, Problem};
@@ -19,7 +21,7 @@ use crate::reconcile::resolve::{Resolver, Revision};
 use crate::reconcile::source::open::{check_container, open};
 use crate::reconcile::source::target;
 use crate::reconcile::stack;
-use crate::state::{Record, Resolved, StateDir};
+use crate::state::{Record, Resolved, STACKS_MAX, StateDir};
 use crate::sys;
 use crate::sys::container;
 use crate::sys::exec::attached::MemoryFile;
@@ -33,6 +35,8 @@ pub struct ByHand {
     pub scopes: Vec<Scope>,
     /// The files with secrets that the options name.
     files: Vec<MemoryFile>,
+    /// The compose services that keep the version of the release, although the working tree has another.
+    pub(crate) held_back: Vec<String>,
 }
 
 impl ByHand {
@@ -46,10 +50,21 @@ impl ByHand {
         config: &Config,
         service: &Service,
     ) -> Result<ByHand, Problem> {
+        ByHand::keeping_to(clients, config, service, &Record::default())
+    }
+
+    /// The same, without the changes that are pending in a `record`.
+    pub(crate) fn keeping_to(
+        clients: &Clients<'_>,
+        config: &Config,
+        service: &Service,
+        record: &Record,
+    ) -> Result<ByHand, Problem> {
         check_container(clients, config)?;
         let in_tree = scopes(config, service, service.env_file.as_deref());
-        let mut by_hand = ByHand { scopes: in_tree, files: Vec::new() };
-        if !service.has_env_program() {
+        let mut by_hand = ByHand { scopes: in_tree, files: Vec::new(), held_back: Vec::new() };
+        let has_pending = !record.pending.changes.is_empty();
+        if !service.has_env_program() && !has_pending {
             return Ok(by_hand);
         }
         let state = StateDir::at(&config.state_dir);
@@ -67,8 +82,9 @@ impl ByHand {
             let output = by_hand.in_memory(&env.text(), Cause::EnvCommand)?;
             by_hand.scopes = scopes(config, service, Some(&output));
         }
-        if !service.decrypt_command.is_empty() {
-            by_hand.decrypt(service, &env, &resolver, clients)?;
+        if !service.decrypt_command.is_empty() || has_pending {
+            copy_local_edits(&resolver, &state, service)?;
+            by_hand.resolve(service, &env, &resolver, clients, record)?;
         }
         Ok(by_hand)
     }
@@ -110,20 +126,20 @@ impl ByHand {
     }
 
     /// Gives compose the resolved model of each stack that has encrypted files, since it would read
-    /// the ciphertext in the working tree.
-    fn decrypt(
+    /// the ciphertext in the working tree. So it does for each in which a change is held back.
+    fn resolve(
         &mut self,
         service: &Service,
         env: &Env,
         resolver: &Resolver<'_>,
         clients: &Clients<'_>,
+        record: &Record,
     ) -> Result<(), Problem> {
-        copy_local_edits(resolver)?;
         for (index, files) in service.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, resolver.git().base());
             resolver.begin_stack(&spec)?;
             let plain = PlainFiles::lay_out(service, &spec, env, resolver, clients)?;
-            if plain.is_empty() {
+            if plain.is_empty() && record.pending.changes.is_empty() {
                 continue;
             }
             let resolve = |spec: &StackSpec| {
@@ -131,9 +147,6 @@ impl ByHand {
                 plain.mounts().store(&resolved).map(|()| resolved)
             };
             let Resolved { mut model, services, decrypted, .. } = resolve(&spec)?;
-            if decrypted.is_empty() && !plain.has_env_files() {
-                continue;
-            }
             let profiles = Model::new(&model).profiles();
             // The arguments may name a compose service of an inactive profile.
             if services.len() > Model::new(&model).services().count() {
@@ -142,6 +155,11 @@ impl ByHand {
                     Err(problem) => log::debug!("inactive profiles are left out: {problem}"),
                 }
             }
+            let held_back = keep_to_release(clients, record, &mut model)?;
+            if decrypted.is_empty() && !plain.has_env_files() && held_back.is_empty() {
+                continue;
+            }
+            self.held_back.extend(held_back);
             let (text, variables) = variables::as_compose_file(&model);
             self.scopes[index] = Scope {
                 project: Some(Model::new(&model).project().to_owned()),
@@ -168,22 +186,42 @@ impl ByHand {
     }
 }
 
-/// Brings the compose files and env files of the working tree into the export, so that a hotfix
-/// counts. Scripts stay as they were committed.
-fn copy_local_edits(resolver: &Resolver<'_>) -> Result<(), Problem> {
+/// Brings the compose files, env files and sealed files of the working tree into the export, so that a
+/// hotfix counts and a waiting commit does not. Scripts stay as they were committed.
+fn copy_local_edits(
+    resolver: &Resolver<'_>,
+    state: &StateDir,
+    service: &Service,
+) -> Result<(), Problem> {
     let export = resolver.whole_export()?;
-    for path in export.possible_inputs().tracked {
-        let (place, in_tree) = (export.root().join(&path), resolver.git().top().join(&path));
+    let mut inputs = BTreeSet::from_iter(export.possible_inputs().tracked);
+    inputs.retain(|path| {
         let name = path.rsplit('/').next().unwrap_or_default();
-        let is_input = is_yaml(name) || name.contains(".env");
-        if is_input
+        is_yaml(name) || name.contains(".env")
+    });
+    let name = service.name.as_str();
+    for last in (0..STACKS_MAX).map_while(|index| state.cached(name, index)) {
+        inputs
+            .extend(last.tracked.into_keys().chain(last.opened.into_keys()).chain(last.decrypted));
+    }
+    let kept = state.record(name).unwrap_or_default().pending.files;
+    inputs.extend(kept.into_values().flat_map(|files| files.paths));
+    for path in inputs {
+        let place = export.root().join(&path);
+        let in_tree = resolver.git().top().join(&path);
+        // A link of the commit must not lead the write out of the export.
+        if real(&place).starts_with(real(export.root()))
             && !place.is_symlink()
             && let Ok(content) = read_bounded(&in_tree, BYTES_MAX)
         {
-            Files::OWN.write(&place, &content).map_err(|cause| {
-                let message = format!("cannot write {}: {cause}", place.display());
-                Problem::setup(Cause::Export, message, "free space there, or make it writable")
-            })?;
+            let folder = place.parent().unwrap_or(export.root());
+            Files::OWN
+                .create_private_dirs(folder)
+                .and_then(|()| Files::OWN.write(&place, &content))
+                .map_err(|cause| {
+                    let message = format!("cannot write {}: {cause}", place.display());
+                    Problem::setup(Cause::Export, message, "free space there, or make it writable")
+                })?;
         }
     }
     Ok(())

@@ -14,9 +14,9 @@ use crate::docker::engine::DEFAULT_HOST;
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::images::retain;
 use crate::reconcile::images::second_tags::SecondTags;
 use crate::reconcile::images::tags::remove_marks;
+use crate::reconcile::images::{pulled_tags, retain};
 use crate::reconcile::model::Model;
 use crate::reconcile::pass::removed_services;
 use crate::reconcile::record::opened_files;
@@ -116,6 +116,7 @@ fn forget(
         retain::remove(clients, retainer)?;
     }
     SecondTags::of(clients, state, lock.service()).remove_all();
+    pulled_tags::forget(clients, &record.images);
     for reference in record.images.built.keys() {
         if let Err(problem) = remove_marks(clients, reference, reference, None) {
             log::debug!("{problem}");

@@ -11,11 +11,11 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::networks;
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
-use crate::reconcile::images::retain;
 use crate::reconcile::images::second_tags::SecondTags;
+use crate::reconcile::images::{pulled_tags, retain};
 use crate::reconcile::record::opened_files;
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::state::{FormerServices, Record, StateDir, known_services};
+use crate::state::{FormerServices, Record, StateDir, departed, known_services};
 
 /// Returns the services that were removed from the configuration or renamed.
 pub fn former(config: &Config, state: &StateDir) -> FormerServices {
@@ -187,6 +187,8 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
         retain::remove(cx.clients, retainer)?;
     }
     SecondTags::of(cx.clients, &cx.state, name).remove_all();
+    pulled_tags::forget(cx.clients, &record.images);
+    departed::add(&cx.state, &lock, record.services())?;
     opened_files::delete(cx.clients, &cx.state, name, record.opened);
     known_services::forget_all_but_copies(&cx.state, &lock)
 }

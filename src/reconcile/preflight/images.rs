@@ -44,7 +44,8 @@ pub(super) fn check_platform(
     {
         return Ok(None);
     }
-    let (Ok(reference), Some(info)) = (Reference::parse(image), preflight.clients.info()) else {
+    let id = fact.and_then(|fact| fact.local_id.as_deref()).unwrap_or(image);
+    let (Ok(reference), Some(info)) = (Reference::parse(id), preflight.clients.info()) else {
         return Ok(None);
     };
     let Some(local) = preflight.clients.engine()?.image(&reference)? else { return Ok(None) };

@@ -199,7 +199,7 @@ pub fn replanned(
         let Some(before) = find(planned, &key).filter(|before| before.pull) else { continue };
         if before.image.declared.as_ref().is_some_and(|image| failed.contains_key(image)) {
             action.clone_from(before);
-        } else if action.step != Step::Nothing {
+        } else if action.step != Step::Nothing && action.image.declared == before.image.declared {
             // The image was pulled for this action, so report it as it was first planned.
             action.pull = true;
             if !action.starts_again() {

@@ -26,11 +26,18 @@ pub fn changes(
         return Ok((Changes::Allowed, None));
     }
     match in_windows(&service.windows, clients.clock.now()) {
-        (Changes::Deferred(_), _) if is_first(clients, stacks, record)? => {
+        (Changes::Deferred(_), _)
+            if !is_renamed(service, record) && is_first(clients, stacks, record)? =>
+        {
             Ok((Changes::Allowed, None))
         }
         known => Ok(known),
     }
+}
+
+/// Returns true if a service has yet to start, and its stack was in another folder before.
+pub fn is_renamed(service: &Service, record: &Record) -> bool {
+    !record.is_release() && service.discovered.as_ref().is_some_and(|stack| stack.moved.is_some())
 }
 
 fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Problem>) {

@@ -48,6 +48,7 @@ pub fn begin(
             well_since,
             ports: outset.ports_of(&action.key()).before,
             left_because: None,
+            by_hand: false,
             begun_now: true,
         };
         attempts.insert(action.compose_service.clone(), attempt);

@@ -57,10 +57,12 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
     // An engine that hangs would cost one timeout for each image.
     let asks_versions = (change.is_some() || has_adopted) && !matches!(seen, Some(Err(_)));
-    let lasting_warnings = report
-        .warnings
-        .iter()
-        .filter(|it| matches!(it.cause, Cause::SealedFile | Cause::NoEffect | Cause::OwnStack));
+    let lasting_warnings = report.warnings.iter().filter(|it| {
+        matches!(
+            it.cause,
+            Cause::SealedFile | Cause::NoEffect | Cause::OwnStack | Cause::StartsByHand
+        )
+    });
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
     // A run that finds all in order reads its record only once.
@@ -68,6 +70,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let record =
         is_eventful.then(|| cx.state.record(&report.name).ok()).flatten().unwrap_or_default();
     let details = RunDetails {
+        new_warning: new_warning(cx, report),
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
         approval: record.approvals.request,
@@ -88,6 +91,13 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         details: Some(&details),
     };
     publish::event(cx.clients, cx.config, Event::Run(&run));
+}
+
+/// The warning about compose by hand, unless the run before had the same.
+fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem> {
+    let warning = StoredProblem::from(report.starts_by_hand()?);
+    let before = History::read_status(&cx.state, &report.name).unwrap_or_default();
+    (!before.warnings.contains(&warning)).then_some(warning)
 }
 
 /// The problem of the service. A rollback also names the images that it undid, since a tag can move
@@ -217,6 +227,8 @@ fn entry(
         .tried
         .iter()
         .map(|action| past_action(cx, report, action, (&record, &containers), began));
+    let by_hand = report.tried.iter().filter(|action| action.gist == Gist::StartedByHand);
+    let by_hand = by_hand.map(|action| format!("{} was {}", action.compose_service, action.detail));
     HistoryEntry {
         id: record.release,
         at: status.since,
@@ -233,7 +245,12 @@ fn entry(
         error: status.error.clone(),
         actions: actions.collect(),
         quarantined: quarantined_since(&record, began),
-        causes: causes.iter().map(|cause| hide(cause)).chain(approvals(&record, report)).collect(),
+        causes: causes
+            .iter()
+            .map(|cause| hide(cause))
+            .chain(approvals(&record, report))
+            .chain(by_hand)
+            .collect(),
         beside_git: !by_commit,
         evidence: report.evidence.clone(),
         set_aside: report.set_aside.clone(),

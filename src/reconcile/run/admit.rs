@@ -18,10 +18,10 @@ use super::applied::Applied;
 use super::backoff;
 use super::check::Check;
 use super::copies::snapshot_need;
+use super::images::pull::{self, Pulling};
 use super::images::{builds, skipped_updates};
 use super::plan::Plan;
 use super::scope::RunScope;
-use crate::decide::plan::Action;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::wait::{LockWait, Resumable};
 use crate::state::Record;
@@ -40,8 +40,8 @@ pub struct Admission {
 pub enum Course {
     /// The run takes the actions that have no veto.
     Ahead,
-    /// The lease is refused, and the current release lacks an image to be healed with.
-    PullAgain,
+    /// A wait has begun, and the current release lacks an image to be healed with.
+    PullAgain(Box<Pulling>),
     /// Data goes back first.
     Restore(Box<Clearing>),
     /// The way back is blocked, so the run needs a plan without it.
@@ -65,11 +65,11 @@ impl Admission {
                 Check::Updates => skipped_updates::go_ahead(scope, plan, record, tried)?,
                 Check::Builds => builds::veto_unbuilt(scope, plan),
                 Check::Approval => {
-                    if plan.target.approval.falls_due() {
+                    if plan.target.question.falls_due() {
                         plan.observe_again(scope, record)?;
                         plan.revise(scope, tried)?;
                     }
-                    plan.target.approval.close();
+                    plan.target.question.close();
                 }
                 Check::Job => snapshot_need::await_job(scope, plan, record, tried)?,
                 Check::Down => down::fall_back(scope, plan, record, tried)?,
@@ -77,10 +77,11 @@ impl Admission {
                 Check::Lease if scope.is_preview() => {
                     applied.slot = Some(lease::foresee(scope, plan, record)?)
                 }
-                Check::Lease => {
-                    let is_newly_refused = lease::take(scope, plan, record, tried, notes)?;
-                    if is_newly_refused && plan.actions.iter().any(Action::pulls) {
-                        return Ok(Course::PullAgain);
+                Check::Lease => lease::take(scope, plan, record, tried, notes)?,
+                Check::LostImages if !pull::lacks_released_image(plan) => {}
+                Check::LostImages => {
+                    if let Some(pulling) = Pulling::select(scope, plan)? {
+                        return Ok(Course::PullAgain(pulling));
                     }
                 }
                 Check::Provider => handover::await_provider(scope, plan, &mut self.lock)?,
@@ -104,7 +105,7 @@ impl Admission {
                     let missing = preflight::missing_rollback_image(plan);
                     plan.vetoes.add(Source::OldImage, Extent::LeftOut, missing);
                 }
-                Check::Refusals => preflight::veto_refused(plan, record),
+                Check::Refusals => preflight::veto_refused(scope, plan, record)?,
                 Check::Files => denied::veto(scope, plan),
                 Check::WayBack => match way_back::check(scope, plan, record, applied, notes)? {
                     WayBack::Blocked => return Ok(Course::NoWayBack),

@@ -1,4 +1,4 @@
-//! The apply step of a run: stores the attempt, names built images, removes networks that are to be
+//! The apply step of a run: stores the attempt, moves the tags, removes networks that are to be
 //! recreated, and carries out the actions.
 
 pub mod archive;
@@ -10,6 +10,7 @@ pub mod overlap;
 pub mod restore;
 pub mod revival;
 pub mod snapshot;
+mod tags;
 pub mod todo;
 
 use std::thread;
@@ -26,7 +27,6 @@ use crate::reconcile::apply::outgoing::restore_names;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::data::moves;
 use crate::reconcile::images::retain::{self, Retainers};
-use crate::reconcile::images::tags;
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::record::{attempt, downtime};
@@ -100,8 +100,8 @@ impl Applying {
         plan.vetoes.add(source, Extent::LeftOut, prepared.err());
     }
 
-    /// Carries out the actions and observes the result. If the attempt cannot be stored first, or a
-    /// built image cannot get its name, it only starts stopped containers.
+    /// Carries out the actions and observes the result. If the attempt cannot be stored first, or an
+    /// image cannot get its name, it only starts stopped containers.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -125,12 +125,10 @@ impl Applying {
             {
                 applied.outset = plan.outset(scope, actions)?;
             }
-            let (outgoing, stored) =
-                store_attempt(scope, plan, record, &self.todo, &applied.outset);
+            let (outgoing, stored) = store_attempt(scope, plan, record, &self.todo, applied);
             self.give_up(plan, stored, Action::starts_again);
-            let (desired, actions) = (&plan.target.desired, &self.todo.actions);
-            let named = tags::publish(scope.cx, scope.service, desired, &plan.observation, actions);
-            self.give_up(plan, named, Action::starts_again);
+            let moved = tags::move_for(scope, plan, record, &self.todo.actions);
+            self.give_up(plan, moved, Action::starts_again);
             if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
                 return Ok(());
             }
@@ -225,7 +223,7 @@ fn store_attempt(
     plan: &Plan,
     record: &mut LockedRecord<'_>,
     todo: &Todo,
-    outset: &Outset,
+    Applied { outset, by_hand, .. }: &Applied,
 ) -> (Retainers, Result<(), Problem>) {
     let Plan { target, observation, .. } = plan;
     let (stacks, desired) = (target.effective_stacks(), target.effective());
@@ -234,15 +232,20 @@ fn store_attempt(
     succession::begin(&mut begun, &plan.successors);
     begun.local_url_answered = plan.gate(scope).answered();
     let comparison = Comparison::new(plan, record);
-    let changes: Vec<_> =
-        todo.actions.iter().filter(|it| !scope.is_rollback() && comparison.is_change(it)).collect();
+    let mut changes: Vec<_> =
+        todo.actions.iter().filter(|action| comparison.is_change(action)).chain(by_hand).collect();
+    let replaces_release = !changes.is_empty();
+    changes.retain(|_| !scope.is_rollback());
     let outgoing = retain::outgoing(record, changes.iter().copied(), observation);
     begun.images.retained.extend(outgoing.clone());
     let stored = (scope.cx.clients.engine())
         .and_then(|engine| moves::note(engine, (desired, scope.top()), &changes, &mut begun))
         .and_then(|()| lease::cover(scope, plan, record, &todo.actions))
         .and_then(|()| record.replace(begun));
-    (outgoing, stored.and_then(|()| archive::add(scope, plan, record, &todo.actions)))
+    (
+        outgoing,
+        stored.and_then(|()| if replaces_release { archive::add(scope, record) } else { Ok(()) }),
+    )
 }
 
 /// Removes the networks that are to be recreated, from the engine and from the record.

@@ -13,6 +13,7 @@ pub enum Check {
     Job,
     Down,
     Lease,
+    LostImages,
     Provider,
     Repository,
     Preflight,
@@ -28,8 +29,8 @@ pub enum Check {
 impl Check {
     /// All checks in their order. Those up to the lease may plan again.
     pub const ALL: &[Check] = &[
-        Gate, Updates, Builds, Approval, Job, Down, Lease, Provider, Repository, Preflight,
-        BackOff, Handover, OldImages, Refusals, Files, WayBack, Script,
+        Gate, Updates, Builds, Approval, Job, Down, Lease, LostImages, Provider, Repository,
+        Preflight, BackOff, Handover, OldImages, Refusals, Files, WayBack, Script,
     ];
 
     /// Returns true if a run of this kind has to pass the check.
@@ -58,7 +59,7 @@ impl Check {
                 Sync | HealDuringBuild | Rollback | RollbackDuringBuild => true,
                 Plan | PushPlan => false,
             },
-            Provider => match kind {
+            LostImages | Provider => match kind {
                 Sync | HealDuringBuild => true,
                 Plan | PushPlan | Rollback | RollbackDuringBuild => false,
             },

@@ -66,7 +66,13 @@ impl<'a> Comparison<'a> {
         let planned = tried.and_then(|action| {
             goal(stacks, desired, &self.observation.record, action, &Unmoved::default())
         });
-        let goal = planned.or_else(|| Some(self.record.attempt(key)?.goal.clone()))?;
+        let attempt = self.record.attempt(key);
+        let mut goal = planned.or_else(|| Some(attempt?.goal.clone()))?;
+        // A person may have started only the image of the target. Its failure is that of the target.
+        if attempt.is_some_and(|attempt| attempt.by_hand) {
+            goal.definition_sha256.clone_from(&declared.definition);
+            goal.env_sha256.clone_from(&declared.env);
+        }
         let image = self.observation.observed.image_of(key, &declared.image);
         let image = image.as_deref();
         Some(ServiceRecord {

@@ -1,6 +1,7 @@
 //! The record and clean-up steps of a run.
 
 pub mod outcome;
+mod pending;
 pub mod release;
 pub mod slot_return;
 pub mod summary;

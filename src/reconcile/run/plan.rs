@@ -8,6 +8,8 @@ use std::path::PathBuf;
 use super::check::Check;
 use super::scope::RunScope;
 use super::targets::Target;
+use super::targets::stack_files::KeptFiles;
+use super::targets::wait_list::{WaitFor, Waiter};
 use super::ties::all_dependencies;
 use crate::config::Mode;
 use crate::decide::data::{DataTies, Keys};
@@ -52,6 +54,10 @@ pub struct Plan {
     pub(crate) successors: Vec<Successor>,
     /// The files of the compose services that followed git when the plan was admitted.
     pub moving: Moving,
+    /// The files that define its stacks, where a change waits.
+    pub stack_files: KeptFiles,
+    /// The references that the run has tried to pull.
+    pub pulled: BTreeSet<String>,
     /// The prospect of a snapshot.
     pub snapshot: SnapshotProspect,
 }
@@ -133,6 +139,8 @@ impl Plan {
             turns,
             successors: Vec::new(),
             moving,
+            stack_files: KeptFiles::default(),
+            pulled: BTreeSet::new(),
             snapshot,
         }
     }
@@ -152,6 +160,24 @@ impl Plan {
     pub fn revise(&mut self, scope: RunScope<'_>, tried: &[Action]) -> Result<(), Problem> {
         self.actions = replanned(&self.actions, self.decide(scope)?, &self.vetoes.images(), tried);
         Ok(())
+    }
+
+    /// Lets parts of the target wait for an event, and plans again with the release in their place. The
+    /// actions that were `tried` stay. Returns the actions from before.
+    pub fn wait(
+        &mut self,
+        scope: RunScope<'_>,
+        record: &Record,
+        tried: &[Action],
+        waiters: impl IntoIterator<Item = Waiter>,
+        event: &WaitFor,
+    ) -> Result<Vec<Action>, Problem> {
+        for waiter in waiters {
+            self.target.waiting.add(waiter, event.clone());
+        }
+        self.observe_again(scope, record)?;
+        let actions = replanned(&[], self.decide(scope)?, &self.vetoes.images(), tried);
+        Ok(std::mem::replace(&mut self.actions, actions))
     }
 
     /// Plans from the start, because the record has changed. The gate and the pulls keep their answers.

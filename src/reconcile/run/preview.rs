@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::admit::{Admission, Course, blocked, succession, way_back};
-use super::applied::Applied;
-use super::change::{ordered, overlap};
+use super::admit::{Admission, Course, blocked, way_back};
+use super::change::overlap;
 use super::copies::snapshot_need;
 use super::finish::summary;
 use super::images::{builds, old_images, pull, skipped_updates};
+use super::opening::{self, Opening};
 use super::pause;
 use super::plan::Plan;
 use super::rollback::probation;
@@ -72,29 +72,24 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     let mut record = scope.load_record()?;
     let recorded = settings::recorded(scope, &record);
     let scope = scope.with(&recorded);
-    succession::review(scope, &mut record, predict_run)?;
-    ordered::rehearse(scope, &mut record)?;
-    probation::review(scope, &mut record)?;
-    let mut target = Target::resolve(scope, &mut record)?;
-    let service = Arc::clone(&target.service);
+    let opened = opening::open(scope, &mut record, predict_run);
+    let Opening { mut plan, mut applied, mut report } = opened.map_err(problem_of)?;
+    let service = Arc::clone(&plan.target.service);
     let scope = scope.with(&service);
-    let mut report = summary::begin(scope, &target, &record);
-    let observation = target.observe(scope, &record, &[].into())?;
-    let mut plan = Plan::draft(scope, target, observation, &record);
-    plan.ask_gate(scope)?;
-    report.notes.extend(builds::foresee(scope, &mut plan));
+    let notes = &mut report.notes;
+    notes.extend(builds::foresee(scope, &mut plan));
     pull::foresee(scope, &mut plan, &record)?;
-    let (mut applied, notes) = (Applied::new(&plan.observation, &record), &mut report.notes);
-    let mut checks = Admission::default();
-    match checks.advance(scope, &mut plan, (&record, &mut applied), notes, predict_run) {
-        Ok(Course::NoWayBack | Course::PullAgain) => {}
-        Ok(Course::Ahead | Course::Restore(_)) => {
+    let course =
+        Admission::default().advance(scope, &mut plan, (&record, &mut applied), notes, predict_run);
+    match course.map_err(problem_of)? {
+        Course::NoWayBack | Course::PullAgain(_) => {}
+        Course::Ahead | Course::Restore(_) => {
             let copies = way_back::due(&record).chain(record.data.at(CopyStage::Restoring));
             notes.extend(copies.map(|copy| format!("{} goes back to its copy first", copy.of)));
         }
-        Err(Halt::Failed(problem)) => return Err(problem),
-        // No check that waits applies to a preview.
-        Err(Halt::Wait(_) | Halt::Repeat(_)) => return Err(Problem::interrupted()),
+    }
+    for action in &applied.by_hand {
+        notes.push(format!("{} was {}; a sync verifies it", action.compose_service, action.detail));
     }
     report.lease = applied.slot;
 
@@ -117,6 +112,14 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         skipped_updates::mark(scope, &plan, &mut report);
     }
     Ok((report, plan.target.effective_stacks().list.clone()))
+}
+
+/// No step of a preview waits.
+fn problem_of(halt: Halt) -> Problem {
+    match halt {
+        Halt::Failed(problem) => problem,
+        Halt::Wait(_) | Halt::Repeat(_) => Problem::interrupted(),
+    }
 }
 
 /// Adds notes on overlaps, snapshots and the way back. They stand below one table, so they

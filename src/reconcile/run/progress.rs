@@ -121,7 +121,7 @@ impl Stage {
                 restore::without_data(scope, plan, record, &mut report.notes)?;
                 return Ok(Stage::Snapshot(Box::default()));
             }
-            Course::PullAgain => return Stage::pull(scope, plan, record),
+            Course::PullAgain(pulling) => return Ok(Stage::Pull(VecDeque::new(), pulling)),
             Course::Restore(it) => restore::with_data(*it, scope, plan, record, (applied, report))?,
             Course::NoWayBack => restore::call_off(record),
         }

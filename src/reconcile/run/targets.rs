@@ -4,7 +4,6 @@
 mod approval;
 pub mod fallback;
 mod folders;
-mod held_images;
 mod missing_file;
 mod mounted_images;
 pub mod sealed_env;
@@ -12,8 +11,12 @@ pub mod sealed_files;
 pub mod settings;
 pub mod settled;
 pub mod shared_files;
+pub mod stack_files;
+pub mod started_by_hand;
 mod suspended;
+pub mod tags;
 mod unpulled;
+pub mod wait_list;
 pub mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,25 +25,26 @@ use std::sync::Arc;
 use super::scope::RunScope;
 use crate::config::Service;
 use crate::decide::plan::{
-    Action, Changes, Desired, ImageFact, ServiceKey, Wait, Waits, plan, ties,
+    Action, Changes, Desired, Gist, ImageFact, Reason, ServiceKey, Wait, Waits, plan, ties,
 };
 use crate::docker::engine::HOOK;
-use crate::problem::Problem;
-use crate::reconcile::observe::builds::HeldImages;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::{Observation, observe};
 use crate::reconcile::preflight::exposure::{self, Exposure};
 use crate::reconcile::preflight::window;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::desired::read_desired;
-use crate::reconcile::stack::recorded::recorded_image;
 use crate::reconcile::stack::respell::respell;
 use crate::reconcile::stack::upgrade::upgrade_record;
 use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
 use crate::state::{OrderStage, Record, ServiceRecord};
 use fallback::Fallback;
-use shared_files::HeldFiles;
+use wait_list::{WaitFor, WaitList, Waiter};
+
+/// The most looks of one observation. Mounted images, a new wait and its image each need one more.
+const LOOKS_MAX: usize = 10;
 
 /// The resolved stacks of a service, with their fallback.
 pub struct Target {
@@ -54,22 +58,16 @@ pub struct Target {
     pub desired: Desired,
     /// The current release, if any compose service has to wait.
     pub fallback: Option<Fallback>,
-    /// Compose services that are down and cannot be created as git declares them.
-    pub down_and_blocked: BTreeSet<ServiceKey>,
-    /// Compose services that wait for a tool to start a container, each with that event.
-    awaiting_tools: BTreeMap<ServiceKey, String>,
-    /// The changes that wait for a person.
-    pub approval: approval::Asking,
+    /// What the changes wait for. A new entry takes effect with the next [`Target::observe`].
+    pub waiting: WaitList,
+    /// The question for a person, as far as the run has come with it.
+    pub question: approval::Question,
     /// The references of the mounted images that a dry run would pull.
     to_be_pulled: BTreeSet<String>,
     /// Mounts of renew's own directories.
     pub exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
     pub clock_problem: Option<Problem>,
-    /// The files with which another service has failed.
-    held: HeldFiles,
-    /// The event for which all changes wait: a window, or a target that resolves.
-    deferred_until: Option<String>,
 }
 
 impl Target {
@@ -99,17 +97,9 @@ impl Target {
         let scope = scope.with(service);
         let mut stacks = stacks.with_renamed(service, record, cx.clients, scope.top())?;
         mounted_images::enter(scope, &mut stacks, record, &BTreeMap::new(), &BTreeSet::new())?;
-        let (changes, clock_problem) = match (stacks.deferred_until(), &stacks.fallen_back) {
-            (Some(_), Some(problem)) if record.projects.is_empty() => return Err(problem.clone()),
-            (Some(event), _) => (Changes::Deferred(event.to_owned()), None),
-            (None, _) if scope.is_beside_build() => {
-                (Changes::Deferred("the build has ended".to_owned()), None)
-            }
-            (None, _) if record.order_stage() == Some(&OrderStage::Open) => {
-                (Changes::Deferred("the rollback is done or called off".to_owned()), None)
-            }
-            (None, _) => window::changes(cx.clients, service, &stacks, record)?,
-        };
+        if let Some(problem) = stacks.fallen_back.as_ref().filter(|_| record.projects.is_empty()) {
+            return Err(problem.clone());
+        }
         let mut target = Target {
             service: Arc::clone(service),
             directories: folders::with_former(scope, &stacks, record),
@@ -117,16 +107,21 @@ impl Target {
             stacks,
             desired: Desired::default(),
             fallback: None,
-            down_and_blocked: BTreeSet::new(),
-            awaiting_tools: BTreeMap::new(),
-            approval: approval::Asking::default(),
-            clock_problem,
-            held: HeldFiles::default(),
+            waiting: WaitList::default(),
+            question: approval::Question::default(),
+            clock_problem: None,
             to_be_pulled: BTreeSet::new(),
-            deferred_until: None,
         };
-        target.set_desired(scope, changes);
-        let others_wait = target.let_finish(scope, record);
+        if let Some(part) = target.stacks.unusable() {
+            target.waiting.add(Waiter::All, WaitFor::UsableTarget(part));
+        } else if scope.is_beside_build() {
+            target.waiting.add(Waiter::All, WaitFor::Build);
+        } else if record.order_stage() == Some(&OrderStage::Open) {
+            target.waiting.add(Waiter::All, WaitFor::Rollback);
+        }
+        target.check_window(scope, record)?;
+        target.read_desired(scope);
+        target.let_finish(scope, record);
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
         if !scope.is_inner() {
             cx.claim(service, &target.stacks)?;
@@ -134,16 +129,16 @@ impl Target {
             takeover::hand_built::note(cx, service, &target.stacks, record)?;
         }
         respell(cx.clients, record, &target.stacks, &target.desired)?;
-        target.held = shared_files::review(scope, &target.stacks, &target.desired, record)?;
-        for (key, wait) in others_wait {
-            target.held.waits.entry(key).or_insert(wait);
-        }
+        shared_files::review(scope, &target.stacks, &target.desired, record, &mut target.waiting)?;
+        sealed_files::enter(scope, &target.stacks, record, &mut target.desired);
         target.choose_fallback(scope, record, None)?;
         Ok(target)
     }
 
-    /// Observes containers and images, as if the `unpulled` tags had not moved. The images can lift a
-    /// quarantine, so the fallback may change.
+    /// Observes containers and images, as if the `unpulled` tags had not moved.
+    ///
+    /// What is seen can begin a wait, or lift a quarantine. That gives another fallback, which may have
+    /// images of its own, so the look is repeated until the fallback stays the same.
     pub fn observe(
         &mut self,
         scope: RunScope<'_>,
@@ -151,209 +146,199 @@ impl Target {
         unpulled: &BTreeSet<String>,
     ) -> Result<Observation, Problem> {
         let RunScope { cx, service, .. } = scope;
-        let fallback = self.fallback.as_ref().map(|fallback| (&fallback.desired, &fallback.held));
-        let held_before = self.held_images();
-        let mut observation = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
-        let images = &observation.observed.images;
-        if mounted_images::enter(scope, &mut self.stacks, record, images, &self.to_be_pulled)? {
-            self.set_desired(scope, self.changes());
-            self.fallback = None;
-            self.choose_fallback(scope, record, None)?;
-            return self.observe(scope, record, unpulled);
+        if self.waiting.of_all().is_some() && self.waits().all.is_none() {
+            self.read_anew(scope, record)?;
         }
-        unpulled::keep_images(scope, &self.desired, unpulled, &mut observation)?;
+        for _ in 0..LOOKS_MAX {
+            let fallback = self.fallback.as_ref().map(|fallback| &fallback.desired);
+            let mut seen = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
+            let images = &seen.observed.images;
+            if mounted_images::enter(scope, &mut self.stacks, record, images, &self.to_be_pulled)? {
+                self.read_anew(scope, record)?;
+                continue;
+            }
+            unpulled::keep_images(scope, &self.desired, unpulled, &mut seen)?;
+            self.learn_of_orphans(scope, &seen);
+            self.add_observed_waits(scope, record, &mut seen)?;
+            if self.choose_fallback(scope, record, Some(&seen.observed.images))? {
+                continue;
+            }
+            let behind = self.behind_failure(&seen.record);
+            unpulled::keep_released(scope, &seen.record, &behind, &mut seen.observed.images)?;
+            let old = seen.outgoing.iter().map(|container| container.key());
+            seen.observed.never_stopped =
+                old.filter(|key| self.restores(key) && seen.is_still_served(key)).collect();
+            return Ok(seen);
+        }
+        let message = "its containers or images are different at every look";
+        Err(Problem::engine(Cause::NotReached, message, "the next run looks again"))
+    }
+
+    /// Finds out if another service owns the containers that this one does not declare. Asking is
+    /// costly, so it waits until there is one.
+    fn learn_of_orphans(&mut self, scope: RunScope<'_>, observation: &Observation) {
         let has_undeclared = observation.containers.iter().any(|container| {
-            let declared = self.desired.known_services.get(&container.project);
-            declared.is_some_and(|names| !names.contains(&container.compose_service))
+            let declared = self.effective().known_services.get(&container.project);
+            let in_git = self.desired.known_services.get(&container.project);
+            declared
+                .into_iter()
+                .chain(in_git)
+                .any(|names| !names.contains(&container.compose_service))
         });
-        // Another service may own that container. Asking is costly, so it waits until now.
         if has_undeclared {
-            let others = cx.declared_by_others(service, scope.lock);
+            let others = scope.cx.declared_by_others(scope.service, scope.lock);
             self.desired.learn(&others);
             if let Some(fallback) = &mut self.fallback {
                 fallback.desired.learn(&others);
             }
         }
-        let mut awaiting = self.waits_for_tools(&observation);
-        awaiting.retain(|key, _| !self.awaiting_tools.contains_key(key));
-        let waits_anew = !awaiting.is_empty();
-        self.awaiting_tools.extend(awaiting);
-        if waits_anew || !record.quarantine.is_empty() {
-            self.choose_fallback(scope, record, Some(&observation.observed.images))?;
-        }
-        if waits_anew
-            || self.awaits_approval_anew(scope, record, &mut observation)?
-            || self.held_images() != held_before
-        {
-            // The images of the fallback are not observed yet.
-            return self.observe(scope, record, unpulled);
-        }
-        let old = observation.outgoing.iter().map(|container| container.key());
-        observation.observed.never_stopped =
-            old.filter(|key| self.restores(key) && observation.is_still_served(key)).collect();
-        Ok(observation)
     }
 
-    /// Lets the changes wait that need approval. Returns true if some did not wait before.
-    fn awaits_approval_anew(
+    /// Adds the waits for tools and for approval, which only an observation shows.
+    fn add_observed_waits(
         &mut self,
         scope: RunScope<'_>,
         record: &Record,
         observation: &mut Observation,
-    ) -> Result<bool, Problem> {
-        let mut asking = std::mem::take(&mut self.approval);
-        let goes_forward = |key: &ServiceKey| {
-            scope.is_rollback()
-                && unfinished(scope, record, key).zip(self.desired.service(key)).is_some_and(
-                    |(goal, it)| goal.image == it.image && goal.definition_sha256 == it.definition,
-                )
-        };
-        let is_exempt = &|key: &ServiceKey| self.restores(key) || goes_forward(key);
-        let waits_anew = asking.review(&approval::Comparison {
-            scope,
-            stacks: &self.stacks,
-            desired: &self.desired,
-            observation,
-            is_exempt,
-        });
-        asking.enter(&mut observation.record);
-        self.approval = asking;
-        if !self.approval.waits.is_empty() {
-            self.choose_fallback(scope, record, Some(&observation.observed.images))?;
+    ) -> Result<(), Problem> {
+        for (key, event) in self.waits_for_tools(observation) {
+            self.waiting.add(Waiter::ComposeService(key), event);
         }
-        Ok(waits_anew)
+        let waits = self.current_waits(scope, record, Some(&observation.observed.images));
+        let mut exempt: BTreeSet<ServiceKey> = waits
+            .by_service
+            .into_iter()
+            .filter(|(_, wait)| wait.restores())
+            .map(|(key, _)| key)
+            .collect();
+        if scope.is_rollback() {
+            exempt.extend(self.finishing(scope, record));
+        }
+        let Target { stacks, desired, question, waiting, .. } = self;
+        question
+            .review(&approval::Versions { scope, stacks, desired, observation, exempt }, waiting)?;
+        question.enter(&mut observation.record);
+        unpulled::keep_released(scope, record, waiting.images(), &mut observation.observed.images)
     }
 
-    /// Defers all changes if the window has closed since the run began. A window that has opened is
-    /// left to the next run, because nothing was pulled for it.
-    pub fn recheck_window(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
-        if self.deferred_until.is_some() {
+    /// Lets all changes wait if no window is open, as may be the case after a long pull. A window that has
+    /// opened meanwhile is left to the next run, because nothing was pulled for it.
+    pub fn check_window(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
+        if self.waiting.of_all().is_some() {
             return Ok(());
         }
-        let (changes, _) = window::changes(scope.cx.clients, scope.service, &self.stacks, record)?;
-        if let Changes::Deferred(until) = changes {
-            self.defer(scope, record, &until)?;
+        let (changes, problem) =
+            window::changes(scope.cx.clients, scope.service, &self.stacks, record)?;
+        self.clock_problem = problem;
+        let Changes::Deferred(time) = changes else { return Ok(()) };
+        // The first starts of a renamed stack replace its old containers, and are no healing.
+        for stack in self.stacks.list.iter().filter(|_| window::is_renamed(scope.service, record)) {
+            for (name, _) in stack.model().services() {
+                let key = ServiceKey::new(stack.project(), name);
+                self.waiting.add(Waiter::ComposeService(key), WaitFor::Window(time.clone()));
+            }
         }
+        self.waiting.add(Waiter::All, WaitFor::Window(time));
         Ok(())
     }
 
-    /// Defers all changes `until` an event, unless they wait already.
-    pub fn defer(
-        &mut self,
+    /// Narrows the wait of all compose services to those that have nothing to finish.
+    fn let_finish(&mut self, scope: RunScope<'_>, record: &Record) {
+        let event = match self.waiting.of_all() {
+            None | Some(WaitFor::UsableTarget(_)) => return,
+            Some(WaitFor::Build) if !scope.is_rollback() => return,
+            Some(event) => event.clone(),
+        };
+        let finishing = self.finishing(scope, record);
+        if finishing.is_empty() {
+            return;
+        }
+        self.waiting.remove(&Waiter::All, &event);
+        let recorded = record.services().map(|(key, _)| key);
+        let declared = self.desired.services().map(|(key, _)| key);
+        for key in recorded.chain(declared).filter(|key| !finishing.contains(key)) {
+            self.waiting.add(Waiter::ComposeService(key), event.clone());
+        }
+        self.read_desired(scope);
+    }
+
+    /// The compose services for which git declares the version that they have to reach in any case.
+    fn finishing(&self, scope: RunScope<'_>, record: &Record) -> BTreeSet<ServiceKey> {
+        let mut keys = BTreeSet::new();
+        for (key, declared) in self.desired.services() {
+            if let Some(goal) = unfinished(scope, record, &key)
+                && goal.image == declared.image
+                && goal.definition_sha256 == declared.definition
+            {
+                keys.insert(key);
+            }
+        }
+        keys
+    }
+
+    fn read_desired(&mut self, scope: RunScope<'_>) {
+        self.desired = self.desired_of(scope, &self.stacks);
+        exposure::enter(&self.exposures, &mut self.desired);
+    }
+
+    fn desired_of(&self, scope: RunScope<'_>, stacks: &Stacks) -> Desired {
+        let mut desired = read_desired(stacks, scope.service, scope.top(), &self.waiting.changes());
+        desired.directories = Arc::clone(&self.directories);
+        desired
+    }
+
+    /// Derives the planner's input again, because the stacks or the permission for changes are others.
+    fn read_anew(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
+        self.read_desired(scope);
+        sealed_files::enter(scope, &self.stacks, record, &mut self.desired);
+        self.fallback = None;
+        self.choose_fallback(scope, record, None).map(drop)
+    }
+
+    /// The waits of the record and of the list. Without `images`, all that might be quarantined wait.
+    fn current_waits(
+        &self,
         scope: RunScope<'_>,
         record: &Record,
-        until: &str,
-    ) -> Result<(), Problem> {
-        if self.deferred_until.is_some() {
-            return Ok(());
-        }
-        self.set_desired(scope, Changes::Deferred(until.to_owned()));
-        self.choose_fallback(scope, record, None)
+        images: Option<&BTreeMap<String, ImageFact>>,
+    ) -> Waits {
+        self.waiting.for_planner(waits::from_record(
+            scope,
+            record,
+            &self.stacks,
+            &self.desired,
+            images,
+        ))
     }
 
-    /// Lets the compose services that only finish something do so outside a window. Returns the waits
-    /// of all others.
-    fn let_finish(&mut self, scope: RunScope<'_>, record: &Record) -> BTreeMap<ServiceKey, Wait> {
-        let until = self.deferred_until.clone().filter(|_| self.stacks.fallen_back.is_none());
-        let Some(until) = until.filter(|_| !scope.is_beside_build() || scope.is_rollback()) else {
-            return BTreeMap::new();
-        };
-        let mut keys: BTreeSet<ServiceKey> = record.services().map(|(key, _)| key).collect();
-        for stack in &self.desired.stacks {
-            keys.extend(stack.services.keys().map(|name| ServiceKey::new(&stack.project, name)));
-        }
-        let n_all = keys.len();
-        keys.retain(|key| {
-            !unfinished(scope, record, key).zip(self.desired.service(key)).is_some_and(
-                |(goal, declared)| {
-                    (&goal.image, &goal.definition_sha256)
-                        == (&declared.image, &declared.definition)
-                },
-            )
-        });
-        if keys.len() == n_all {
-            return BTreeMap::new();
-        }
-        self.deferred_until = None;
-        self.set_desired(scope, Changes::Allowed);
-        keys.into_iter().map(|key| (key, Wait::Deferred(until.clone()))).collect()
-    }
-
-    fn set_desired(&mut self, scope: RunScope<'_>, changes: Changes) {
-        self.desired = read_desired(&self.stacks, scope.service, scope.top(), &changes);
-        self.desired.directories = Arc::clone(&self.directories);
-        exposure::enter(&self.exposures, &mut self.desired);
-        if let Changes::Deferred(until) = changes {
-            self.deferred_until = Some(until);
-        }
-    }
-
-    /// Decides which compose services stay on the current release. Without `images`, every compose
-    /// service that might be quarantined does.
-    pub fn choose_fallback(
+    /// Makes the fallback fit the waits. Returns true if there is a new one.
+    fn choose_fallback(
         &mut self,
         scope: RunScope<'_>,
         record: &Record,
         images: Option<&BTreeMap<String, ImageFact>>,
-    ) -> Result<(), Problem> {
-        sealed_files::enter(scope, &self.stacks, record, &mut self.desired);
-        let mut waits = Waits {
-            all: self.deferred_until.clone().map(Wait::Deferred),
-            by_service: waits::from_record(scope, record, &self.stacks, &self.desired, images),
-        };
-        if scope.is_beside_build() {
-            // A container that has failed on probation goes back now, although its fix is being built.
-            waits.by_service.extend(waits::of_last_failure(record));
-        }
-        for (key, wait) in &self.held.waits {
-            waits.by_service.entry(key.clone()).or_insert_with(|| wait.clone());
-        }
-        for key in &self.down_and_blocked {
-            waits
-                .by_service
-                .entry(key.clone())
-                .or_insert(Wait::Deferred("it is no longer blocked".to_owned()));
-        }
-        for (key, event) in self.approval.waits.iter().chain(&self.awaiting_tools) {
-            waits.by_service.entry(key.clone()).or_insert_with(|| Wait::Deferred(event.clone()));
-        }
+    ) -> Result<bool, Problem> {
+        let waits = self.current_waits(scope, record, images);
         if waits.is_empty() {
             self.fallback = None;
-        } else if *self.waits() != waits {
-            let needs = &|key: &ServiceKey| self.dependencies_of(key);
-            let held = held_images::find(scope, &self.desired, record, &waits, needs)?;
-            let stacks = self.stacks.with_recorded(record, &waits, |past, wait| {
-                // The old image of a build keeps its name, or gets it back in the apply step.
-                if held.get(&past.image) == Some(&past.image_id) {
-                    return Ok(past.image.clone());
-                }
-                // The tag may name a newer image by now: one that was pulled before the lease or a
-                // check refused it, or one that is too young. Healing then goes by the id.
-                let may_have_pulled = scope.service.lease.is_some()
-                    || scope.service.asks_approval()
-                    || !self.down_and_blocked.is_empty()
-                    || record.images.tags.contains_key(&past.image)
-                    || !scope.service.policy.planner.image_min_age.is_zero();
-                if wait.restores() || may_have_pulled {
-                    return recorded_image(scope.cx.clients, &record.images, past);
-                }
-                Ok(past.image.clone())
-            })?;
-            stacks.keep_secret(scope.top(), scope.top());
-            let mut desired = read_desired(&stacks, scope.service, scope.top(), &self.changes());
-            desired.directories = Arc::clone(&self.directories);
-            held_images::exempt(&held, &mut desired);
-            self.fallback = Some(Fallback { stacks, desired, waits, held });
+            return Ok(false);
         }
-        Ok(())
+        let mut pinned = self.fallback.as_ref().map(|old| old.pinned.clone()).unwrap_or_default();
+        fallback::pin_images(scope.cx.clients, record, &waits, images, &mut pinned)?;
+        if self.fallback.as_ref().is_some_and(|old| old.waits == waits && old.pinned == pinned) {
+            return Ok(false);
+        }
+        let stacks = self.stacks.with_recorded(record, &waits, &pinned);
+        stacks.keep_secret(scope.top(), scope.top());
+        let desired = self.desired_of(scope, &stacks);
+        self.fallback =
+            Some(Fallback { stacks, desired, waits, pinned }.with_recorded_images(record));
+        Ok(true)
     }
 
-    fn changes(&self) -> Changes {
-        self.deferred_until.clone().map_or(Changes::Allowed, Changes::Deferred)
-    }
-
-    fn held_images(&self) -> HeldImages {
-        self.fallback.as_ref().map(|fallback| fallback.held.clone()).unwrap_or_default()
+    /// Returns true if any part of the target waits.
+    pub fn has_waits(&self) -> bool {
+        self.fallback.is_some() || self.waiting.images().next().is_some()
     }
 
     /// The stacks from which containers are created: with the fallback in place, if there is one.
@@ -377,6 +362,13 @@ impl Target {
         self.waits().get(key).is_none()
     }
 
+    /// Returns true if an action leaves its compose service on the release, although git may have more.
+    pub fn puts_off(&self, action: &Action) -> bool {
+        let is_settled = action.reason.is_in_sync() || action.reason == Reason::Completed;
+        let waits = !self.follows_git(&action.key()) && !is_settled;
+        waits || action.reason.puts_off() || action.gist == Gist::AwaitsStart
+    }
+
     /// Returns true if a compose service is rolled back to the current release, or kept there.
     pub fn restores(&self, key: &ServiceKey) -> bool {
         self.waits().by_service.get(key).is_some_and(Wait::restores)
@@ -384,10 +376,7 @@ impl Target {
 
     /// The files that may move to the target.
     pub fn moving(&self) -> Moving {
-        match policy::moving(&self.desired, self.waits()) {
-            Moving::AllBut(staying) => Moving::AllBut(&staying | &self.held.paths),
-            Moving::Nothing => Moving::Nothing,
-        }
+        policy::moving(&self.desired, self.waits()).except(self.waiting.files())
     }
 
     /// Finds the files of the stacks that are not yet as the target commit has them.
@@ -413,6 +402,25 @@ impl Target {
         }
         found.remove(key);
         found
+    }
+
+    /// The compose services that never got a new image, because a dependency has failed with it: as `web`
+    /// does if its `migrate` fails.
+    fn behind_failure(&self, record: &Record) -> BTreeSet<ServiceKey> {
+        let mut behind = BTreeSet::new();
+        let failed = self.waits().by_service.iter().filter(|(_, wait)| Wait::follows_failure(wait));
+        for (failed, old) in failed.filter_map(|(key, _)| Some((key, record.service(key)?))) {
+            for (key, past) in record.services() {
+                if past.image_id == old.image_id
+                    && past.image == old.image
+                    && self.follows_git(&key)
+                    && self.dependencies_of(&key).contains(failed)
+                {
+                    behind.insert(key);
+                }
+            }
+        }
+        behind
     }
 
     /// The first dependency of a compose service that is among the `failed`.

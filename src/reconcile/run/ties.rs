@@ -135,7 +135,7 @@ impl Versions<'_> {
 }
 
 /// The published ports, the container name and the fixed addresses in a `definition`.
-fn claims(definition: &Value) -> BTreeSet<&str> {
+pub fn claims(definition: &Value) -> BTreeSet<&str> {
     let ports = definition["ports"].as_array().into_iter().flatten().map(|port| &port["published"]);
     let networks = definition["networks"].as_object().into_iter().flat_map(|all| all.values());
     let addresses = networks.flat_map(|on| [&on["ipv4_address"], &on["ipv6_address"]]);

@@ -29,7 +29,7 @@ pub struct Ownership {
 }
 
 /// A mounted path whose new content was part of a failed change.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FailedFile {
     /// The service that failed.
     pub service: String,

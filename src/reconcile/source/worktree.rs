@@ -26,8 +26,24 @@ pub enum Moving {
     /// No files: the changes of the service are deferred, or it is only observed.
     #[default]
     Nothing,
-    /// All but these mounted ones, whose compose services are only observed.
+    /// All but these, whose compose services wait or are only observed.
     AllBut(BTreeSet<String>),
+}
+
+impl Moving {
+    /// The same, without these further paths.
+    #[must_use]
+    pub fn except<'p>(mut self, paths: impl IntoIterator<Item = &'p String>) -> Moving {
+        if let Moving::AllBut(staying) = &mut self {
+            staying.extend(paths.into_iter().cloned());
+        }
+        self
+    }
+
+    /// Returns true if a changed path may move.
+    pub fn includes(&self, path: &str) -> bool {
+        matches!(self, Moving::AllBut(staying) if !overlaps(staying, path))
+    }
 }
 
 /// The paths of the repository that the stacks of one service use.
@@ -264,9 +280,8 @@ impl<'a> Worktree<'a> {
 
     /// Returns true if a path moves with the files of a service.
     fn moves_with(&self, service: &Service, moving: &Moving, change: &Move) -> bool {
-        let Moving::AllBut(staying) = moving else { return false };
         self.ownership.borrow().uses(service.name.as_str(), &change.path)
-            && !overlaps(staying, &change.path)
+            && moving.includes(&change.path)
             && !change.is_denied
     }
 

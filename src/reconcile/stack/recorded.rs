@@ -7,29 +7,23 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Stack, Stacks};
-use crate::decide::plan::{ServiceKey, Wait, Waits};
+use crate::decide::plan::{ServiceKey, Waits};
 use crate::decide::waves::Condition;
-use crate::docker::reference::Reference;
-use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::model::mounts::clean;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{NOT_DEFINITION, SECTIONS};
-use crate::state::{Images, ProjectRecord, Record, ServiceRecord};
+use crate::state::{ProjectRecord, Record, ServiceRecord};
 use crate::sys::host_path::is_gone;
 
 impl Stacks {
-    /// Returns a copy in which waiting compose services have their recorded definitions. `image`
-    /// returns a usable reference to a recorded image.
-    ///
-    /// # Errors
-    /// Passes on the errors of `image`.
+    /// Returns a copy in which waiting compose services have their recorded definitions. The `pinned` ones
+    /// have an image that their reference may not name.
     pub fn with_recorded(
         &self,
         record: &Record,
         waits: &Waits,
-        image: impl Fn(&ServiceRecord, &Wait) -> Result<String, Problem>,
-    ) -> Result<Stacks, Problem> {
+        pinned: &BTreeMap<ServiceKey, String>,
+    ) -> Stacks {
         let mut list = self.list.clone();
         let memory = self.memory(record);
         let mut placed: BTreeSet<ServiceKey> = BTreeSet::new();
@@ -53,17 +47,17 @@ impl Stacks {
                 if !past.definition["service"].is_object() || !(declared || removed) {
                     continue;
                 }
-                let image = image(past, wait)?;
                 let differs = !declared
                     || wait.restores()
+|| pinned.contains_key(&key)
                     || past.elsewhere.is_some()
                     // Containers that were taken over may have had the plain values.
                     || stack.resolved.encrypted.contains_key(name)
-                    || differs(stack, name, past, &remembered.definition, &image);
+                    || differs(stack, name, past, &remembered.definition, &past.image);
                 if differs && placed.insert(key) {
                     let wanted = stack.model().service(name).map(|it| it["volumes"].clone());
                     let is_built = stack.resolved.model["services"][name]["build"].is_object();
-                    overlay(&mut stack.resolved.model, name, past, &image);
+                    overlay(&mut stack.resolved.model, name, past, &past.image);
                     if is_built && record.images.pullable(past).is_none() {
                         // A registry may have a stranger's image under the name of one that was built here.
                         stack.resolved.model["services"][name]["pull_policy"] = json!("never");
@@ -91,7 +85,7 @@ impl Stacks {
         let Stacks { env, fallen_back, renamed, .. } = self;
         let (env, fallen_back, renamed) = (env.clone(), fallen_back.clone(), renamed.clone());
         let contained = self.contained.as_ref().map(|contained| contained.healing(&list));
-        Ok(Stacks {
+        Stacks {
             list,
             env,
             fallen_back,
@@ -99,31 +93,7 @@ impl Stacks {
             contained,
             leaving: self.leaving.clone(),
             settings: None,
-        })
-    }
-}
-
-/// Returns a reference to a recorded image: the declared one if it still points to that image, else
-/// the image id, or a registry digest if the image is gone.
-///
-/// # Errors
-/// Fails if the engine does not answer.
-pub fn recorded_image(
-    clients: &Clients<'_>,
-    images: &Images,
-    past: &ServiceRecord,
-) -> Result<String, Problem> {
-    let engine = clients.engine()?;
-    let id_of = |text: &str| -> Result<Option<String>, Problem> {
-        let Ok(reference) = Reference::parse(text) else { return Ok(None) };
-        Ok(engine.image(&reference)?.map(|image| image.id.0))
-    };
-    if past.image_id.is_empty() || id_of(&past.image)?.as_ref() == Some(&past.image_id) {
-        return Ok(past.image.clone());
-    }
-    match (id_of(&past.image_id)?, images.pullable(past)) {
-        (None, Some(digest)) => Ok(digest.clone()),
-        (Some(_), _) | (None, None) => Ok(past.image_id.clone()),
+        }
     }
 }
 
@@ -138,7 +108,7 @@ fn differs(stack: &Stack, name: &str, past: &ServiceRecord, hash: &str, image: &
 }
 
 /// Writes a recorded compose service into a model, with the top-level entries that it refers to.
-fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str) {
+pub fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str) {
     let mut whole = model["services"][name].as_object().cloned().unwrap_or_default();
     let recorded = past.definition["service"].as_object().cloned().unwrap_or_default();
     // The image exists, so compose must not build or pull another.

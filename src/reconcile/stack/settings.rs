@@ -1,5 +1,6 @@
 //! Checks the `x-renew` of a service's stacks, and names file and line of what is wrong. Pure.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -8,10 +9,13 @@ use serde_json::Value;
 use crate::config::stack_settings::{Block, KEY, Origin, Setting};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Extent, Service};
+use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::variables::plain;
+use crate::state::Record;
 use crate::state::settings::SettingsPlaces;
+use crate::text::suggest::nearest;
 
 /// A stack whose settings are read.
 pub(crate) struct Declaration<'a> {
@@ -19,6 +23,8 @@ pub(crate) struct Declaration<'a> {
     /// Its first compose file.
     pub file: &'a Path,
     pub places: Option<&'a SettingsPlaces>,
+    /// Its compose services, those of inactive profiles included; `None` if they are unknown.
+    pub names: Option<&'a BTreeSet<String>>,
 }
 
 /// The settings of all stacks of a service.
@@ -32,8 +38,13 @@ pub(crate) struct DeclaredSettings {
 }
 
 impl DeclaredSettings {
-    /// Reads the settings that a service of the configuration gets from its stacks.
-    pub fn read(service: &Service, stacks: &[Declaration<'_>]) -> DeclaredSettings {
+    /// Reads the settings that a service of the configuration gets from its stacks. The `record` is
+    /// asked for only if there is a slip in a name.
+    pub fn read(
+        service: &Service,
+        stacks: &[Declaration<'_>],
+        record: impl Fn() -> Record,
+    ) -> DeclaredSettings {
         let mut read = DeclaredSettings::default();
         for stack in stacks {
             let has_block = !stack.model[KEY].is_null();
@@ -50,6 +61,9 @@ impl DeclaredSettings {
                         stack,
                         Block { settings, only_for: (stacks.len() > 1).then(names) },
                     );
+                    read.check_names(stack, &record);
+                } else if stack.places.is_some_and(|places| !places.dropped.is_empty()) {
+                    read.keep_released(stack, &record());
                 }
             } else if has_block && service.contained.is_some() {
                 read.warnings.push(stack.finding(
@@ -87,6 +101,52 @@ impl DeclaredSettings {
                 "keep one block, since versions of compose merge them differently",
             );
             self.errors.push(finding((file.as_ref(), *second), KEY, problem));
+        }
+    }
+
+    /// Finds the entries of `per_service` that guard nothing. One that was wrong in the release already
+    /// only gets a warning, since it must not block a stack that has been running with it.
+    fn check_names(&mut self, stack: &Declaration<'_>, record: impl Fn() -> Record) {
+        let Some((names, entries)) = stack.names.zip(stack.model[KEY]["per_service"].as_object())
+        else {
+            return;
+        };
+        for name in entries.keys().filter(|name| !names.contains(*name) && !name.starts_with("x-"))
+        {
+            let hint = match nearest(&name.to_lowercase(), names.iter().map(String::as_str)) {
+                Some(near) => format!("did you mean {near:?}?"),
+                None => format!("this stack has {}", Vec::from_iter(names.clone()).join(", ")),
+            };
+            let problem = ValueError::new("is not a compose service of this stack", hint);
+            let finding = stack.finding(&format!("{KEY}.per_service.{name}"), problem);
+            let record = record();
+            let is_released = record
+                .settings
+                .released
+                .iter()
+                .any(|block| block.settings["per_service"].get(name).is_some());
+            let has_left =
+                record.service(&ServiceKey::new(Model::new(stack.model).project(), name)).is_some();
+            if is_released && !has_left {
+                self.warnings.push(finding);
+            } else {
+                self.errors.push(finding);
+            }
+        }
+    }
+
+    /// A block that is misspelt or in the wrong place was not meant to go, so that of the release holds.
+    fn keep_released(&mut self, stack: &Declaration<'_>, record: &Record) {
+        let released = record.settings.released.iter().find(|block| {
+            block
+                .only_for
+                .as_ref()
+                .zip(stack.names)
+                .is_none_or(|(theirs, own)| !theirs.is_disjoint(own))
+        });
+        if let Some((block, warning)) = released.zip(self.warnings.last_mut()) {
+            warning.message += ", so the settings of the release still hold";
+            self.blocks.push(block.clone());
         }
     }
 

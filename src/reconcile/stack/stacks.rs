@@ -46,6 +46,14 @@ pub struct Stacks {
     pub(crate) settings: Option<DeclaredSettings>,
 }
 
+/// The part of a target that cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unusable {
+    Settings,
+    EnvFile,
+    Stack,
+}
+
 impl Stacks {
     /// Stacks that have resolved, and have no limits.
     pub fn new(list: Vec<Stack>, env: Env) -> Stacks {
@@ -146,6 +154,7 @@ impl Stacks {
             let settings = DeclaredSettings::read(
                 service,
                 &Vec::from_iter(self.list.iter().map(Stack::declaration)),
+                || state.record(service.name.as_str()).unwrap_or_default(),
             );
             self.fallen_back = settings.problem();
             self.settings = self.fallen_back.is_none().then_some(settings);
@@ -260,12 +269,12 @@ impl Stacks {
         used
     }
 
-    /// The condition that changes wait for, if the target does not resolve.
-    pub fn deferred_until(&self) -> Option<&'static str> {
+    /// The part of the target that cannot be used, if there is one.
+    pub fn unusable(&self) -> Option<Unusable> {
         if self.fallen_back.as_ref()?.cause == Cause::StackSettings {
-            return Some("its x-renew is valid");
+            return Some(Unusable::Settings);
         }
-        Some(if self.env.is_lost() { "the env file can be read" } else { "the target resolves" })
+        Some(if self.env.is_lost() { Unusable::EnvFile } else { Unusable::Stack })
     }
 
     /// The variables that nothing defines, by project.

@@ -19,6 +19,7 @@ use crate::reconcile::resolve::inputs::survey::{Authors, NamedFiles, Reached, Su
 use crate::reconcile::resolve::settings_places;
 use crate::reconcile::resolve::spec::{DEADLINE, scope_in_tree};
 use crate::reconcile::source::open::open;
+use crate::state::StateDir;
 use crate::sys;
 use crate::sys::fs::{real, text_or_empty};
 
@@ -185,12 +186,21 @@ pub(crate) fn settings_in_working_tree(
                     }
                 };
         }
-        stacks.push((model, first, places));
+        let mut names = None;
+        if model[KEY]["per_service"].is_object() && model["services"].is_object() {
+            let env_file = service.env_file.clone().filter(|file| file.is_file());
+            let scope = scope_in_tree(service, files, &here, env_file);
+            names = clients.compose()?.all_services(&scope, DEADLINE).ok();
+        }
+        stacks.push((model, first, places, names));
     }
-    let stacks = stacks.iter().map(|(model, file, places)| Declaration {
+    let stacks = stacks.iter().map(|(model, file, places, names)| Declaration {
         model,
         file,
         places: places.as_ref(),
+        names: names.as_ref(),
     });
-    Ok(DeclaredSettings::read(service, &Vec::from_iter(stacks)))
+    let record =
+        || StateDir::at(&config.state_dir).record(service.name.as_str()).unwrap_or_default();
+    Ok(DeclaredSettings::read(service, &Vec::from_iter(stacks), record))
 }

@@ -138,6 +138,7 @@ const RECONCILE_ROWS: &[&[&str]] = &[
 /// The same for `reconcile::run`: a phase imports only from earlier phases, and from what all share.
 const RUN_ROWS: &[&[&str]] = &[
     &["progress", "preview"],
+    &["opening"],
     &["finish"],
     &["rollback"],
     &["verify"],

@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 
 use super::preflight::{denied_privileges, impossible};
-use crate::decide::plan::{Action, DangerKind, Memory, Reason, Step, dangers};
+use crate::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
 use crate::problem::Problem;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::settled::is_refused_elsewhere;
+use crate::reconcile::run::targets::wait_list::{WaitFor, Waiter};
 use crate::state::Record;
 
 /// Finds such compose services among those that were not `tried`, and plans to heal them.
@@ -27,6 +28,7 @@ pub fn fall_back(
         return Ok(());
     }
     let impossible = impossible(scope, plan, &down, &[])?;
+    let mut blocked = BTreeSet::new();
     for action in &down {
         let key = action.key();
         let denied = denied_privileges(&plan.target, record, std::slice::from_ref(action));
@@ -37,31 +39,39 @@ pub fn fall_back(
             || is_refused_elsewhere(record, action)
         {
             plan.vetoes.add(Source::Down, Extent::LeftOut, obstacle);
-            plan.target.down_and_blocked.insert(key);
+            blocked.insert(key);
         }
     }
-    if plan.target.down_and_blocked.is_empty() { Ok(()) } else { plan_healing(scope, plan, record) }
+    if blocked.is_empty() { Ok(()) } else { plan_healing(scope, plan, record, blocked) }
 }
 
-fn plan_healing(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<(), Problem> {
-    plan.target.choose_fallback(scope, record, Some(&plan.observation.observed.images))?;
-    plan.observe_again(scope, record)?;
-    let mut healed = BTreeSet::new();
-    for fresh in plan.decide(scope)? {
-        let key = fresh.key();
-        if fresh.step != Step::Nothing
-            && !fresh.pull
-            && plan.target.down_and_blocked.contains(&key)
-            && let Some(planned) = plan.actions.iter_mut().find(|action| action.belongs_to(&key))
+/// Replaces the actions of the `blocked` compose services, and no others. One that is not healed, because
+/// it is a finished one-shot or its old image cannot be had, does not wait but stays blocked.
+fn plan_healing(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    mut blocked: BTreeSet<ServiceKey>,
+) -> Result<(), Problem> {
+    let waiters = blocked.iter().cloned().map(Waiter::ComposeService);
+    let mut actions = plan.wait(scope, record, &[], waiters, &WaitFor::Unblocked)?;
+    for action in &mut actions {
+        if let Some(healing) = plan.actions.iter().find(|healing| healing.key() == action.key())
+            && healing.step != Step::Nothing
+            && (!healing.pull || plan.image_problem(action).is_none())
+            && blocked.remove(&action.key())
         {
-            *planned = fresh;
-            healed.insert(key);
+            action.clone_from(healing);
         }
     }
-    // One that is not healed, because it is a finished one-shot or its old image is gone, stays
-    // blocked.
-    plan.target.down_and_blocked = healed;
-    plan.target.choose_fallback(scope, record, Some(&plan.observation.observed.images))
+    plan.actions = actions;
+    if blocked.is_empty() {
+        return Ok(());
+    }
+    for key in blocked {
+        plan.target.waiting.remove(&Waiter::ComposeService(key), &WaitFor::Unblocked);
+    }
+    plan.observe_again(scope, record)
 }
 
 /// Returns true if git wants new containers for a recorded compose service that is down.

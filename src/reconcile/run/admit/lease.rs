@@ -13,23 +13,24 @@ use crate::reconcile::run::check::Check;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::wait_list::{WaitFor, Waiter};
 use crate::state::StoredKey::Known;
 use crate::state::{History, Record};
 
 /// Takes the slot if the plan needs it. Without it, the plan is cut down to healing the current
-/// release. Returns true if this call has met the refusal.
+/// release.
 pub fn take(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
     tried: &[Action],
     notes: &mut Vec<String>,
-) -> Result<bool, Problem> {
+) -> Result<(), Problem> {
     if let Some(earlier) = refusal(plan).cloned() {
-        return only_heal(scope, plan, record, tried, &earlier).map(|_| false);
+        return only_heal(scope, plan, record, tried, &earlier).map(drop);
     }
-    let Some(acting) = under_slot(plan, record, tried) else { return Ok(false) };
-    let Err(mut problem) = slot(scope).take() else { return Ok(false) };
+    let Some(acting) = under_slot(plan, record, tried) else { return Ok(()) };
+    let Err(mut problem) = slot(scope).take() else { return Ok(()) };
     // If a change also waits for `renew accept`, this host's turn would not help.
     let is_stuck = plan.actions.iter().any(|action| action.reason.needs_operator());
     if problem.trouble == Trouble::Pending && (is_stuck || has_waited_long(scope)) {
@@ -41,7 +42,7 @@ pub fn take(
         let source = if problem.trouble == Trouble::Pending { Source::Turn } else { Source::Lease };
         plan.vetoes.add(source, Extent::LeftOut, problem);
     }
-    Ok(refusal(plan).is_some())
+    Ok(())
 }
 
 /// Predicts [`take`]. The plan stays whole: the same push may first reach the holder, and free its slot.
@@ -146,15 +147,14 @@ fn only_heal(
 ) -> Result<bool, Problem> {
     let comparison = Comparison::new(plan, record);
     let mut left_out = plan.remaining(tried).iter().any(|action| comparison.is_change(action));
-    plan.target.defer(scope, record, "this host gets a lease slot")?;
-    plan.observe_again(scope, record)?;
-    let mut actions = plan.decide(scope)?;
+    let before = plan.wait(scope, record, &[], [Waiter::All], &WaitFor::LeaseSlot)?;
+    let mut actions = plan.actions.clone();
     let is_down = plan.gate(scope).is_down(&actions, &plan.observation)?;
     // Undoing a failed change never waits, and takes its dependents along.
     let undoes = actions.iter().any(|action| plan.undoes(action));
     for action in &mut actions {
         let key = action.key();
-        let wanted = plan.actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
+        let wanted = before.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
         let was_deferred = wanted.is_some() && action.reason == Reason::Deferred;
         if let Some(done) = tried.iter().find(|done| done.belongs_to(&key)) {
             action.clone_from(done);

@@ -15,6 +15,7 @@ use crate::reconcile::run::images::pull_jobs;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::Target;
+use crate::reconcile::run::targets::stack_files::KeptFiles;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::stack::containment::not_allowed;
@@ -36,19 +37,24 @@ pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
 }
 
 /// Enters what the planner and the gate have refused or deferred, so that its files stay.
-pub fn veto_refused(plan: &mut Plan, record: &Record) {
-    let Plan { target, observation, actions, vetoes, moving, .. } = plan;
+pub fn veto_refused(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<(), Problem> {
+    let Plan { target, observation, actions, vetoes, moving, stack_files, .. } = plan;
     if refuses(actions, &target.stacks, &target.desired, observation) {
         vetoes.add_without_error(Source::Refusal);
     }
     vetoes.add(Source::Privilege, Extent::LeftOut, denied_privileges(target, record, actions));
-    *moving = target.moving();
+    if !scope.is_preview() {
+        let left = actions.iter().filter(|action| target.puts_off(action)).map(Action::key);
+        *stack_files = KeptFiles::choose(scope, target, &observation.record, &left.collect())?;
+    }
+    *moving = target.moving().except(stack_files.staying().flat_map(|files| &files.paths));
     // A stack that was deleted from git keeps its files for as long as it keeps its containers.
     let lingers =
         target.desired.leaving.is_some() && actions.iter().any(|it| it.reason == Reason::Deferred);
     if lingers || *moving == Moving::Nothing {
         vetoes.add_without_error(Source::Deferral);
     }
+    Ok(())
 }
 
 /// Waits while another run has the repository, if files are to move. The move takes the lock itself,

@@ -1,22 +1,13 @@
 //! Keeps the release that a change replaces, so that it can come back.
 
-use crate::decide::plan::Action;
 use crate::problem::Problem;
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::state::{Probation, Record, releases};
 
-/// Archives the current release if `actions` replace it, unless it was never verified.
-pub fn add(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    record: &LockedRecord<'_>,
-    actions: &[Action],
-) -> Result<(), Problem> {
+/// Archives the current release, unless it was never verified.
+pub fn add(scope: RunScope<'_>, record: &LockedRecord<'_>) -> Result<(), Problem> {
     let unverified = active_probation(scope, record).is_some_and(|probation| probation.unverified);
-    let comparison = Comparison::new(plan, record);
-    if !record.is_release() || unverified || !actions.iter().any(|a| comparison.is_change(a)) {
+    if !record.is_release() || unverified {
         return Ok(());
     }
     // One more than configured, so that a change which fails does not push a release out.

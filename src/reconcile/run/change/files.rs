@@ -8,11 +8,14 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::targets::stack_files::{self, KeptFiles, Winner};
 use crate::reconcile::run::targets::{Target, shared_files};
+use crate::reconcile::source::path_owners::overlaps;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::Record;
+use crate::state::pending::StackFiles;
 
 /// Moves the files of a service, forward only if no veto keeps them. Returns those that are not as the
 /// target has them then. After a failure the run only starts containers.
@@ -21,7 +24,7 @@ pub fn move_for(
     plan: &mut Plan,
     record: &LockedRecord<'_>,
 ) -> Result<Unmoved, Problem> {
-    let Plan { target, vetoes, moving, .. } = plan;
+    let Plan { target, vetoes, moving, stack_files, .. } = plan;
     // A takeover is stored while the files that its containers were made from are still there.
     if record.memory().is_takeover()
         && let Err(problem) = record.store()
@@ -31,11 +34,18 @@ pub fn move_for(
     let mut forward = Ok(());
     if vetoes.files_may_move() {
         let used = target.stacks.used_paths(scope.top());
+        let mut due = target.unmoved(scope)?.0;
+        due.retain(|path| moving.includes(path));
         forward =
             scope.cx.worktree.move_files(scope.service, &used, moving, refuse_redirected_mounts);
+        if forward.is_ok() && !due.is_empty() {
+            let moved = &due - &target.unmoved(scope)?.0;
+            scope.recall_waiting(|other| moved.iter().any(|path| overlaps(&other.paths, path)));
+        }
     }
     shared_files::tell_others(scope, record);
-    let back = move_back(scope, target, record, moving);
+    let back = move_back(scope, target, record, moving, stack_files)
+        .and_then(|()| move_stacks_back(scope, target, record, stack_files));
     match forward.and(back).err() {
         Some(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
         problem => vetoes.add(Source::Move, Extent::Changes, problem),
@@ -50,6 +60,7 @@ fn move_back(
     target: &Target,
     record: &Record,
     moving: &Moving,
+    kept: &KeptFiles,
 ) -> Result<(), Problem> {
     if target.fallback.is_none() {
         return Ok(());
@@ -75,11 +86,49 @@ fn move_back(
         mounted.extend(files);
     }
     if *moving == Moving::Nothing && !by_commit.is_empty() {
-        by_commit.entry(&record.commit).or_default().extend(&record.paths - &mounted);
+        let mut others = &record.paths - &mounted;
+        for stack in &target.stacks.list {
+            // A compose service that has gone ahead needs newer files than the record's commit has.
+            let choice = kept.0.get(&stack_files::name_of(stack));
+            if choice
+                .is_some_and(|(files, winner)| files.declares.is_some() && *winner == Winner::Newer)
+                || stack_files::recorded(stack, record)
+                    .is_some_and(|files| files.commit != record.commit)
+            {
+                others.retain(|path| !stack.resolved.tracked.contains_key(path));
+            }
+        }
+        by_commit.entry(&record.commit).or_default().extend(others);
     }
     for (commit, paths) in by_commit {
         if !commit.is_empty() && !paths.is_empty() {
             scope.cx.worktree.move_back(scope.service, &paths, commit, refuse_redirected_mounts)?;
+        }
+    }
+    Ok(())
+}
+
+/// Restores the files that define a stack if they are at the target too early: after a failed change, a
+/// kill, or `git pull` by hand.
+fn move_stacks_back(
+    scope: RunScope<'_>,
+    target: &Target,
+    record: &Record,
+    kept: &KeptFiles,
+) -> Result<(), Problem> {
+    for StackFiles { commit, paths, declares, .. } in kept.staying() {
+        let unmoved = target.unmoved(scope)?;
+        // Files that are older than the release would be no better.
+        let declares_release = declares.iter().flatten().all(|declared| {
+            let is_known = record
+                .pending
+                .of(&declared.key)
+                .is_some_and(|change| change.in_tree.as_ref() == Some(declared));
+            is_known
+                || record.service(&declared.key).is_some_and(|past| past.image == declared.image)
+        });
+        if declares_release && paths.iter().any(|path| !unmoved.touches(path)) {
+            scope.cx.worktree.move_back(scope.service, paths, commit, refuse_redirected_mounts)?;
         }
     }
     Ok(())

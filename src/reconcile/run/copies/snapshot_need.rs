@@ -12,10 +12,10 @@ use crate::problem::Problem;
 use crate::reconcile::data::impossible;
 use crate::reconcile::data::survey::{Listed, Survey, Surveyor};
 use crate::reconcile::preflight::Blocked;
-use crate::reconcile::preflight::obstacles::replanned;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::wait_list::{WaitFor, Waiter};
 use crate::state::Record;
 
 /// The time after which a job that keeps a change waiting needs a human.
@@ -238,9 +238,7 @@ pub fn await_job(
     let Some(Container { id, name, .. }) = running_job(scope, plan, &plan.actions) else {
         return Ok(());
     };
-    plan.target.defer(scope, record, &format!("the job {name} has ended"))?;
-    plan.observe_again(scope, record)?;
-    plan.actions = replanned(&[], plan.decide(scope)?, &plan.vetoes.images(), tried);
+    plan.wait(scope, record, tried, [Waiter::All], &WaitFor::Job(name.clone()))?;
     let started = scope.cx.clients.engine()?.inspect(&id)?.and_then(|seen| seen.started_at);
     if started.is_some_and(|at| scope.now() - at > JOB_PATIENCE) {
         let why = format!("the job {name} has been running on the data for over an hour");

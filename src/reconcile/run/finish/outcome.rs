@@ -32,7 +32,7 @@ pub fn record(
     plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
     let quarantined = waits::problem(scope.name(), plan.target.waits());
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
-    let stored = release::store(scope, plan, record, applied, &mut report.notes);
+    let stored = release::store(scope, plan, record, applied, report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
     report.error = plan.vetoes.error().cloned();
     Ok(result(plan, record, applied))
@@ -79,13 +79,16 @@ fn result(plan: &Plan, record: &Record, applied: &Applied) -> Outcome {
         || applied.verdicts.values().any(|verdict| *verdict == Verdict::Starting)
     {
         Outcome::Unverified
-    } else if has(Reason::Deferred) || applied.tried.is_empty() && awaits_age(plan) {
+    } else if has(Reason::Deferred)
+        || plan.target.waiting.images().next().is_some()
+        || applied.tried.is_empty() && awaits_age(plan)
+    {
         Outcome::Deferred
     } else if applied.tried.is_empty() && has(Reason::Observed) {
         Outcome::Observed
     } else if record.hold.is_some() {
         Outcome::Held
-    } else if applied.tried.is_empty() {
+    } else if applied.tried.is_empty() && applied.by_hand.is_empty() {
         Outcome::Ok
     } else {
         Outcome::Changed

@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
+use super::pending;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::data::delete_unused;
 use crate::reconcile::images::prune::supersede;
-use crate::reconcile::images::tags;
+use crate::reconcile::images::{pulled_tags, tags};
 use crate::reconcile::preflight::accepted::still_accepted;
 use crate::reconcile::record::{Deployment, after_run, opened_files};
+use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::backoff;
 use crate::reconcile::run::change::{archive, ordered};
@@ -21,7 +23,7 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::shared_files;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::Verdict;
-use crate::state::{Probation, Record, releases};
+use crate::state::{Probation, Record, departed, releases};
 
 /// Stores the record as it is after this run. An unchanged record causes no write.
 pub fn store(
@@ -29,7 +31,7 @@ pub fn store(
     plan: &Plan,
     old: &LockedRecord<'_>,
     applied: &Applied,
-    notes: &mut Vec<String>,
+    report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let Plan { target, observation, actions, .. } = plan;
     let unmoved = &applied.unmoved;
@@ -50,7 +52,7 @@ pub fn store(
         withheld: &applied.withheld,
         observation,
         commit: &scope.cx.target.id,
-        arrived: target.fallback.is_none()
+        arrived: !target.has_waits()
             && !plan.vetoes.keep_commit()
             && applied.open.is_empty()
             && unmoved.0.is_empty()
@@ -64,6 +66,7 @@ pub fn store(
     }
     // A service that is at rest on the target has its settings, also while no window is open.
     let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
+        && target.waiting.images().next().is_none()
         && applied.tried.is_empty()
         && unmoved.0.is_empty();
     if deployment.arrived && new.attempts.is_empty()
@@ -80,14 +83,17 @@ pub fn store(
     if !scope.is_beside_build() {
         ordered::settle(applied, &mut new);
         data_record::settle(scope, plan, applied, &mut new);
-        notes.extend(data_record::expire(scope, plan, (old, n_kept), &mut new));
+        report.notes.extend(data_record::expire(scope, plan, (old, n_kept), &mut new));
     }
-    supersede(scope.cx, scope.service, (old, n_kept), &mut new, observation);
-    if !scope.is_beside_build() {
-        let sources = Sources::of(&target.stacks, scope.service);
-        tags::tidy(scope.cx, &sources, &mut new, observation);
-        tags::mark_adopted(scope.cx.clients, scope.service, &sources, &mut new, observation);
+    // If this cannot be found out, the release must be stored all the same.
+    if let Err(problem) = note_pending(scope, plan, applied, &mut new, report) {
+        log::warn!("{}: cannot tell what compose by hand would start: {problem}", scope.name());
     }
+    let leaving = old.services().filter(|(key, _)| new.service(key).is_none());
+    if let Err(problem) = departed::add(&scope.cx.state, old.lock, leaving) {
+        log::warn!("{}: {problem}", scope.name());
+    }
+    tidy_images(scope, plan, old, &mut new);
 
     let mut stored = scope.cx.state.store(old.lock, &new);
     if stored.is_ok() && new.release != old.release {
@@ -102,6 +108,37 @@ pub fn store(
     }
     shared_files::tell_others(scope, &new);
     stored
+}
+
+/// Enters the pending changes into the `new` record, and the warning about them into the report.
+fn note_pending(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    new: &mut Record,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    if scope.is_beside_build() {
+        return Ok(());
+    }
+    new.pending = pending::after_run(scope, plan, applied, new)?;
+    if let Some(warning) = pending::warning(scope, plan, applied, &new.pending)? {
+        report.notes.push(warning.to_string());
+        report.warnings.push(warning);
+    }
+    Ok(())
+}
+
+/// Removes the images and private names that the `new` record no longer needs.
+fn tidy_images(scope: RunScope<'_>, plan: &Plan, old: &Record, new: &mut Record) {
+    let Plan { target, observation, .. } = plan;
+    pulled_tags::tidy(scope.cx.clients, old, new, observation);
+    supersede(scope.cx, scope.service, (old, archive::n_kept(scope, old)), new, observation);
+    if !scope.is_beside_build() {
+        let sources = Sources::of(&target.stacks, scope.service);
+        tags::tidy(scope.cx, &sources, new, observation);
+        tags::mark_adopted(scope.cx.clients, scope.service, &sources, new, observation);
+    }
 }
 
 /// Makes `new` the next release if the run deployed or removed something.

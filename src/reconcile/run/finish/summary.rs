@@ -118,6 +118,11 @@ pub fn finish(
     mark_unbuilt(plan, report);
     skipped_updates::mark(scope, plan, report);
     report.tried.clone_from(&applied.tried);
+    for action in applied.by_hand.iter().filter(|action| !applied.open.contains(&action.key())) {
+        report.notes.push(format!("{} was {}", action.compose_service, action.detail));
+        report.tried.retain(|tried| tried.key() != action.key());
+        report.tried.push(action.clone());
+    }
     report.evidence.extend_from_slice(&applied.evidence);
     Ok(())
 }

@@ -18,6 +18,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::Target;
+use crate::reconcile::run::targets::wait_list::{WaitFor, Waiter};
 use crate::reconcile::run::{backoff, pause};
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::wait::{Halt, Resumable};
@@ -136,7 +137,7 @@ pub fn replan(
 ) -> Result<(), Problem> {
     let mut target = Target::resolve(scope, record)?;
     if pause::paused(scope.cx, scope.service)?.is_some() {
-        target.defer(scope, record, "the pause has ended")?;
+        target.waiting.add(Waiter::All, WaitFor::Resume);
     }
     let observation = target.observe(scope, record, &[].into())?;
     prune(scope.cx, scope.service, record, &observation);

@@ -9,7 +9,8 @@ use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::disk_space::failing_pulls;
 use crate::reconcile::images::prune::{ImagesBeforePull, prune};
 use crate::reconcile::images::pull::Pulls;
-use crate::reconcile::images::pull_job::PullJobs;
+use crate::reconcile::images::pull_job::{Naming, PullJob, PullJobs};
+use crate::reconcile::images::pulled_tags::{note_private_pull, note_public_pull};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::backoff;
 use crate::reconcile::run::plan::Plan;
@@ -32,8 +33,11 @@ impl Pulling {
         wanted.retain(|it| !pull_jobs::of(scope, plan, std::slice::from_ref(it)).is_empty());
         let blocked = plan.bad_values(scope, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
-        let jobs = pull_jobs::of(scope, plan, &wanted);
-        wanted.retain(Action::pulls);
+        let mut jobs = pull_jobs::of(scope, plan, &wanted);
+        jobs.retain(|job| !plan.pulled.contains(&job.reference));
+        wanted.retain(|action| {
+            pull_jobs::own(plan, action).is_some_and(|own| !plan.pulled.contains(&own.reference))
+        });
         Ok((!jobs.is_empty()).then(|| Box::new(Pulling { wanted, jobs, pulls: None })))
     }
 
@@ -51,10 +55,11 @@ impl Pulling {
             (Pulls::new(jobs.clone(), hopeless(scope, plan, record, (jobs, &[]))), before)
         });
         plan.vetoes.add_images(Source::Image, pulls.advance(cx, service.timeouts.pull)?);
-        record_pull_times(scope, plan, record, wanted)?;
+        plan.pulled.extend(jobs.iter().map(|job| job.reference.clone()));
+        record_pulls(scope, plan, record, wanted)?;
         // A pull can take long, so the gate and the window may have closed meanwhile.
         plan.gate(scope).outdate_consent();
-        plan.target.recheck_window(scope, record)?;
+        plan.target.check_window(scope, record)?;
         plan.observe_again(scope, record)?;
         refuse_other_platforms(plan, wanted);
         before.record_pulled(&mut record.images, wanted, &plan.vetoes.images(), &plan.observation);
@@ -65,6 +70,14 @@ impl Pulling {
         }
         Ok(plan.revise(scope, tried)?)
     }
+}
+
+/// Returns true if a compose service has begun to wait since the pulls, and the image of its release has
+/// to come back first.
+pub fn lacks_released_image(plan: &Plan) -> bool {
+    let waiting = plan.actions.iter().filter(|action| !plan.target.follows_git(&action.key()));
+    let mut jobs = waiting.filter_map(|action| pull_jobs::own(plan, action));
+    jobs.any(|job| !plan.pulled.contains(&job.reference))
 }
 
 /// Vetoes the builds and pulls of a preview that are known to fail, and plans as if the others were done.
@@ -110,34 +123,41 @@ fn refuse_other_platforms(plan: &mut Plan, wanted: &[Action]) {
     }
 }
 
-/// Records the pulls whose time limits the next one: `pull_policy` has a period, or the pull did
-/// not bring the digest that the registry had named.
-fn record_pull_times(
+/// Records the images that the `wanted` actions have got.
+fn record_pulls(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut Record,
     wanted: &[Action],
 ) -> Result<(), Problem> {
+    let clients = scope.cx.clients;
     for action in wanted {
-        let Some(name) = action.image.declared.as_ref() else { continue };
-        if plan.vetoes.image(name).is_none() {
-            let desired = plan.target.desired.service(&action.key());
-            let fetch = desired.map(|service| service.policy.fetch).unwrap_or_default();
-            record_pull_time(scope, plan, record, name, fetch)?;
+        let Some(job) = pull_jobs::own(plan, action) else { continue };
+        if plan.vetoes.image(&job.reference).is_some() {
+            continue;
+        }
+        let desired = plan.target.desired.service(&action.key());
+        let fetch = desired.map(|service| service.policy.fetch).unwrap_or_default();
+        record_pull_time(scope, plan, record, &job, fetch)?;
+        match job.naming {
+            Naming::Private(_) => note_private_pull(clients, &mut record.images, &job.reference)?,
+            Naming::Public => note_public_pull(clients, record, &job.reference)?,
         }
     }
     Ok(())
 }
 
-/// Records one pull as [`record_pull_times`] does, and returns its image.
+/// Records a pull if its time limits the next one: `pull_policy` has a period, or the pull did not bring
+/// the digest that the registry had named. Returns its image.
 pub fn record_pull_time(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut Record,
-    name: &str,
+    job: &PullJob,
     fetch: Fetch,
 ) -> Result<Option<Image>, Problem> {
-    let Ok(reference) = Reference::parse(name) else { return Ok(None) };
+    let name = job.reference.as_str();
+    let Ok(reference) = Reference::parse(&job.local_name()) else { return Ok(None) };
     let Some(local) = scope.cx.clients.engine()?.image(&reference)? else { return Ok(None) };
     let has_own_digest = !local.repo_digests.is_empty();
     if !has_own_digest || local.unproven_digest().is_some() {

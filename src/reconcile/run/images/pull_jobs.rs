@@ -1,12 +1,12 @@
 //! The pulls that the actions of a plan need: of their own images, and of those that compose needs
 //! beside them, as for a hook. Pulls nothing.
 
-use crate::decide::plan::{Action, Fetch};
+use crate::decide::plan::{Action, Fetch, Registry};
 use crate::docker::engine::Platform;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::pull_job::{PullJob, PullJobs};
-use crate::reconcile::observe::local_image::local_id;
+use crate::reconcile::images::pull_job::{Naming, PullJob, PullJobs};
+use crate::reconcile::observe::local_image::{local_id, parse};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -57,10 +57,20 @@ pub fn clashing(scope: RunScope<'_>, plan: &Plan, jobs: &PullJobs) -> Unavailabl
 /// The pull of an action's own image, if it needs one.
 pub fn own(plan: &Plan, action: &Action) -> Option<PullJob> {
     let image = action.image.declared.as_ref().filter(|_| action.pulls())?;
-    let service = plan.target.effective().service(&action.key());
+    let Some(service) = plan.target.effective().service(&action.key()) else {
+        return Some(PullJob::plain(image));
+    };
     let fact = plan.observation.observed.images.get(image);
-    let job = service.map(|service| PullJob::new(image, &service.policy, fact));
-    Some(job.unwrap_or_else(|| PullJob::plain(image)))
+    let mut job = PullJob::new(image, &service.policy, fact);
+    // Only a tag that is followed can wait for its new image.
+    if let Some(fact) = fact.filter(|fact| fact.local_id.is_some())
+        && service.policy.fetch.follows()
+        && parse(image).is_ok_and(|reference| reference.is_moving())
+    {
+        job.naming =
+            Naming::Private(fact.meant.clone().filter(|_| fact.registry == Registry::Newer));
+    }
+    Some(job)
 }
 
 /// Finds the `actions` that lack an image beside their own. A preview expects it to be pulled.

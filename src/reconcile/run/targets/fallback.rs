@@ -1,15 +1,23 @@
 //! Plans healing and rollbacks from the current release while changes wait. Changes nothing.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::decide::plan::{
-    Action, DangerKind, Definition, Desired, HealingPlan, Memory, Observed, Wait, Waits, dangers,
-    plan, put_off, resting,
+    Action, Builder, DangerKind, Definition, Desired, HealingPlan, ImageFact, Memory, Observed,
+    ServiceKey, Wait, Waits, dangers, plan, put_off, resting,
 };
+use crate::docker::reference::Reference;
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::builds::HeldImages;
+use crate::reconcile::observe::local_image::fixed_name;
 use crate::reconcile::stack::Stacks;
 use crate::state::Record;
+
+/// The waiting compose services whose reference stands for another image than that of their release.
+/// Each has the id of that one, or its digest if it has to be pulled again.
+pub type Pinned = BTreeMap<ServiceKey, String>;
 
 /// The target, with the current release in place of each compose service that waits.
 pub struct Fallback {
@@ -19,11 +27,59 @@ pub struct Fallback {
     pub desired: Desired,
     /// The compose services that wait, with their reasons.
     pub waits: Waits,
-    /// The images that keep their public names, or get them back.
-    pub held: HeldImages,
+    /// The images that the planner knows by their ids. The stacks keep the references, since the apply step
+    /// may give those back, and containers are then made as compose by hand would.
+    pub pinned: Pinned,
+}
+
+/// Adds the compose services to `pinned` that have to be. Those that only wait are judged once the
+/// `images` are observed, so that a closed window costs no request.
+pub(super) fn pin_images(
+    clients: &Clients<'_>,
+    record: &Record,
+    waits: &Waits,
+    images: Option<&BTreeMap<String, ImageFact>>,
+    pinned: &mut Pinned,
+) -> Result<(), Problem> {
+    pinned.retain(|key, _| waits.get(key).is_some());
+    for (key, past) in record.services().filter(|(_, past)| !past.image_id.is_empty()) {
+        let is_due = waits.get(&key).is_some_and(|wait| wait.restores() || images.is_some());
+        if !is_due || pinned.contains_key(&key) {
+            continue;
+        }
+        let fact = images.and_then(|images| images.get(&past.image));
+        let is_named = match (fact, Reference::parse(&past.image)) {
+            (Some(fact), _) => fact.is(&past.image_id),
+            (None, Ok(name)) => {
+                clients.observed_image(&name)?.is_some_and(|named| named.id.0 == past.image_id)
+            }
+            (None, Err(_)) => false,
+        };
+        if !is_named {
+            pinned.insert(key, fixed_name(clients, &record.images, past)?);
+        }
+    }
+    Ok(())
 }
 
 impl Fallback {
+    /// Has the planner heal what waits from its recorded image, whatever its tag or sources are now.
+    pub(super) fn with_recorded_images(mut self, record: &Record) -> Fallback {
+        for stack in &mut self.desired.stacks {
+            for (name, declared) in &mut stack.services {
+                let key = ServiceKey::new(&stack.project, name);
+                if self.waits.get(&key).is_some() && record.service(&key).is_some() {
+                    declared.policy.builder = Builder::Operator;
+                }
+                if let Some(image) = self.pinned.get(&key) {
+                    declared.image.clone_from(image);
+                    declared.build = false;
+                }
+            }
+        }
+        self
+    }
+
     /// Replaces the `actions` of waiting compose services by actions that heal or restore the
     /// current release.
     pub fn put_off(
@@ -49,7 +105,12 @@ impl Fallback {
             });
             remembered.accepted.extend(moved.map(|danger| danger.fingerprint));
         }
-        let healed = plan(&desired, &remembered, &observed);
+        let mut healed = plan(&desired, &remembered, &observed);
+        // The first start of a compose service that waits would be no healing.
+        healed.retain(|action| {
+            let key = action.key();
+            observation.record.service(&key).is_some() || !self.waits.by_service.contains_key(&key)
+        });
         let healed = HealingPlan { actions: &healed, current: &self.desired };
         put_off(actions, &healed, declared, memory, &observation.observed, &self.waits)
     }

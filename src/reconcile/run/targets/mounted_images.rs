@@ -55,9 +55,11 @@ pub fn enter(
             for (source, reference) in mounted {
                 let built =
                     images.get(&reference).filter(|_| sources.get_own(&reference).is_some());
+                let waiting = images.get(&reference).filter(|image| image.is_untagged);
+                let name = waiting.and_then(|image| image.local_id.as_ref()).unwrap_or(&reference);
                 let id = match to_be_pulled.contains(&reference) {
                     true => Some("to be pulled".to_owned()),
-                    false => wanted(scope.cx.clients, &reference, built, had.get(source).copied())?,
+                    false => wanted(scope.cx.clients, name, built, had.get(source).copied())?,
                 };
                 ids.insert(source.to_owned(), id.into());
             }

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use super::Target;
+use super::{Target, stack_files, started_by_hand, tags};
 use crate::decide::plan::{Action, Reason, Step};
 use crate::docker::engine::Outgoing;
 use crate::problem::Problem;
@@ -25,6 +25,9 @@ pub fn observe(
     target: &mut Target,
     record: &Record,
 ) -> Resumable<Observation> {
+    if scope.is_preview() {
+        return Ok(target.observe(scope, record, &[].into())?);
+    }
     let sharing = &scope.cx.clients.round;
     scope.cx.clients.fault.store(false, Ordering::SeqCst);
     let is_shared = sharing.engine_look().is_some();
@@ -55,17 +58,19 @@ fn has_work(
     observation: &Observation,
 ) -> Result<bool, Problem> {
     let actions = target.actions(observation);
-    let may_move = target.moving() != Moving::Nothing;
+    let moving = target.moving().except(stack_files::kept_by_last_run(target, &observation.record));
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
-        || target.desired.stacks.iter().any(|stack| !stack.sealed.is_empty()) || !observation.unproven.is_empty()
+        || target.desired.stacks.iter().any(|stack| !stack.sealed.is_empty())
+        || !observation.unproven.is_empty()
         || observation.record.awaits_way_back()
         || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
         || !observation.record.images.private.is_empty()
-        || observation.observed.images.values().any(|image| image.is_untagged)
+        || !tags::moves(scope, target, observation, &[])?.is_empty()
+        || !started_by_hand::find(target, observation).is_empty()
         // A host that keeps a slot needs the newest commit: an older one would look like a revert.
         || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
-        || may_move && !target.unmoved(scope)?.0.is_empty())
+        || moving != Moving::Nothing && target.unmoved(scope)?.0.iter().any(|path| moving.includes(path)))
 }
 
 /// Returns true if even a run without work checks files with git: those that a rollback has

@@ -1,9 +1,10 @@
 //! A file that several services mount goes back for all of them when one fails with it. Each reads
 //! that from the quarantine of the failed one. Changes no container.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey, Wait};
+use super::wait_list::{Meanwhile, WaitFor, WaitList, Waiter};
+use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::withheld::hindrance;
@@ -11,16 +12,7 @@ use crate::reconcile::source::path_owners::{FailedFile, failed_files, overlaps};
 use crate::reconcile::stack::Stacks;
 use crate::state::{Forward, Quarantine, Record, ServiceRecord, releases};
 
-/// The files of a service that stay behind the target because another service failed with them.
-#[derive(Default)]
-pub struct HeldFiles {
-    /// Their paths.
-    pub paths: BTreeSet<String>,
-    /// The compose services that mount them.
-    pub waits: BTreeMap<ServiceKey, Wait>,
-}
-
-/// Finds the held files of a service. Sets the compose services that have changed with them back to
+/// Lets such files wait, and those who mount them. Sets the compose services that have changed with them back to
 /// their earlier release, and stores that record unless the run is a preview.
 ///
 /// # Errors
@@ -30,8 +22,9 @@ pub fn review(
     stacks: &Stacks,
     desired: &Desired,
     record: &mut Record,
-) -> Result<HeldFiles, Problem> {
-    let (worktree, mut held) = (&scope.cx.worktree, HeldFiles::default());
+    waiting: &mut WaitList,
+) -> Result<(), Problem> {
+    let worktree = &scope.cx.worktree;
     let failed = worktree.ownership().failed_for_others(scope.name());
     for file in failed.iter().filter(|file| overlaps(&stacks.paths(), &file.path)) {
         let mut paths = worktree.unmoved(scope.name(), stacks.paths())?.0;
@@ -49,14 +42,16 @@ pub fn review(
                     continue;
                 }
                 match wait_of(scope, record, &key, service, file, &own)? {
-                    Some(wait) => drop(held.waits.insert(key, wait)),
+                    Some(event) => waiting.add(Waiter::ComposeService(key), event),
                     None => paths = &paths - &own,
                 }
             }
         }
-        held.paths.extend(paths);
+        for path in paths {
+            waiting.add(Waiter::File(path), WaitFor::SharedFile(file.clone(), Meanwhile::Stay));
+        }
     }
-    Ok(held)
+    Ok(())
 }
 
 /// The wait of a compose service that mounts these `paths` of a failed `file`. It has none if it failed
@@ -68,41 +63,36 @@ fn wait_of(
     declared: &DesiredService,
     file: &FailedFile,
     paths: &BTreeSet<String>,
-) -> Result<Option<Wait>, Problem> {
-    let FailedFile { service, key: failed, path, .. } = file;
-    let deferred = Wait::Deferred(format!("{} of {service} works with {path}", failed.service));
-    let description = format!(
-        "waits for {} of {service}, which failed with {path}; pushing a fix or `renew retry \
-         {service}` lifts it",
-        failed.service
-    );
-    let Some(current) = record.service(key).cloned() else { return Ok(Some(deferred)) };
+) -> Result<Option<WaitFor>, Problem> {
+    let stays = WaitFor::SharedFile(file.clone(), Meanwhile::Stay);
+    let goes_back = WaitFor::SharedFile(file.clone(), Meanwhile::GoBack);
+    let Some(current) = record.service(key).cloned() else { return Ok(Some(stays)) };
     let went_forward = record.last_quarantine(key).is_some_and(|entry| {
         entry.forward == Some(Forward::Taken) && entry.target.files == declared.files
     });
     if !is_same(scope, current.files_commit(&record.commit), &file.failed_commit, paths)? {
-        return Ok((!went_forward).then_some(Wait::Companion(description)));
+        return Ok((!went_forward).then_some(goes_back));
     }
     if went_forward
         || declared.policy.changes == Changes::Observed
         || record.hold.is_some()
         || hindrance(scope, record, key, None).is_some()
     {
-        return Ok(Some(deferred));
+        return Ok(Some(stays));
     }
     for release in releases::load(&scope.cx.state, scope.name()).iter().rev() {
         let Some(earlier) = release.service(key) else { continue };
         let commit = earlier.files_commit(&release.commit).to_owned();
         if is_same(scope, &commit, &file.good_commit, paths)? {
             let entry = Quarantine {
-                with: Some(failed.clone()),
+                with: Some(file.key.clone()),
                 forward: Some(Forward::Possible),
                 ..Quarantine::new(
                     current,
                     &file.failed_commit,
                     scope.now(),
                     &Cause::Quarantined,
-                    &description,
+                    goes_back.for_planner().description(),
                 )
             };
             // A container that reloaded the files after a signal keeps what it has read.
@@ -116,10 +106,10 @@ fn wait_of(
             if let Some(lock) = scope.lock {
                 scope.cx.state.store(lock, record)?;
             }
-            return Ok(Some(Wait::Companion(description)));
+            return Ok(Some(goes_back));
         }
     }
-    Ok(Some(deferred))
+    Ok(Some(stays))
 }
 
 /// Returns true if two commits agree in `paths`. A commit that is gone agrees with none.

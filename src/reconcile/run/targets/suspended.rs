@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Target;
+use super::wait_list::WaitFor;
 use crate::decide::plan::{ServiceKey, Shared, StopTool, is_change, plan, ties};
 use crate::reconcile::observe::Observation;
 
@@ -12,12 +13,13 @@ impl Target {
     /// The tool starts the old container again, so that one keeps its files. During a backup its
     /// dependents wait too, since they would fail without it, and so do the containers whose namespace
     /// or volumes it needs to start. A sleep has no foreseeable end, and holds up nothing else.
-    pub fn waits_for_tools(&self, observation: &Observation) -> BTreeMap<ServiceKey, String> {
+    pub fn waits_for_tools(&self, observation: &Observation) -> BTreeMap<ServiceKey, WaitFor> {
         let Observation { observed, record, .. } = observation;
         let mut waiting = BTreeMap::new();
         for fact in &observed.containers {
             let Some(tool) = fact.suspended_by() else { continue };
-            let (key, event) = (fact.key(), format!("{tool} starts {}", fact.compose_service));
+            let key = fact.key();
+            let event = WaitFor::Tool(tool, fact.compose_service.clone());
             if tool == StopTool::Backup {
                 let changing = self.changing_around(observation, &key);
                 waiting.extend(changing.into_iter().map(|other| (other, event.clone())));

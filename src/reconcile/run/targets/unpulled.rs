@@ -1,12 +1,14 @@
-//! Leaves moved tags out of an observation if the run does not pull them. Changes nothing.
+//! Leaves moved tags out of an observation if the run does not pull or deploy them. Changes nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{Desired, KeptImage, KeptUntil, Registry, ServiceKey};
+use crate::decide::plan::{Desired, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::aging::present_image;
+use crate::reconcile::observe::local_image::is_here;
 use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
 
 /// Has the compose services of the `unpulled` references keep their images. A rollback does so for
 /// all references: a newer image in a registry must not lift the quarantine that it goes by.
@@ -31,6 +33,25 @@ pub fn keep_images(
                 let id = present.unwrap_or(tagged);
                 fact.keep(key, KeptImage { id, until: KeptUntil::LaterRun });
             }
+        }
+    }
+    Ok(())
+}
+
+/// Has compose services follow git on the images of their release, as far as those are still here.
+pub fn keep_released<'k>(
+    scope: RunScope<'_>,
+    record: &Record,
+    keys: impl IntoIterator<Item = &'k ServiceKey>,
+    images: &mut BTreeMap<String, ImageFact>,
+) -> Result<(), Problem> {
+    for key in keys {
+        if let Some(past) = record.service(key)
+            && let Some(fact) = images.get_mut(&past.image)
+            && is_here(scope.cx.clients, &past.image_id)?
+        {
+            let kept = KeptImage { id: past.image_id.clone(), until: KeptUntil::LaterRun };
+            fact.keep(key.clone(), kept);
         }
     }
     Ok(())

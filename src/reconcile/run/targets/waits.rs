@@ -45,7 +45,8 @@ pub fn from_record(
             waits.retain(|key, _| record.hold.is_some() || !was_left(key));
         }
     } else if !record.quarantine.is_empty() {
-        let failed = failed_targets(scope, record, stacks);
+        let mut failed = failed_targets(scope, record, stacks);
+        follow_renames(&mut failed, record, desired);
         waits = quarantine::waits(&failed, desired, images, scope.now());
     }
     // What a restore has removed comes back as recorded: git may hold changes that `recreate_on` ignores.
@@ -53,6 +54,10 @@ pub fn from_record(
         waits
             .entry(key.clone())
             .or_insert(Wait::Companion("waits until its data is back".to_owned()));
+    }
+    if scope.is_beside_build() {
+        // A container that has failed on probation goes back now, although its fix is being built.
+        waits.extend(of_last_failure(record));
     }
     for renamed in &stacks.renamed {
         if scope.is_rollback() || record.accepted.contains(&renamed.fingerprint()) {
@@ -95,7 +100,7 @@ pub fn of_failed(
 
 /// Lists the compose services that stay on the current release after a failed change, whatever git
 /// declares by now.
-pub fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Wait)> {
+fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Wait)> {
     record.services().filter(|_| record.went_back).filter_map(|(key, _)| {
         let entry = record.last_quarantine(&key).filter(|entry| entry.holds())?;
         let wait = Wait::Quarantine(describe(entry, record, &key));
@@ -167,6 +172,24 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
         }
     }
     all
+}
+
+/// A failed target is the same under another name. So each new compose service inherits the failures of
+/// those that have left its project, and if it matches one, the old name keeps running in its place.
+fn follow_renames(failed: &mut quarantine::AllFailed, record: &Record, desired: &Desired) {
+    let mut left = failed.clone();
+    left.retain(|key, _| desired.service(key).is_none() && record.service(key).is_some());
+    for (new, _) in desired.services().filter(|(key, _)| record.service(key).is_none()) {
+        for (old, failures) in left.iter().filter(|(old, _)| old.project == new.project) {
+            for failure in failures.iter().filter(|failure| failure.with.is_none()) {
+                failed.entry(new.clone()).or_default().push(failure.clone());
+                let mut removal = failure.clone();
+                removal.target.absent = true;
+                removal.with = Some(new.clone());
+                failed.entry(old.clone()).or_default().push(removal);
+            }
+        }
+    }
 }
 
 /// Describes an entry of the quarantine to the operator.

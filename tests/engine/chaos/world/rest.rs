@@ -108,11 +108,12 @@ impl World {
         if git(host, &["rev-parse", "HEAD"]) != git(&author, &["rev-parse", "HEAD"]) {
             return Err("the tree is not at the target".to_owned());
         }
-        // After a rollback, the mounted files of the current release differ from `HEAD`.
+        // After a rollback, the compose file and the mounted files of the release differ from `HEAD`.
         let stays = |line: &str| {
             // The output is trimmed, so its first line may lack the leading space.
             let path = line.rsplit(' ').next().unwrap_or_default();
-            self.current != self.pushes && (path == "web.conf" || path.starts_with("conf.d/"))
+            let is_mounted = path == "web.conf" || path.starts_with("conf.d/");
+            self.current != self.pushes && (is_mounted || path == "compose.yaml")
         };
         if !status.lines().all(stays) || !saved.is_empty() {
             return Err(format!("the tree is not clean: {status}; saved: {saved}"));

@@ -130,7 +130,8 @@ impl BuildJob<'_> {
         source.recipe.tags.iter().map(String::as_str).chain([self.reference])
     }
 
-    /// The base images that are missing, or whose tags have moved.
+    /// The base images that are missing, or whose tags have moved. The builder goes by the tag, so they
+    /// get it at once.
     fn base_pulls(&self) -> PullJobs {
         let mut jobs = PullJobs::new();
         let Some(Source { key, .. }) = self.sources.get_own(self.reference) else { return jobs };
@@ -139,7 +140,7 @@ impl BuildJob<'_> {
             self.sources.bases_of(self.reference).into_iter().filter(|it| it.1.is_none())
         {
             if let Some(base) = self.plan.observation.observed.image_of(key, name)
-                && (base.local_id.is_none() || base.registry == Registry::Newer)
+                && (base.local_id.is_none() || base.is_untagged || base.registry == Registry::Newer)
             {
                 // The platform of a base is the Dockerfile's choice.
                 let job = PullJob::new(name, &service.policy, Some(&base));
@@ -178,8 +179,13 @@ impl BuildJob<'_> {
                     continue;
                 }
                 (None, None) if pulled.iter().any(|job| job.reference == *name) => {
-                    let image =
-                        record_pull_time(self.scope, self.plan, record, name, Fetch::Follow)?;
+                    let image = record_pull_time(
+                        self.scope,
+                        self.plan,
+                        record,
+                        &PullJob::plain(name),
+                        Fetch::Follow,
+                    )?;
                     let Some(image) = image else { continue };
                     before.record_one(&mut record.images, name, image.id.as_str());
                     image.repo_digests.into_iter().chain([image.id.0]).collect()

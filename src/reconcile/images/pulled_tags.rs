@@ -1,0 +1,163 @@
+//! Keeps the local tag of a pulled image on the image in force, since `docker compose up -d` by hand
+//! starts whatever has that tag.
+//!
+//! When `db:latest` has moved in its registry, the new image is pulled under a private name, and the
+//! record gets a [`PulledTag`]. From then on an observation lets the reference stand for that image. The
+//! tag itself moves when containers are made from it, and comes back in a rollback. Each move is stored
+//! first, so after a kill the place of the tag shows how far it came.
+
+use super::pull_job::waiting_name;
+use super::tags::{tag, untag};
+use crate::docker::reference::listed;
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::local_image::{is_here, local_id};
+use crate::state::{Images, PulledTag, Record, ServiceLock};
+
+/// Enters the result of a pull under the private name into the record.
+pub fn note_private_pull(
+    clients: &Clients<'_>,
+    images: &mut Images,
+    reference: &str,
+) -> Result<(), Problem> {
+    let Some(tagged) = local_id(clients, reference)? else { return Ok(()) };
+    let id = local_id(clients, &waiting_name(reference))?.unwrap_or(tagged.clone());
+    if id == tagged {
+        drop_private_name(clients, reference, id.as_str());
+    }
+    let pulled = PulledTag { id: id.0, left_on: tagged.0, is_moved: false };
+    images.pulled_tags.insert(reference.to_owned(), pulled);
+    Ok(())
+}
+
+/// The same for a tag that was missing. It may have brought another image than the release has.
+pub fn note_public_pull(
+    clients: &Clients<'_>,
+    record: &mut Record,
+    reference: &str,
+) -> Result<(), Problem> {
+    let released = record.image_pairs().find(|pair| pair.0 == reference);
+    if let Some(left_on) = released.map(|(_, id)| id.to_owned())
+        && let Some(id) = local_id(clients, reference)?.filter(|id| id.0 != left_on)
+    {
+        let pulled = PulledTag { id: id.0, left_on, is_moved: true };
+        record.images.pulled_tags.insert(reference.to_owned(), pulled);
+    }
+    Ok(())
+}
+
+/// Moves a tag to the image that waits for it, unless somebody else has moved it meanwhile.
+pub fn move_forward(
+    cx: &Context<'_>,
+    lock: &ServiceLock,
+    record: &mut Record,
+    reference: &str,
+) -> Result<(), Problem> {
+    let Some(pulled) = record.images.pulled_tags.get_mut(reference) else { return Ok(()) };
+    if local_id(cx.clients, reference)?.is_some_and(|tagged| tagged.0 != pulled.left_on) {
+        return Ok(());
+    }
+    pulled.is_moved = true;
+    let id = pulled.id.clone();
+    cx.state.store(lock, record)?;
+    tag(cx.clients, &id, reference)?;
+    drop_private_name(cx.clients, reference, &id);
+    Ok(())
+}
+
+/// Returns true if renew has put a tag on the `tagged` image, and no other service needs it there.
+pub fn may_go_back(
+    cx: &Context<'_>,
+    service: &str,
+    record: &Record,
+    reference: &str,
+    tagged: &str,
+) -> bool {
+    let mut is_own = has_put(record, reference, tagged);
+    for other in cx.config.here().filter(|other| other.name.as_str() != service) {
+        let Ok(theirs) = cx.state.record(other.name.as_str()) else { return false };
+        if needs(&theirs, reference, tagged) {
+            return false;
+        }
+        is_own |= has_put(&theirs, reference, tagged);
+    }
+    is_own
+}
+
+fn has_put(record: &Record, reference: &str, tagged: &str) -> bool {
+    record.images.pulled_tags.get(reference).is_some_and(|pulled| pulled.explains(tagged))
+}
+
+/// Returns true if a service runs the `tagged` image, or is just creating containers from its tag.
+fn needs(record: &Record, reference: &str, tagged: &str) -> bool {
+    let name = listed(reference);
+    let mut attempts = record.attempts.values().flat_map(|all| all.values());
+    record.image_pairs().any(|(image, id)| id == tagged && listed(image) == name)
+        || attempts.any(|attempt| {
+            listed(&attempt.goal.image) == name && ["", tagged].contains(&&*attempt.goal.image_id)
+        })
+}
+
+/// Gives a tag back to the image `in_force`. The newer image waits under its private name again.
+pub fn move_back(
+    cx: &Context<'_>,
+    lock: &ServiceLock,
+    record: &mut Record,
+    reference: &str,
+    in_force: &str,
+) -> Result<(), Problem> {
+    if let Some(tagged) = local_id(cx.clients, reference)? {
+        // After `renew rollback`, a still newer image may be waiting already.
+        let id = match record.images.pulled_tags.get(reference) {
+            Some(pulled) if pulled.waits_behind(&tagged.0) && is_here(cx.clients, &pulled.id)? => {
+                pulled.id.clone()
+            }
+            Some(_) | None => tagged.0,
+        };
+        tag(cx.clients, &id, &waiting_name(reference))?;
+        let pulled = PulledTag { id, left_on: in_force.to_owned(), is_moved: true };
+        record.images.pulled_tags.insert(reference.to_owned(), pulled);
+        cx.state.store(lock, record)?;
+    }
+    tag(cx.clients, in_force, reference)
+}
+
+/// Brings the pulled tags up to date after a run. An image loses
+/// its private name once it has the tag, or is no longer the target.
+pub fn tidy(clients: &Clients<'_>, old: &Record, new: &mut Record, after: &Observation) {
+    let has_changed = !new.image_pairs().eq(old.image_pairs());
+    new.images.pulled_tags.retain(|reference, pulled| {
+        let fact = after.observed.images.get(reference);
+        let target = fact.filter(|fact| fact.local_id.as_ref() == Some(&pulled.id));
+        if target.is_some_and(|fact| fact.is_untagged) {
+            pulled.is_moved = false;
+            return true;
+        }
+        // The entry lets a later rollback give the tag back.
+        let stays = target.is_some() && pulled.explains(&pulled.id);
+        if !stays || has_changed {
+            drop_private_name(clients, reference, &pulled.id);
+        }
+        stays
+    });
+}
+
+/// Removes the private names of a service that renew gives up.
+pub fn forget(clients: &Clients<'_>, images: &Images) {
+    for (reference, pulled) in &images.pulled_tags {
+        drop_private_name(clients, reference, &pulled.id);
+    }
+}
+
+/// Removes the private name of a reference, unless another service has pulled a newer image for it. A
+/// name that cannot be removed goes to the next image.
+fn drop_private_name(clients: &Clients<'_>, reference: &str, id: &str) {
+    let name = waiting_name(reference);
+    if matches!(local_id(clients, &name), Ok(Some(named)) if named.0 == id)
+        && let Err(problem) = untag(clients, &name)
+    {
+        log::debug!("{problem}");
+    }
+}

@@ -1,0 +1,48 @@
+//! Moves the local tags of a service, right before containers are made from them.
+
+use crate::decide::plan::Action;
+use crate::docker::reference::listed;
+use crate::problem::Problem;
+use crate::reconcile::images::{pulled_tags, tags};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::targets::tags::{MoveKind, TagMove, moves};
+use crate::state::Record;
+
+/// Puts each tag on the image that is in force once the `actions` are taken.
+pub fn move_for(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &mut LockedRecord<'_>,
+    actions: &[Action],
+) -> Result<(), Problem> {
+    let RunScope { cx, service, .. } = scope;
+    let due = moves(scope, &plan.target, &plan.observation, actions)?;
+    for TagMove { reference, id, kind } in &due {
+        match kind {
+            MoveKind::Built => {
+                tags::publish(cx, service, &plan.observation.record.images, reference, id)?
+            }
+            MoveKind::Forward => {
+                pulled_tags::move_forward(cx, record.lock, record, reference)?;
+                scope.recall_waiting(|other| uses(other, reference));
+            }
+            // Containers go back by the id of their image if the tag cannot, and the next run tries again.
+            MoveKind::Back => {
+                if let Err(problem) = pulled_tags::move_back(cx, record.lock, record, reference, id)
+                {
+                    log::warn!("{}: cannot give {reference} back: {problem}", scope.name());
+                }
+            }
+        }
+    }
+    // Without actions, no later look would see that.
+    if actions.is_empty() && !due.is_empty() {
+        plan.observe_again(scope, record)?;
+    }
+    Ok(())
+}
+
+fn uses(record: &Record, reference: &str) -> bool {
+    record.image_pairs().any(|(image, _)| listed(image) == listed(reference))
+}

@@ -1,0 +1,191 @@
+//! Notes the changes that a run leaves undone, and warns of those that compose by hand would make.
+//! Changes nothing.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use crate::decide::data::Keys;
+use crate::decide::plan::{Action, Registry, ServiceKey, Step};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::observe::local_image::parse;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::stack_files;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::stack::{Stack, declared};
+use crate::state::pending::{Declaration, Pending, PendingChange, StackFiles};
+use crate::state::{Record, ServiceRecord};
+use crate::sys::sha256::sha256;
+
+/// Finds what is pending after a run that has left the `new` record.
+pub fn after_run(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    new: &Record,
+) -> Result<Pending, Problem> {
+    let record = &plan.observation.record;
+    // A first deployment that has failed has no version to protect.
+    if !record.is_release() && !plan.target.has_waits() {
+        return Ok(Pending::default());
+    }
+    let left = left_undone(plan, applied);
+    let redeclared = stack_files::redeclared(&plan.target, record, &left);
+    let mut files = files_ahead(scope, plan, applied, new);
+    let mut in_tree = Vec::new();
+    for stack in stack_files::with_any_of(&plan.target, &redeclared) {
+        let name = stack_files::name_of(stack);
+        let mut present = match plan.stack_files.0.get(&name) {
+            Some((older, _)) => older.clone(),
+            None => stack_files::older_files(scope, &plan.target, stack, record)?,
+        };
+        if has_moved(stack, &present, &applied.unmoved) {
+            present = stack_files::at_target(scope, stack, new);
+        }
+        in_tree.extend(present.declares.iter().flatten().cloned());
+        files.insert(name, present);
+    }
+    in_tree.retain(|declared| redeclared.contains(&declared.key) && !is_release(declared, record));
+
+    let mut changes = Vec::new();
+    for key in left {
+        let has_new_image = has_new_image(plan, &key);
+        if has_new_image || redeclared.contains(&key) || changed_mounts(plan, &key).next().is_some()
+        {
+            let in_tree = in_tree.iter().find(|declared| declared.key == key).cloned();
+            changes.push(PendingChange { key, has_new_image, in_tree });
+        }
+    }
+    Ok(Pending { changes, files })
+}
+
+/// Says which of the `pending` changes compose by hand would make.
+pub fn warning(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    pending: &Pending,
+) -> Result<Option<Problem>, Problem> {
+    let mut versions = Vec::new();
+    for PendingChange { key, has_new_image, in_tree } in &pending.changes {
+        let name = &key.service;
+        let moved_mount = changed_mounts(plan, key).find(|path| !applied.unmoved.touches(path));
+        versions.extend(match (in_tree, plan.observation.record.service(key)) {
+            (Some(new), past) if past.is_none_or(|past| past.image != new.image) => {
+                Some(format!("{name} as {}", new.image))
+            }
+            (_, Some(past)) if *has_new_image && gets_other_image(scope, plan, key, past)? => {
+                Some(format!("{name} with the new image of {}", past.image))
+            }
+            (Some(_), _) => Some(format!("{name} with its new settings")),
+            (None, _) => moved_mount.map(|path| format!("{name} with the new {path}")),
+        });
+    }
+    if versions.is_empty()
+        || scope.cx.config.acknowledges(Some(scope.service), &Cause::StartsByHand)
+    {
+        return Ok(None);
+    }
+    let message = format!(
+        "`docker compose up -d` by hand would start what renew holds back: {}",
+        versions.join(", ")
+    );
+    let resolution = format!(
+        "use `renew compose {} -- up -d` meanwhile, which keeps to the release",
+        scope.name()
+    );
+    Ok(Some(Problem::setup(Cause::StartsByHand, message, resolution)))
+}
+
+/// The compose services that wait, are blocked, or keep their image.
+fn left_undone(plan: &Plan, applied: &Applied) -> Keys {
+    let undone = plan.actions.iter().filter(|action| {
+        let was_made = applied.action(&action.key()).is_some_and(|tried| tried.step == action.step);
+        plan.target.puts_off(action) || action.step != Step::Nothing && !was_made
+    });
+    let keeping = plan.observation.observed.images.values().flat_map(|image| image.kept.keys());
+    let all = undone.map(Action::key).chain(keeping.cloned());
+    all.filter(|key| !stack_files::is_observed(&plan.target, key)).collect()
+}
+
+/// The entries for the stacks that have followed git, while another part of the service has kept the
+/// record's commit back. A change that is not verified yet may still return to the older files.
+fn files_ahead(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    new: &Record,
+) -> BTreeMap<PathBuf, StackFiles> {
+    let mut all = BTreeMap::new();
+    for stack in plan
+        .target
+        .stacks
+        .list
+        .iter()
+        .filter(|stack| new.behind && !stack.resolved.services.is_empty())
+    {
+        let mut files = stack_files::recorded(stack, new).cloned();
+        if new.attempts.is_empty() && !applied.unmoved.touches_any(&stack.resolved.tracked) {
+            let target = stack_files::at_target(scope, stack, new);
+            let is_known = files
+                .as_ref()
+                .is_some_and(|known| known.inputs == target.inputs && known.paths.is_empty());
+            files = if is_known { files } else { Some(target) };
+        }
+        all.extend(files.map(|files| (stack_files::name_of(stack), files)));
+    }
+    all
+}
+
+/// Returns true if the working tree no longer has the `older` files of a stack.
+fn has_moved(stack: &Stack, older: &StackFiles, unmoved: &Unmoved) -> bool {
+    if older.declares.is_none() {
+        return !unmoved.touches_any(&stack.resolved.tracked);
+    }
+    older.paths.iter().any(|path| !unmoved.touches(path))
+}
+
+fn is_release(declared: &Declaration, record: &Record) -> bool {
+    record.service(&declared.key).is_some_and(|past| {
+        past.image == declared.image
+            && past.replicas == declared.replicas
+            && past.compared_sha256() == sha256(&declared.definition.to_string())
+    })
+}
+
+fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
+    let Some(declared) = plan.target.desired.service(key) else { return false };
+    let Some(image) = plan.observation.observed.images.get(&declared.image) else { return false };
+    let past = plan.observation.record.service(key);
+    past.is_none_or(|past| !past.image_id.is_empty() && !image.is(&past.image_id))
+        || image.registry == Registry::Newer
+        || image.awaits_build(declared)
+}
+
+/// The mounted paths of a compose service that have other content in git.
+fn changed_mounts<'p>(plan: &'p Plan, key: &ServiceKey) -> impl Iterator<Item = &'p String> {
+    let versions = plan.observation.record.service(key).zip(plan.target.desired.service(key));
+    versions.into_iter().flat_map(|(past, declared)| {
+        past.files
+            .keys()
+            .filter(|path| declared.files.get(*path).is_some_and(|id| *id != past.files[*path]))
+    })
+}
+
+/// Returns true if the release's own reference would give compose the waiting image: its tag has
+/// moved or is gone, or compose pulls or builds it before every start.
+fn gets_other_image(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    key: &ServiceKey,
+    past: &ServiceRecord,
+) -> Result<bool, Problem> {
+    let Some((stack, service)) = declared(&plan.target.stacks.list, key) else { return Ok(false) };
+    if stack.model().image(&key.service, service) != past.image {
+        return Ok(false);
+    }
+    let tagged = scope.cx.clients.observed_image(&parse(&past.image)?)?;
+    Ok(stack.model().fetches_at_start(service)
+        || tagged.is_none_or(|image| image.id.0 != past.image_id))
+}

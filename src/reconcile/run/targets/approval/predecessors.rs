@@ -1,0 +1,107 @@
+//! Finds the versions that a compose service replaces. Changes nothing.
+//!
+//! Usually that is its own record. But a commit may rename `db` to `postgres`, rename the folder, or bring
+//! back a stack that was removed. The new name has no record, and yet it opens the old data.
+
+use serde_json::Value;
+
+use crate::config::discover::name_of;
+use crate::decide::plan::ServiceKey;
+use crate::decide::version::name_and_tag;
+use crate::reconcile::model::Model;
+use crate::reconcile::model::data::{Data, writes};
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::ties::claims;
+use crate::reconcile::stack::{Stacks, declared};
+use crate::state::departed::{self, Departed};
+use crate::state::{Record, ServiceRecord};
+
+/// A compose service, in the version that has last run.
+pub struct Predecessor {
+    pub key: ServiceKey,
+    pub version: ServiceRecord,
+}
+
+/// A compose service without a record.
+struct Newcomer<'a> {
+    key: &'a ServiceKey,
+    image: String,
+    definition: &'a Value,
+    data: Vec<Data>,
+    /// The names of its service: the present one, and that of the folder which it was moved from.
+    homes: Vec<String>,
+}
+
+/// Lists the predecessors of a compose service. Reads other records only for a new one.
+pub fn find(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    record: &Record,
+    key: &ServiceKey,
+) -> Vec<Predecessor> {
+    if let Some(past) = record.service(key) {
+        return vec![Predecessor { key: key.clone(), version: past.clone() }];
+    }
+    let Some((stack, definition)) = declared(&stacks.list, key) else { return Vec::new() };
+    let moved = scope.service.discovered.iter().flat_map(|stack| &stack.moved);
+    let new = Newcomer {
+        key,
+        image: stack.model().image(&key.service, definition),
+        definition,
+        data: writes(stack.model(), definition),
+        homes: moved.map(|from| name_of(&from.folder)).chain([scope.name().to_owned()]).collect(),
+    };
+
+    let mut found = Vec::new();
+    let state = &scope.cx.state;
+    let others = state.recorded().into_iter().filter(|name| name != scope.name());
+    let others = others.filter_map(|name| Some((state.record(&name).ok()?, name)));
+    for (record, service) in others.chain([(record.clone(), scope.name().to_owned())]) {
+        let is_gone = scope.cx.config.service(&service).is_none_or(|owner| owner.is_leaving());
+        for (key, past) in record.services() {
+            let has_left = is_gone || service == scope.name() && !stacks.declares_in(&key);
+            // Another program beside one that stays, such as a backup tool, is no version of it.
+            if has_left && new.succeeds(&service, &key, past)
+                || new.opens_data_of(past) && new.is_like(past)
+            {
+                found.push(Predecessor { key, version: past.clone() });
+            }
+        }
+    }
+    if found.is_empty() {
+        for Departed { service, key, last } in departed::load(state) {
+            if new.succeeds(&service, &key, &last) {
+                found.push(Predecessor { key, version: last });
+            }
+        }
+    }
+    // A database is compared with the old database, and not with a tool that shared its volume.
+    if found.iter().any(|old| new.is_like(&old.version)) {
+        found.retain(|old| new.is_like(&old.version));
+    }
+    found
+}
+
+/// The data that a recorded compose service could write.
+pub fn data_of(past: &ServiceRecord) -> Vec<Data> {
+    writes(Model::new(&past.definition), &past.definition["service"])
+}
+
+impl Newcomer<'_> {
+    /// Returns true if it takes the data or the place of a compose service that has left a `service`.
+    fn succeeds(&self, service: &str, key: &ServiceKey, past: &ServiceRecord) -> bool {
+        let takes_place = key.service == self.key.service
+            || self.is_like(past)
+            || !claims(self.definition).is_disjoint(&claims(&past.definition["service"]));
+        self.opens_data_of(past) || takes_place && self.homes.iter().any(|home| home == service)
+    }
+
+    fn opens_data_of(&self, past: &ServiceRecord) -> bool {
+        data_of(past).iter().any(|theirs| self.data.iter().any(|own| own.overlaps(theirs)))
+    }
+
+    /// Returns true if both images have the same name, whatever their registries and tags.
+    fn is_like(&self, past: &ServiceRecord) -> bool {
+        name_and_tag(&self.image).0 == name_and_tag(&past.image).0
+    }
+}

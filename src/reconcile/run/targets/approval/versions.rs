@@ -1,0 +1,231 @@
+//! Compares a target with what runs: which changes it has, which of them are major, and what exactly a
+//! person approves. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::json;
+
+use super::predecessors::{Predecessor, data_of};
+use crate::config::Mode;
+use crate::config::value::choice::Approval;
+use crate::decide::plan::{
+    Action, Changes, Desired, DesiredService, ImageFact, Observed, Reason, Registry, ServiceKey,
+    is_change, wanted,
+};
+use crate::decide::version::{VersionChange, is_major};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::local_image::claims_of;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::ties;
+use crate::reconcile::stack::Stacks;
+use crate::reconcile::stack::desired::read_desired;
+use crate::state::ServiceRecord;
+use crate::state::approvals::{Approvals, ExactTarget};
+use crate::sys::fs::text_or_empty;
+use crate::sys::sha256::sha256;
+
+/// The number of hex digits of an ID.
+const ID_CHARS: usize = 10;
+
+/// A target beside what runs.
+pub struct Versions<'a> {
+    pub scope: RunScope<'a>,
+    pub stacks: &'a Stacks,
+    pub desired: &'a Desired,
+    pub observation: &'a Observation,
+    /// The compose services that go back, stay, or finish what has begun, and so do not ask.
+    pub exempt: BTreeSet<ServiceKey>,
+}
+
+/// The change of one compose service.
+pub struct Change<'a> {
+    pub action: &'a Action,
+    /// The setting that applies to it.
+    pub approval: Approval,
+    /// The versions that it is compared with.
+    pub replaces: Vec<Predecessor>,
+}
+
+impl Versions<'_> {
+    /// Returns true if all changes wait, so that this run neither pulls nor builds.
+    pub fn is_deferred(&self) -> bool {
+        matches!(self.desired.changes, Changes::Deferred(_))
+    }
+
+    /// The approvals that are for the present target. Each learns the further names of its image.
+    pub fn still_given(&self, recorded: &Approvals) -> Approvals {
+        let mut given = recorded.given.clone();
+        given.retain_mut(|approved| {
+            let now = self.exact(&approved.target.key);
+            if approved.target.is(&now) {
+                approved.target.image.extend(now.image);
+                return true;
+            }
+            // The approved image may be in a registry that fails for now.
+            let is_unsure = |fact: ImageFact| {
+                matches!(fact.registry, Registry::Unknown(_)) || fact.kept.contains_key(&now.key)
+            };
+            approved.target.sha256 == now.sha256
+                && self.image(&now.key).is_some_and(|(_, fact)| is_unsure(fact))
+        });
+        Approvals { request: None, given }
+    }
+
+    /// The actions that would do more than heal, with those that follow from them, whatever the time.
+    pub fn changes(&self, observed: &Observed) -> Vec<Action> {
+        let service = self.scope.service;
+        let allowed = read_desired(self.stacks, service, self.scope.top(), &Changes::Allowed);
+        let desired =
+            Desired { stacks: allowed.stacks, changes: allowed.changes, ..self.desired.clone() };
+        let memory = self.stacks.memory(&self.observation.record);
+        let mut actions = wanted(&desired, &memory, observed);
+        actions.retain(|action| {
+            !self.exempt.contains(&action.key())
+                && service.for_compose_service(&action.compose_service).mode == Mode::Apply
+                && (self.follows_git(action)
+                    || self.has_new_image(action)
+                    || action.reason == Reason::Dependent)
+        });
+        actions
+    }
+
+    /// Returns true unless an action only heals. A container that is made for healing would get the
+    /// definition and files that git has by now, so that counts too.
+    pub fn follows_git(&self, action: &Action) -> bool {
+        let key = action.key();
+        let memory = self.stacks.memory(&self.observation.record);
+        let differs =
+            memory.service(&key).zip(self.desired.service(&key)).is_some_and(|(past, new)| {
+                past.definition != new.definition || past.files != new.files
+            });
+        is_change(action, self.desired, &memory) || action.makes() && differs
+    }
+
+    /// Returns true if an action gives its compose service another image, or its first.
+    pub fn has_new_image(&self, action: &Action) -> bool {
+        let past = self.observation.record.service(&action.key());
+        past.map_or(action.makes(), |past| self.replaces_image(action, past))
+    }
+
+    fn replaces_image(&self, action: &Action, past: &ServiceRecord) -> bool {
+        let Some((declared, image)) = self.image(&action.key()).filter(|_| action.makes()) else {
+            return false;
+        };
+        match (image.build_for(declared), &image.meant) {
+            (Some(build), _) => build.image_id.as_ref() != Some(&past.image_id),
+            (None, _) if image.local_id.is_some() && !action.pull => !image.is(&past.image_id),
+            (None, Some(digest)) => !past.image_digests.contains(digest),
+            (None, None) => past.image != declared.image,
+        }
+    }
+
+    /// What git declares for a compose service, and the image that this stands for.
+    pub fn image(&self, key: &ServiceKey) -> Option<(&DesiredService, ImageFact)> {
+        let declared = self.desired.service(key)?;
+        let fact = self.observation.observed.image_of(key, &declared.image)?;
+        Some((declared, fact.into_owned()))
+    }
+
+    /// Returns true if the setting of a change asks for a person.
+    pub fn needs_approval(&self, Change { action, approval, replaces }: &Change<'_>) -> bool {
+        let mut replaced = replaces.iter().filter(|old| self.replaces_image(action, &old.version));
+        match approval {
+            Approval::Never => false,
+            Approval::Major => replaced.any(|old| self.may_be_major(action, old)),
+            // A stack that only has another name is no change.
+            _ if !self.observation.record.is_release() => replaced.next().is_some(),
+            Approval::Images => self.has_new_image(action),
+            Approval::Always => self.follows_git(action) || self.has_new_image(action),
+        }
+    }
+
+    /// If neither tags nor images tell, an update counts as major wherever it could harm data.
+    fn may_be_major(
+        &self,
+        action: &Action,
+        Predecessor { key, version: past }: &Predecessor,
+    ) -> bool {
+        let new = action.image.declared.as_deref().unwrap_or_default();
+        if let Some(is_major) = is_major(&past.image, new, self.step(action, past).as_ref()) {
+            return is_major;
+        }
+        // The image will tell once it is here, and nothing is deployed before renew has looked again.
+        if action.pull && self.is_deferred() || action.builds() && !self.scope.is_preview() {
+            return false;
+        }
+        let mut containers = self.observation.containers_of(key).peekable();
+        if containers.peek().is_none() {
+            return *key == action.key() || !data_of(past).is_empty();
+        }
+        containers.any(|container| ties::holds_data(self.scope, container, &past.files))
+    }
+
+    /// The versions that the images tell, if the new one is here.
+    fn step(&self, action: &Action, past: &ServiceRecord) -> Option<VersionChange> {
+        let (declared, image) = self.image(&action.key())?;
+        let new_id =
+            image.local_id.filter(|_| !action.pull && self.replaces_image(action, past))?;
+        let clients = self.scope.cx.clients;
+        let old = claims_of(clients, &past.image, &past.image_id);
+        claims_of(clients, &declared.image, &new_id).after(old)
+    }
+
+    /// Describes a change to the person who is asked.
+    pub fn describe(&self, Change { action, replaces, .. }: &Change<'_>) -> String {
+        let old = replaces.first();
+        let versions = old.and_then(|old| self.step(action, &old.version)).unwrap_or_default();
+        let what =
+            match (old.map(|old| &old.version.image), &action.image.declared, versions.step()) {
+                (Some(old), Some(new), _) if old != new => format!("{old} -> {new}"),
+                (_, Some(new), Some(step)) => format!("{step} ({new})"),
+                _ => format!("{}, {}", action.step, action.detail),
+            };
+        let mut text = format!("{}: {what}", action.compose_service);
+        if let Some(old) = old.filter(|old| old.key.service != action.compose_service) {
+            text += &format!(", compared with {}", old.key.service);
+        }
+        if let Some(releases) = versions.releases {
+            text += &format!(" ({releases})");
+        }
+        text
+    }
+
+    /// The target of a compose service, as an approval names it.
+    pub fn exact(&self, key: &ServiceKey) -> ExactTarget {
+        let Some((declared, fact)) = self.image(key) else {
+            return ExactTarget { key: key.clone(), sha256: String::new(), image: BTreeSet::new() };
+        };
+        let DesiredService { definition, image: reference, files, env, replicas, .. } = declared;
+        let image = match (fact.build_for(declared), &fact.local_id, &fact.registry) {
+            (Some(build), ..) => [build.key.clone()].into(),
+            _ if reference.contains('@') => [reference.clone()].into(),
+            (None, None, _) | (None, _, Registry::Newer) => fact.meant.iter().cloned().collect(),
+            (None, Some(id), _) => fact.digests.iter().chain([id]).cloned().collect(),
+        };
+        ExactTarget {
+            key: key.clone(),
+            sha256: sha256(&json!([definition, reference, files, env, replicas]).to_string()),
+            image,
+        }
+    }
+
+    /// A hash that is keyed with what only this host knows: a definition has passwords, and notices have the ID.
+    pub fn id_of(&self, targets: &[ExactTarget]) -> String {
+        let created = self.scope.cx.git.git_dir().metadata().and_then(|it| it.created()).ok();
+        let mut text =
+            format!("{} {}", text_or_empty(Path::new("/etc/machine-id"), 64), json!(created));
+        for ExactTarget { key, sha256, image } in targets {
+            // The digest is known before the pull and after it.
+            let meant =
+                self.image(key).and_then(|(_, fact)| fact.meant).filter(|it| image.contains(it));
+            text += &json!([
+                key,
+                sha256,
+                meant.as_ref().or(image.iter().min_by_key(|it| !it.contains('@')))
+            ])
+            .to_string();
+        }
+        format!("{:.ID_CHARS$}", sha256(&text))
+    }
+}

@@ -1,0 +1,114 @@
+//! Recognises a waiting version that somebody has started by hand. Changes nothing.
+//!
+//! It may have migrated its data by now, so going back unasked would do more harm than good. It gets the
+//! attempt that renew would have stored for it. To the rest of the run it is then a change that was cut
+//! off before its verdict: it is verified, and becomes a release or is rolled back.
+
+use super::Target;
+use crate::decide::plan::{
+    Action, ContainerState, Definition, Gist, ImagePair, Reason, ServiceKey, Step,
+};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::record::declared_record;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::stack::declared;
+use crate::state::pending::PendingChange;
+use crate::state::{Attempt, Record};
+
+/// Lists the pending changes that have been made. A quarantine or a hold undoes such a change instead.
+pub fn find<'o>(target: &Target, observation: &'o Observation) -> Vec<&'o PendingChange> {
+    let pending = observation.record.pending.changes.iter();
+    pending.filter(|change| is_made(target, observation, change)).collect()
+}
+
+fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -> bool {
+    let PendingChange { key, has_new_image, .. } = change;
+    let Some(past) = observation.record.service(key) else { return false };
+    let mut containers = observation.facts_of(key).peekable();
+    !target.restores(key)
+        && target.desired.service(key).is_some()
+        && observation.record.attempt(key).is_none()
+        && containers.peek().is_some()
+        && containers.all(|container| {
+            let has_other_image = *has_new_image && container.image_id != past.image_id;
+            let is_redefined = container.definition == Definition::Declared
+                && target
+                    .desired
+                    .service(key)
+                    .is_some_and(|declared| declared.definition != past.definition_sha256);
+            (has_other_image || is_redefined)
+                && container.state != ContainerState::Absent
+                && !past.containers.contains(&container.id)
+        })
+}
+
+/// The attempt that has led to the present containers of a compose service.
+pub fn attempt(
+    target: &Target,
+    observation: &Observation,
+    key: &ServiceKey,
+    unmoved: &Unmoved,
+) -> Option<Attempt> {
+    let past = observation.record.service(key)?;
+    let container = observation.containers_of(key).next()?;
+    let mut goal = past.clone();
+    match observation.facts_of(key).next()?.definition {
+        Definition::Declared => {
+            let (stack, _) = declared(&target.stacks.list, key)?;
+            goal = declared_record(
+                stack,
+                &key.service,
+                target.desired.service(key)?,
+                Some(past),
+                unmoved,
+            )?;
+        }
+        // No commit has this definition, so it counts as drift once the image is judged.
+        Definition::Foreign => goal.definition_sha256.clear(),
+        Definition::Known => {}
+    }
+    // The engine lists an id once the reference names another image.
+    if !container.image_ref.starts_with("sha256:") {
+        goal.image.clone_from(&container.image_ref);
+    }
+    goal.image_digests.clear();
+    goal.labels = observation
+        .containers_of(key)
+        .filter_map(|container| container.config_hash.clone())
+        .collect();
+    Some(Attempt {
+        goal,
+        before: past.containers.clone(),
+        began: container.created,
+        excused: true,
+        by_hand: true,
+        ..Attempt::default()
+    })
+}
+
+/// Describes the changes by hand that have no verdict yet, for the history and the notice.
+pub fn actions(record: &Record, observation: &Observation) -> Vec<Action> {
+    let mut actions = Vec::new();
+    for key in &observation.unproven {
+        if record.attempt(key).is_some_and(|attempt| attempt.by_hand && !attempt.ended)
+            && let Some((old, new)) = record.service(key).zip(observation.record.service(key))
+        {
+            actions.push(Action {
+                project: key.project.clone(),
+                compose_service: key.service.clone(),
+                step: Step::Recreate,
+                pull: false,
+                reason: if old.image_id == new.image_id { Reason::Config } else { Reason::Image },
+                detail: "started by hand while its change waited".to_owned(),
+                gist: Gist::StartedByHand,
+                image: ImagePair {
+                    running: Some(old.image_id.clone()),
+                    declared: Some(new.image.clone()),
+                    ..ImagePair::default()
+                },
+                containers: Vec::new(),
+            });
+        }
+    }
+    actions
+}

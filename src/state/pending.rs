@@ -1,0 +1,60 @@
+//! The changes that the last run left undone, and the files that stay behind for them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::decide::plan::ServiceKey;
+
+/// The part of a record that is about versions which do not run.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Pending {
+    /// The compose services whose target waits, is blocked or has failed.
+    pub(crate) changes: Vec<PendingChange>,
+    /// The stacks whose files are not simply those of the record's commit, by their first compose file.
+    pub(crate) files: BTreeMap<PathBuf, StackFiles>,
+}
+
+/// One compose service whose target does not run.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PendingChange {
+    pub key: ServiceKey,
+    /// True if the target has another image.
+    pub has_new_image: bool,
+    /// What the files of the working tree declare, unless that is the release.
+    pub in_tree: Option<Declaration>,
+}
+
+/// One compose service as the files of some commit declare it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Declaration {
+    pub key: ServiceKey,
+    /// The image reference.
+    pub image: String,
+    /// As in a release, secrets included.
+    pub definition: Value,
+    pub replicas: u32,
+}
+
+/// The commit at which the files that define a stack stay.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StackFiles {
+    pub commit: String,
+    /// The release that needs them. A return to an earlier one makes this entry void.
+    pub release: u64,
+    /// The hash of the target's inputs. The following fields spare a call of compose while it is the same.
+    pub inputs: String,
+    /// The paths in which the stack differs from the target.
+    pub paths: BTreeSet<String>,
+    /// What the files declare; `None` if compose cannot resolve them.
+    pub declares: Option<Vec<Declaration>>,
+}
+
+impl Pending {
+    pub(crate) fn of(&self, key: &ServiceKey) -> Option<&PendingChange> {
+        self.changes.iter().find(|change| change.key == *key)
+    }
+}
