@@ -1,6 +1,6 @@
 # Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test test-features test-rest setup-rest thorough histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture image
+.PHONY: build test test-features test-rest setup-rest thorough crossings histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture image
 PREFIX ?= /usr/local
 
 build:
@@ -43,6 +43,11 @@ test-rest: setup-rest
 thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
 	RENEW_ENGINE_TIER=required $(SUPERVISED) --test thorough -- $(TESTS)
 
+# States, changes and events that meet, so that every pair occurs. SEED=2 draws other cells,
+# CELLS='Approval:*:Removed' selects some, and RENEW=PATH tries another binary.
+crossings: setup-test
+	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' cargo test $(CARGO_FLAGS) --test engine -- crossings:: --nocapture
+
 # Random histories of a stack with data, from SEED on.
 histories: setup-rest
 	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- data::histories --nocapture
@@ -56,7 +61,7 @@ endless:
 chaos: setup $(if $(POINT)$(RESUME),,leases)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required cargo test $(CARGO_FLAGS) --test thorough -- self_update::kills --nocapture)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 cargo test $(CARGO_FLAGS) --test thorough -- rollback::random::random_ --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: builds::killed:: an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: builds::killed:: a_tag_comes_back_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 
 # A hundred kills of the holder of a lease slot: between its requests to etcd, then in a change on three hosts. Part of `chaos`.

@@ -29,6 +29,7 @@ mod change {
     pub mod folders;
     pub mod oneshot;
     pub mod order;
+    mod waiting;
 }
 #[allow(dead_code, unused_imports, reason = "as above")]
 mod chaos;
@@ -41,6 +42,7 @@ mod container {
     #[allow(dead_code, reason = "as above")]
     mod nas;
 }
+mod crossings;
 mod daemon {
     pub mod control_socket;
     pub mod webhook;
@@ -78,6 +80,7 @@ mod folders {
     #[allow(dead_code, reason = "as above")]
     pub mod repository;
     mod settings;
+    mod waiting;
 }
 mod git {
     pub mod cached_models;

@@ -1,19 +1,17 @@
 //! `approval` together with other features.
 
-use chrono::{TimeDelta, Utc};
 use serde_json::json;
 
-use super::asking::{asked, configure, push, running, web};
+use super::asking::{CHOOSY, asked, closed_window, configure, push, running, tagged, web};
+use crate::chaos::Traps;
+use crate::faults::killed_in_remedy::at_each_point;
 
 #[test]
 fn it_is_given_outside_a_window_survives_a_kill_and_outlasts_the_commit_that_drops_it() {
     let Some(sandbox) = running(json!({}), &web("1", "x-renew: {approval: images}\n")) else {
         return;
     };
-    configure(
-        &sandbox,
-        json!({"windows": (Utc::now() + TimeDelta::days(3)).format("%a 01:00-02:00").to_string()}),
-    );
+    configure(&sandbox, json!({"windows": closed_window()}));
     let before = sandbox.ids();
     push(&sandbox, &web("1.1", ""));
     let id = asked(&sandbox);
@@ -95,4 +93,22 @@ fn a_dashboard_sees_it_and_an_operator_of_the_fleet_gives_it() {
     let _daemon = sandbox.start_enrolled();
     sandbox.as_operator(&format!("push approve web1 app {id}")).expect(0);
     assert!(sandbox.version("web").contains("web:2"));
+}
+
+/// The run pulls by digest, moves the tag, and gives it back. `make chaos` runs every point.
+#[test]
+fn a_tag_comes_back_after_any_kill() {
+    at_each_point(&|point| {
+        let Some(sandbox) = running(json!({}), &web("latest", CHOOSY)) else { return false };
+        let traps = Traps::install(&sandbox, None);
+        sandbox.amend_config(|config| config["docker"] = json!({ "host": traps.engine() }));
+        let old = tagged(&sandbox);
+        sandbox.publish("web:latest");
+        let killed = traps.sync_with_fault(&sandbox, point);
+        let [first, second] = [(); 2].map(|()| sandbox.renew(["sync", "--json"]));
+        let log = format!("{point}\n{}\n{first}\n{second}", killed.output);
+        assert_eq!(second.json()["services"][0]["result"], "quarantined", "{log}");
+        assert_eq!([sandbox.version("web"), tagged(&sandbox)], [&*old; 2], "{log}");
+        killed.reached
+    });
 }

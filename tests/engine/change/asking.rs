@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use chrono::{TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use crate::support::Sandbox;
@@ -51,3 +52,26 @@ pub fn events(sandbox: &Sandbox, name: &str) -> Vec<Value> {
         .filter(|it| it["event"] == name)
         .collect()
 }
+
+/// The image that has the local tag `web:latest`, as [`Sandbox::version`] names it.
+pub fn tagged(sandbox: &Sandbox) -> String {
+    let reference = sandbox.fill("IMAGES/web:latest");
+    sandbox.docker(["image", "inspect", "-f", "{{.Config.Labels.version}}", &reference])
+}
+
+/// Returns true if an image waits under a private name.
+pub fn has_waiting_image(sandbox: &Sandbox) -> bool {
+    sandbox
+        .labelled("images")
+        .iter()
+        .any(|image| image["RepoTags"].to_string().contains("renew-waiting"))
+}
+
+/// Windows of which none is open.
+pub fn closed_window() -> String {
+    (Utc::now() + TimeDelta::days(3)).format("%a 01:00-02:00").to_string()
+}
+
+/// More of a [`web`] that fails with the first image which a test pushes, or with `LEVEL=bad`.
+pub const CHOOSY: &str = "    stop_grace_period: 0s\n    healthcheck: {test: [NONE]}\n    \
+    command: [sh, -c, 'case $$(cat /VERSION)$$LEVEL in *push?6*|*bad) exit 1; esac; sleep 999']\n";

@@ -96,3 +96,21 @@ fn a_workstation_pushes_from_the_image() {
         .expect(0);
     assert_eq!(nas.shop(), "pushed, 1, 1");
 }
+
+#[test]
+fn a_moved_tag_waits_through_the_commands_that_renew_prints() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    nas.amend(|config| config["defaults"]["approval"] = "images".into());
+    nas.renew("reload").expect(0);
+    let old = nas.sandbox.version("db");
+    nas.sandbox.publish("db:1");
+    nas.types("docker pull IMAGES/db:1").expect(0);
+    nas.sync().expect(0);
+    let status = nas.renew("status").shows(&["starts_by_hand"]);
+    nas.types(super::nas::quoted(&status, "renew compose")).expect(0);
+    assert_eq!(nas.sandbox.version("db"), old);
+    nas.types(super::nas::quoted(&status, "renew approve")).expect(0);
+    nas.sync().expect(0);
+    assert_ne!(nas.sandbox.version("db"), old);
+}

@@ -1,0 +1,94 @@
+//! A generated table of states, changes and events, which searches for breaks of one promise: renew
+//! never starts a version that waits or has failed. Neither does `docker compose up -d`, or else renew
+//! has said that it would. docs/internals/testing.md says how to select cells.
+
+mod host;
+mod ledger;
+mod steps;
+mod table;
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use crate::support::{needs, prerequisites};
+use table::{Cell, State, WITHOUT_ROW};
+
+/// The cells of `make test-rest`. They have every state, every change and every event.
+const SAMPLE: &str = "Settled:Variable:BesideDaemon Window:MovedTag:Pull Approval:MovedTag:Up \
+    Approval:GitTag:RenewUp Approval:StatelessBuild:Nothing Approval:GitTag:RenamedService TooNew:MovedTag:Pull \
+    Job:MovedTag:Removed Lease:Build:Removed Gate:GitTag:LostState Script:MovedTag:Pruned \
+    Backup:Variable:Up Paused:File:RenewUp Unresolved:Sealed:RenewUp Preflight:Secret:RenewUp \
+    NoSnapshot:GitTag:Removed Refused:Variable:RenamedFolder SharedFile:File:Removed \
+    Quarantined:GitTag:Neighbour Held:MovedTag:Up FailedRollback:GitTag:Up";
+
+/// The number of cells that run at once.
+const LANES: usize = 6;
+
+#[test]
+fn what_waits_does_not_run() {
+    if !prerequisites::are_met() || !needs::programs(&["age", "age-keygen"]) {
+        return;
+    }
+    let cells = selection();
+    let queue = Mutex::new(cells.iter());
+    let failed = Mutex::new(Vec::new());
+    std::thread::scope(|threads| {
+        for _ in 0..LANES {
+            threads.spawn(|| {
+                for &cell in std::iter::from_fn(|| queue.lock().expect("the queue").next()) {
+                    let thread = std::thread::Builder::new().name(cell.to_string());
+                    match thread.spawn(move || steps::run(cell)).expect("a thread").join() {
+                        Ok(()) => eprintln!("{cell} holds"),
+                        Err(_) => failed.lock().expect("the list").push(cell.to_string()),
+                    }
+                }
+            });
+        }
+    });
+    let failed = failed.into_inner().expect("the list");
+    eprintln!("{} cells, of which {} failed", cells.len(), failed.len());
+    assert!(failed.is_empty(), "make crossings CELLS={}", failed.join(","));
+}
+
+fn selection() -> Vec<Cell> {
+    let wanted = std::env::var("CELLS").unwrap_or(SAMPLE.to_owned());
+    if wanted == "pairs" {
+        let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number in SEED"));
+        return Cell::covering_every_pair(seed);
+    }
+    let mut cells = Vec::new();
+    for pattern in wanted.split([',', ' ']) {
+        let n_before = cells.len();
+        cells.extend(Cell::all().into_iter().filter(|cell| cell.matches(pattern)));
+        assert!(cells.len() > n_before, "no cell is selected by {pattern}");
+    }
+    cells
+}
+
+#[test]
+fn the_selection_of_pairs_misses_none() {
+    let pairs = |cells: Vec<Cell>| cells.iter().flat_map(Cell::pairs).collect::<BTreeSet<_>>();
+    assert_eq!(pairs(Cell::covering_every_pair(1)), pairs(Cell::all()));
+}
+
+#[test]
+fn every_reason_to_wait_has_a_row() {
+    let mut in_product = BTreeSet::new();
+    for (file, name) in [
+        ("reconcile/run/targets/wait_list.rs", "WaitFor"),
+        ("decide/plan/waits.rs", "Wait"),
+        ("reconcile/preflight/vetoes.rs", "Source"),
+    ] {
+        let path = format!("{}/src/{file}", env!("CARGO_MANIFEST_DIR"));
+        let source = std::fs::read_to_string(path).expect("the source");
+        let (_, body) = source.split_once(&format!("pub enum {name} {{")).expect("the enum");
+        for line in body.lines().take_while(|line| *line != "}").map(str::trim) {
+            let variant: String = line.chars().take_while(char::is_ascii_alphanumeric).collect();
+            in_product.extend(line.starts_with(char::is_uppercase).then_some(variant));
+        }
+    }
+    let with_row = State::ALL.iter().flat_map(|state| state.reasons());
+    let without_row = WITHOUT_ROW.iter().flat_map(|(reasons, _)| *reasons);
+    let in_table: BTreeSet<String> = with_row.chain(without_row).map(ToString::to_string).collect();
+    assert_eq!(in_product, in_table, "give a new reason a `State` in table.rs");
+}

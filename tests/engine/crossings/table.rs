@@ -1,0 +1,213 @@
+//! The three axes of the table, the cells that it leaves out, and selections of the others.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::support::Random;
+
+/// Declares an enum, and `ALL` with each of its variants.
+macro_rules! axis {
+    ($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $variant:ident,)* }) => {
+        $(#[$about])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum $name { $($(#[$doc])* $variant,)* }
+
+        impl $name {
+            pub const ALL: &[$name] = &[$($name::$variant,)*];
+        }
+    };
+}
+
+axis! {
+    /// The reason why the change does not run.
+    State {
+        /// None: the change comes after the event.
+        Settled,
+        Window,
+        Approval,
+        /// `image_min_age`.
+        TooNew,
+        /// A one-shot runs on the data that is to be copied.
+        Job,
+        Lease,
+        Gate,
+        /// `pre_script` objects.
+        Script,
+        /// A backup tool has stopped the container.
+        Backup,
+        Paused,
+        /// The commit also has a mistake in `x-renew`.
+        Unresolved,
+        /// The commit also mounts an external volume that is missing.
+        Preflight,
+        /// The data is larger than `snapshot_max_bytes`.
+        NoSnapshot,
+        /// The commit also moves a mount.
+        Refused,
+        /// Another service has failed with the mounted file.
+        SharedFile,
+        Quarantined,
+        Held,
+        FailedRollback,
+    }
+}
+
+axis! {
+    /// The difference between the old version and the new one.
+    Change { GitTag, MovedTag, Build, StatelessBuild, Variable, File, Secret, Sealed, }
+}
+
+axis! {
+    /// What happens meanwhile.
+    Event {
+        Nothing,
+        Removed,
+        Up,
+        Pull,
+        RenewUp,
+        Neighbour,
+        RenamedService,
+        RenamedFolder,
+        LostState,
+        Pruned,
+        BesideDaemon,
+    }
+}
+
+impl State {
+    /// The variants of `WaitFor`, `Wait` and `Source` in the product that this row brings about.
+    pub fn reasons(self) -> &'static [&'static str] {
+        match self {
+            State::Settled | State::TooNew => &[],
+            State::Window => &["Window", "Deferred", "Deferral"],
+            State::Approval => &["Approval"],
+            State::Job => &["Job"],
+            State::Lease => &["LeaseSlot", "Lease", "Turn"],
+            State::Gate | State::Refused => &["Refusal"],
+            State::Script => &["Script"],
+            State::Backup => &["Tool"],
+            State::Paused => &["Resume"],
+            State::Unresolved => &["UsableTarget", "Resolve"],
+            State::Preflight | State::NoSnapshot => &["Preflight", "Unblocked", "Down"],
+            State::SharedFile => &["SharedFile", "Companion"],
+            State::Quarantined => &["Quarantine"],
+            State::Held => &["Hold"],
+            State::FailedRollback => &["Failure", "Delay"],
+        }
+    }
+
+    /// Returns true if the new version may have run once, before it went back.
+    pub fn follows_rollback(self) -> bool {
+        matches!(self, State::SharedFile | State::Quarantined | State::Held | State::FailedRollback)
+    }
+}
+
+/// The reasons that have no row, each group with the explanation.
+pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
+    (&["Build", "Rollback", "WayBack"], "they end with their run"),
+    (&["Move", "EarlyStart", "Snapshot", "Attempt", "Record"], "the kill matrix has these faults"),
+    (&["Image", "OldImage", "Update", "NotRequested"], "there is no image that could be started"),
+    (&["Retry"], "it is a quarantine with an end"),
+    (&["DeniedFile", "Privilege"], "they block as the preflight does, on hosts of another kind"),
+];
+
+impl Change {
+    pub fn is_image(self) -> bool {
+        self.needs_snapshot() || self == Change::StatelessBuild
+    }
+
+    pub fn needs_snapshot(self) -> bool {
+        matches!(self, Change::GitTag | Change::MovedTag | Change::Build)
+    }
+
+    /// Returns true if compose needs renew to get the value.
+    pub fn is_secret(self) -> bool {
+        matches!(self, Change::Secret | Change::Sealed)
+    }
+}
+
+#[derive(Clone, Copy)]
+pub struct Cell {
+    pub state: State,
+    pub change: Change,
+    pub event: Event,
+}
+
+impl Cell {
+    /// The reason why the cell cannot exist, or why the promise cannot hold in it.
+    pub fn exemption(self) -> Option<&'static str> {
+        use State::{Gate, Job, NoSnapshot, Paused, Refused, Script, SharedFile, TooNew};
+        let Cell { state, change, event } = self;
+        Some(match (state, event) {
+            (TooNew, _) if change != Change::MovedTag => "only a moved tag has an age",
+            (Job | NoSnapshot, _) if !change.needs_snapshot() => {
+                "only a new image on data needs a snapshot"
+            }
+            (Refused, _) if change == Change::StatelessBuild => "there is no data to guard",
+            (SharedFile, _) if change != Change::File => "only a mounted file is shared",
+            (_, Event::LostState) if state == Paused || state.follows_rollback() => {
+                "a pause, a quarantine and a hold are lost with the state"
+            }
+            (_, Event::LostState) if change.is_secret() => "an unknown secret is adopted as it is",
+            (Gate | Script | Refused | State::Backup, Event::Removed) => {
+                "these protect a container, and end with it"
+            }
+            (Refused, Event::RenamedService) => "the data guard compares mounts under one name",
+            (Paused, Event::Pull) if change == Change::MovedTag => "no run sees that pull",
+            _ => return None,
+        })
+    }
+
+    /// Every cell without an exemption.
+    pub fn all() -> Vec<Cell> {
+        let mut cells = Vec::new();
+        for &state in State::ALL {
+            for &change in Change::ALL {
+                cells.extend(Event::ALL.iter().map(|&event| Cell { state, change, event }));
+            }
+        }
+        cells.retain(|cell| cell.exemption().is_none());
+        cells
+    }
+
+    /// Few cells among which every two values meet that can. Each seed gives others.
+    pub fn covering_every_pair(seed: u64) -> Vec<Cell> {
+        let mut cells = Cell::all();
+        let mut random = Random(seed);
+        cells.sort_by_cached_key(|_| random.below(usize::MAX));
+        let mut open: BTreeSet<_> = cells.iter().flat_map(Cell::pairs).collect();
+        let mut chosen = Vec::new();
+        for n_new in [3, 2, 1] {
+            for cell in &cells {
+                let pairs = cell.pairs();
+                if pairs.iter().filter(|pair| open.contains(*pair)).count() == n_new {
+                    open.retain(|pair| !pairs.contains(pair));
+                    chosen.push(*cell);
+                }
+            }
+        }
+        chosen
+    }
+
+    /// Returns true for its name, in which `*` may stand for any of the three parts.
+    pub fn matches(self, pattern: &str) -> bool {
+        let name = self.to_string();
+        let mut parts = name.split(':').zip(pattern.split(':'));
+        parts.all(|(own, wanted)| wanted == "*" || own.eq_ignore_ascii_case(wanted))
+    }
+
+    pub fn pairs(&self) -> [String; 3] {
+        let Cell { state, change, event } = self;
+        [
+            format!("{state:?}:{change:?}:*"),
+            format!("{state:?}:*:{event:?}"),
+            format!("*:{change:?}:{event:?}"),
+        ]
+    }
+}
+
+impl fmt::Display for Cell {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{:?}:{:?}:{:?}", self.state, self.change, self.event)
+    }
+}
