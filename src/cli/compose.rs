@@ -75,14 +75,16 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 
 fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
     let service = narrowed(config.service_here(name)?, args.value(STACK))?;
-    let record = StateDir::at(&config.state_dir).record(name).unwrap_or_default();
-    let has = |verbs: &[&str]| args.rest.iter().any(|word| verbs.iter().any(|verb| word == verb));
+    let record = StateDir::at(&config.state_dir).record(name);
+    let verb = verb_of(&args.rest);
     let clock = SystemClock::default();
     let clients = clients(&clock, config, Stop::default());
     let compose = clients.compose()?;
-    let by_hand = if has(&CREATING) && !args.has(AS_IT_IS) {
-        refuse_fetching(name, &record, &args.rest)?;
-        ByHand::keeping_to(&clients, config, &service, &record).inspect_err(|_| {
+    let by_hand = if CREATING.contains(&verb) && !args.has(AS_IT_IS) {
+        record.iter().try_for_each(|record| refuse_fetching(name, record, &args.rest))?;
+        let kept =
+            record.clone().and_then(|it| ByHand::keeping_to(&clients, config, &service, &it));
+        kept.inspect_err(|_| {
             log::warn!("cannot leave pending changes out; `--as-it-is` uses the files as they are");
         })?
     } else {
@@ -95,7 +97,7 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
         );
     }
     // Compose would end with the container that it runs in, and leave the stack down.
-    if has(&STOPPING) && by_hand.runs_renew(&compose)? {
+    if STOPPING.contains(&verb) && by_hand.runs_renew(&compose)? {
         return Err(Problem::setup(
             Cause::OwnStack,
             "renew runs in this stack, and would stop itself",
@@ -103,16 +105,41 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
         ));
     }
     let jobs = by_hand.scopes.iter().map(|scope| compose.for_terminal(scope).args(&args.rest));
-    let builds = args.rest.first().is_some_and(|verb| verb == "build");
+    let builds = verb == "build";
     let run = if builds { attached::wait_for_all } else { attached::run_all };
     let code = run(&jobs.collect::<Vec<_>>()).map_err(|cause| {
         let message = format!("cannot run docker compose: {cause}");
         Problem::engine(Cause::ComposeFailed, message, "run `renew doctor`")
     })?;
     if builds && code == 0 {
-        ByHand::note_builds(&clients, &record, &args.rest);
+        ByHand::note_builds(&clients, &record.unwrap_or_default(), &args.rest);
     }
     Ok(code)
+}
+
+/// The command among the arguments for compose. An unknown option might hide it, so `up` is assumed then.
+fn verb_of(arguments: &[OsString]) -> &str {
+    let mut words = arguments.iter().map(|word| word.to_str().unwrap_or_default());
+    while let Some(word) = words.next() {
+        match word {
+            "-f"
+            | "--file"
+            | "-p"
+            | "--project-name"
+            | "--project-directory"
+            | "--env-file"
+            | "--profile"
+            | "--progress"
+            | "--parallel"
+            | "--ansi" => drop(words.next()),
+            "--dry-run" | "--compatibility" | "--all-resources" | "--verbose" | "--help" | "-h" => {
+            }
+            _ if !word.starts_with('-') => return word,
+            _ if word.contains('=') => {}
+            _ => return "up",
+        }
+    }
+    ""
 }
 
 /// Refuses the options with which compose would pull or build a waiting image, and start it.
@@ -150,4 +177,21 @@ fn narrowed(service: &Service, path: Option<String>) -> Result<Service, Problem>
         return Err(Problem::setup(Cause::Config, message, "`renew validate` lists its stacks"));
     }
     Ok(service)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_verb_is_told_from_values_and_operands() {
+        for (line, verb) in [
+            ("exec web npm run migrate", "exec"),
+            ("--profile up --ansi=never logs stop", "logs"),
+            ("--dry-run -p logs up -d", "up"),
+            ("--new-option logs create", "up"),
+            ("--help", ""),
+        ] {
+            let words: Vec<_> = line.split(' ').map(Into::into).collect();
+            assert_eq!(super::verb_of(&words), verb, "{line}");
+        }
+    }
 }

@@ -285,8 +285,7 @@ pub fn sync(
             count => line += &format!(", but {count} images are not followed"),
         }
         write_line(out, &line)?;
-        let is_explained = [Outcome::Paused, Outcome::Unverified, Outcome::Failed].map(Some);
-        if is_explained.contains(&service.result) || service.actions.iter().any(is_news) {
+        if service.needs_explanation() || service.actions.iter().any(is_news) {
             for note in &service.notes {
                 write_line(out, &format!("  -> {note}"))?;
             }

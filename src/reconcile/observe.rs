@@ -257,6 +257,9 @@ fn definition_of(
     container: &Container,
     joins: &[Join],
 ) -> Definition {
+    if record.awaits_first_start(&container.key()) {
+        return made_from(cx, stacks, container, joins);
+    }
     let Some(known) = record.service(&container.key()) else {
         return Definition::Known;
     };

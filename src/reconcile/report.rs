@@ -75,6 +75,8 @@ pub struct ServiceReport {
     pub undecided: BTreeMap<ServiceKey, String>,
     /// Compose services whose image a person has to build, although their action has another reason.
     pub unbuilt: BTreeMap<ServiceKey, String>,
+    /// Compose services that were healed to their release, while their change goes on waiting.
+    pub still_deferred: BTreeMap<ServiceKey, String>,
     /// The order of each change that was meant to start first.
     pub orders: BTreeMap<ServiceKey, Order>,
     /// The beginning of the downtime of each compose service, where the run has seen it.
@@ -286,8 +288,9 @@ impl ServiceReport {
             },
             tried: self.tried.into_iter().map(action_without_secrets).collect(),
             failed_builds: self.failed_builds.into_iter().map(action_without_secrets).collect(),
-            undecided: self.undecided.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
-            unbuilt: self.unbuilt.into_iter().map(|(key, why)| (key, hide(&why))).collect(),
+            undecided: hide_values(self.undecided),
+            unbuilt: hide_values(self.unbuilt),
+            still_deferred: hide_values(self.still_deferred),
             orders: self.orders.into_iter().map(|(key, it)| (key, it.without_secrets())).collect(),
             set_aside: self.set_aside.iter().map(|line| hide(line)).collect(),
             evidence: self.evidence,
@@ -296,6 +299,17 @@ impl ServiceReport {
             remarks,
         }
     }
+
+    /// Returns true if the result and the actions do not say enough without the notes.
+    pub(crate) fn needs_explanation(&self) -> bool {
+        matches!(self.result, Some(Outcome::Paused | Outcome::Unverified | Outcome::Failed))
+            || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)
+            || self.starts_by_hand().is_some()
+    }
+}
+
+fn hide_values(texts: BTreeMap<ServiceKey, String>) -> BTreeMap<ServiceKey, String> {
+    texts.into_iter().map(|(key, text)| (key, hide(&text))).collect()
 }
 
 /// Hides the secrets in an action. Names stay: anybody with access to docker can see them.

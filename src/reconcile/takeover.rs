@@ -117,6 +117,7 @@ fn is_known(record: &Record, project: &str, name: &str) -> bool {
     let key = ServiceKey::new(project, name);
     record.service(&key).is_some()
         || record.attempt(&key).is_some()
+        || record.awaits_first_start(&key)
         || record.quarantine.get(project).is_some_and(|all| all.contains_key(name))
 }
 

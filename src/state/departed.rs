@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::dir::StateDir;
-use super::file::{FileFormat, StateFile};
+use super::file::{FileFormat, StateFile, if_found, read};
 use super::locks::ServiceLock;
 use super::projects::ServiceRecord;
 use crate::decide::plan::ServiceKey;
@@ -37,10 +37,15 @@ struct File {
 
 impl StateFile for File {}
 
-/// Loads the entries of all services, present and former.
-pub(crate) fn load(state: &StateDir) -> Vec<Departed> {
-    let files = Files::OWN.list(&folder(state)).unwrap_or_default();
-    files.iter().flat_map(|path| File::load_or_default(path).entries).collect()
+/// Loads the entries of all services, present and former; `None` if some cannot be read.
+pub(crate) fn load(state: &StateDir) -> Option<Vec<Departed>> {
+    let mut entries = Vec::new();
+    let paths = if_found(Files::OWN.list(&folder(state))).ok()?.unwrap_or_default();
+    for path in paths.iter().filter(|path| path.extension().is_some_and(|it| it == "json")) {
+        let file: File = serde_json::from_slice(&read(path).ok()??).ok()?;
+        entries.extend(file.entries);
+    }
+    Some(entries)
 }
 
 /// Adds compose services that leave the record of a service. Writes nothing if there are none.

@@ -152,6 +152,11 @@ impl Record {
         Ok(record)
     }
 
+    /// Returns true if git adds a compose service to the release, and the last run has held it back.
+    pub(crate) fn awaits_first_start(&self, key: &ServiceKey) -> bool {
+        self.pending.of(key).is_some() && self.service(key).is_none() && self.is_release()
+    }
+
     /// Returns true if a file does not parse or fails its checksum.
     pub(super) fn is_broken(text: &[u8]) -> bool {
         !checksum::is_intact(text) || serde_json::from_slice::<Record>(text).is_err()

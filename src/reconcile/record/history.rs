@@ -164,11 +164,12 @@ fn pending(action: &Action) -> Option<PendingService> {
 }
 
 /// The history's entries for the changes that are left running without a verdict, and for the
-/// builds that no action names as its reason.
+/// builds and waits that no action names as its reason.
 fn beside_actions(report: &ServiceReport) -> impl Iterator<Item = PendingService> {
     let undecided = report.undecided.iter().map(|entry| (Reason::Unverified, entry));
     let unbuilt = report.unbuilt.iter().map(|entry| (Reason::NeedsBuild, entry));
-    undecided.chain(unbuilt).map(|(reason, (key, why))| PendingService {
+    let deferred = report.still_deferred.iter().map(|entry| (Reason::Deferred, entry));
+    undecided.chain(unbuilt).chain(deferred).map(|(reason, (key, why))| PendingService {
         project: key.project.clone(),
         compose_service: key.service.clone(),
         reason: Known(reason),

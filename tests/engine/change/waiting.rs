@@ -57,8 +57,8 @@ fn the_question_waits_for_the_pull_and_a_lost_image_comes_back_by_its_digest() {
         &sandbox,
         "docker rm -f SANDBOX-web-1; docker rmi -f $(docker images -q IMAGES/web:latest)",
     );
-    sandbox.renew(["sync"]).expect(0).shows(&["changed"]);
-    asked(&sandbox);
+    sandbox.renew(["sync"]).expect(0).shows(&["app: deferred"]);
+    sandbox.renew(["status"]).shows(&["renew approve app"]);
     assert_eq!([sandbox.version("web"), tagged(&sandbox)], [&*old; 2]);
 }
 
@@ -116,6 +116,34 @@ fn a_version_that_was_started_by_hand_and_fails_is_rolled_back() {
         assert_ne!(tagged(&sandbox), old, "a tag that somebody else has moved stays");
         assert_eq!(count_events(&sandbox, "rolled_back", "would start"), 1);
     }
+}
+
+#[test]
+fn a_new_compose_service_that_was_started_by_hand_is_verified() {
+    let Some(sandbox) = running(json!({"approval": "always"}), &web("1", "")) else { return };
+    for (level, code, result) in [("bad", 2, "rolled_back"), ("good", 0, "changed")] {
+        let new = format!("  new:\n    image: IMAGES/web:1\n    environment: [LEVEL={level}]\n");
+        push(&sandbox, &web("1", &(new + CHOOSY)));
+        asked(&sandbox);
+        sandbox.git(&sandbox.host, &["checkout", "HEAD", "compose.yaml"]);
+        sandbox.compose(["up", "-d", "new"]);
+        sandbox.renew(["sync"]).expect(code).shows(&[result, "new was started by hand"]);
+    }
+    sandbox.runs(&["new", "web"]);
+    sandbox.settled();
+}
+
+#[test]
+fn unreadable_state_lets_nothing_through() {
+    let Some(sandbox) = running(json!({"approval": "major"}), &web("1", "")) else { return };
+    shell(&sandbox, "mkdir state/departed; echo '{' >state/departed/gone.json");
+    push(&sandbox, &web("1", "  db: {image: 'IMAGES/web:2', volumes: ['./data:/data']}\n"));
+    asked(&sandbox);
+    sandbox.runs(&["web"]);
+    shell(&sandbox, "rm state/services/app.json; mkdir state/services/app.json");
+    let refused = sandbox.renew(["compose", "app", "--", "up", "-d"]).expect(1);
+    assert!(refused.stderr.contains("--as-it-is"), "{refused}");
+    sandbox.renew(["compose", "app", "--", "exec", "-T", "web", "echo", "run"]).expect(0);
 }
 
 #[test]

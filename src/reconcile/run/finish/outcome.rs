@@ -1,5 +1,7 @@
 //! The error and the result of a run that was not rolled back.
 
+use std::collections::BTreeMap;
+
 use super::release;
 use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
@@ -35,7 +37,19 @@ pub fn record(
     let stored = release::store(scope, plan, record, applied, report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
     report.error = plan.vetoes.error().cloned();
-    Ok(result(plan, record, applied))
+    report.still_deferred = still_deferred(plan, applied);
+    Ok(result(plan, record, applied, report))
+}
+
+/// The changes that wait behind the healing of this run, each with the detail that the next plan gives it.
+fn still_deferred(plan: &Plan, applied: &Applied) -> BTreeMap<ServiceKey, String> {
+    if applied.tried.is_empty() || !plan.target.has_waits() {
+        return BTreeMap::new();
+    }
+    let mut next = plan.target.actions(&plan.observation);
+    next.retain(|action| action.reason == Reason::Deferred && applied.is_good(&action.key()));
+    next.retain(|action| applied.action(&action.key()).is_some());
+    next.into_iter().map(|action| (action.key(), action.detail)).collect()
 }
 
 /// Says for each compose service that is not good why it is not rolled back. For the `root` cause that
@@ -68,7 +82,7 @@ fn explain_withheld(
 }
 
 /// Sums a run up in one word.
-fn result(plan: &Plan, record: &Record, applied: &Applied) -> Outcome {
+fn result(plan: &Plan, record: &Record, applied: &Applied, report: &ServiceReport) -> Outcome {
     if let Some(error) = plan.vetoes.error() {
         return result_with_error(&plan.target, applied, error);
     }
@@ -80,6 +94,7 @@ fn result(plan: &Plan, record: &Record, applied: &Applied) -> Outcome {
     {
         Outcome::Unverified
     } else if has(Reason::Deferred)
+        || !report.still_deferred.is_empty()
         || plan.target.waiting.images().next().is_some()
         || applied.tried.is_empty() && awaits_age(plan)
     {

@@ -6,7 +6,7 @@
 
 use super::Target;
 use crate::decide::plan::{
-    Action, ContainerState, Definition, Gist, ImagePair, Reason, ServiceKey, Step,
+    Action, ContainerFact, ContainerState, Definition, Gist, ImagePair, Reason, ServiceKey, Step,
 };
 use crate::reconcile::observe::Observation;
 use crate::reconcile::record::declared_record;
@@ -23,23 +23,21 @@ pub fn find<'o>(target: &Target, observation: &'o Observation) -> Vec<&'o Pendin
 
 fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -> bool {
     let PendingChange { key, has_new_image, .. } = change;
-    let Some(past) = observation.record.service(key) else { return false };
+    let Some(declared) = target.desired.service(key) else { return false };
+    let is_new_version = |container: &ContainerFact| {
+        let Some(past) = observation.record.service(key) else {
+            return observation.record.awaits_first_start(key);
+        };
+        let has_other_image = *has_new_image && container.image_id != past.image_id;
+        let is_redefined = container.definition == Definition::Declared
+            && declared.definition != past.definition_sha256;
+        (has_other_image || is_redefined) && !past.containers.contains(&container.id)
+    };
     let mut containers = observation.facts_of(key).peekable();
     !target.restores(key)
-        && target.desired.service(key).is_some()
         && observation.record.attempt(key).is_none()
         && containers.peek().is_some()
-        && containers.all(|container| {
-            let has_other_image = *has_new_image && container.image_id != past.image_id;
-            let is_redefined = container.definition == Definition::Declared
-                && target
-                    .desired
-                    .service(key)
-                    .is_some_and(|declared| declared.definition != past.definition_sha256);
-            (has_other_image || is_redefined)
-                && container.state != ContainerState::Absent
-                && !past.containers.contains(&container.id)
-        })
+        && containers.all(|it| it.state != ContainerState::Absent && is_new_version(it))
 }
 
 /// The attempt that has led to the present containers of a compose service.
@@ -49,23 +47,19 @@ pub fn attempt(
     key: &ServiceKey,
     unmoved: &Unmoved,
 ) -> Option<Attempt> {
-    let past = observation.record.service(key)?;
+    let past = observation.record.service(key);
     let container = observation.containers_of(key).next()?;
-    let mut goal = past.clone();
-    match observation.facts_of(key).next()?.definition {
-        Definition::Declared => {
+    let definition = observation.facts_of(key).next()?.definition;
+    let mut goal = match past.filter(|_| definition != Definition::Declared) {
+        Some(past) => past.clone(),
+        None => {
             let (stack, _) = declared(&target.stacks.list, key)?;
-            goal = declared_record(
-                stack,
-                &key.service,
-                target.desired.service(key)?,
-                Some(past),
-                unmoved,
-            )?;
+            declared_record(stack, &key.service, target.desired.service(key)?, past, unmoved)?
         }
-        // No commit has this definition, so it counts as drift once the image is judged.
-        Definition::Foreign => goal.definition_sha256.clear(),
-        Definition::Known => {}
+    };
+    // No commit has this definition, so it counts as drift once the image is judged.
+    if definition == Definition::Foreign {
+        goal.definition_sha256.clear();
     }
     // The engine lists an id once the reference names another image.
     if !container.image_ref.starts_with("sha256:") {
@@ -78,7 +72,7 @@ pub fn attempt(
         .collect();
     Some(Attempt {
         goal,
-        before: past.containers.clone(),
+        before: past.map(|past| past.containers.clone()).unwrap_or_default(),
         began: container.created,
         excused: true,
         by_hand: true,
@@ -91,18 +85,24 @@ pub fn actions(record: &Record, observation: &Observation) -> Vec<Action> {
     let mut actions = Vec::new();
     for key in &observation.unproven {
         if record.attempt(key).is_some_and(|attempt| attempt.by_hand && !attempt.ended)
-            && let Some((old, new)) = record.service(key).zip(observation.record.service(key))
+            && let Some(new) = observation.record.service(key)
         {
+            let running = record.service(key).map(|old| old.image_id.clone());
+            let (step, reason) = match &running {
+                None => (Step::Start, Reason::Missing),
+                Some(image) if *image == new.image_id => (Step::Recreate, Reason::Config),
+                Some(_) => (Step::Recreate, Reason::Image),
+            };
             actions.push(Action {
                 project: key.project.clone(),
                 compose_service: key.service.clone(),
-                step: Step::Recreate,
+                step,
                 pull: false,
-                reason: if old.image_id == new.image_id { Reason::Config } else { Reason::Image },
+                reason,
                 detail: "started by hand while its change waited".to_owned(),
                 gist: Gist::StartedByHand,
                 image: ImagePair {
-                    running: Some(old.image_id.clone()),
+                    running,
                     declared: Some(new.image.clone()),
                     ..ImagePair::default()
                 },

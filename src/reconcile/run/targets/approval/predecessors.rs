@@ -69,7 +69,13 @@ pub fn find(
         }
     }
     if found.is_empty() {
-        for Departed { service, key, last } in departed::load(state) {
+        let Some(departed) = departed::load(state) else {
+            // Any version may have written its data.
+            let version = ServiceRecord { image: "unknown".to_owned(), ..ServiceRecord::default() };
+            let unknown = Predecessor { key: key.clone(), version };
+            return Vec::from_iter((!new.data.is_empty()).then_some(unknown));
+        };
+        for Departed { service, key, last } in departed {
             if new.succeeds(&service, &key, &last) {
                 found.push(Predecessor { key, version: last });
             }
