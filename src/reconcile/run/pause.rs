@@ -3,6 +3,7 @@
 use chrono::Local;
 
 use crate::config::Service;
+use crate::config::discover::name_of;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -15,9 +16,7 @@ use crate::state::{Pause, pause};
 /// Fails if the pause cannot be read.
 pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceReport>, Problem> {
     let name = service.name.as_str();
-    let Some(pause) = pause::active(&cx.state, name, cx.clients.clock.now())? else {
-        return Ok(None);
-    };
+    let Some((owner, pause)) = pause_of(cx, service)? else { return Ok(None) };
     let description = describe(&pause);
     let mut report = ServiceReport::new(name);
     report.result = Some(Outcome::Paused);
@@ -38,8 +37,22 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
         });
         report.actions.extend(actions);
     }
-    report.notes.push(format!("{name} is paused {description}; `renew resume {name}` ends it"));
+    report.notes.push(format!("{name} is paused {description}; `renew resume {owner}` ends it"));
     Ok(Some(report))
+}
+
+/// The pause that holds a service, with the name under which it was made. A renamed folder waits for that
+/// of its old name, because it would replace those containers.
+fn pause_of(cx: &Context<'_>, service: &Service) -> Result<Option<(String, Pause)>, Problem> {
+    let moved = service.discovered.iter().flat_map(|stack| &stack.moved);
+    let former = moved.map(|from| name_of(&from.folder));
+    let former = former.filter(|name| cx.config.service(name).is_some_and(Service::is_leaving));
+    for name in [service.name.to_string()].into_iter().chain(former) {
+        if let Some(pause) = pause::active(&cx.state, &name, cx.clients.clock.now())? {
+            return Ok(Some((name, pause)));
+        }
+    }
+    Ok(None)
 }
 
 /// Removes an expired pause. A failure does no harm, because such a pause is ignored.

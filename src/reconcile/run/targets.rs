@@ -6,6 +6,7 @@ pub mod fallback;
 mod folders;
 mod missing_file;
 mod mounted_images;
+mod predecessors;
 pub mod sealed_env;
 pub mod sealed_files;
 pub mod settings;
@@ -25,7 +26,8 @@ use std::sync::Arc;
 use super::scope::RunScope;
 use crate::config::Service;
 use crate::decide::plan::{
-    Action, Changes, Desired, Gist, ImageFact, Reason, ServiceKey, Wait, Waits, plan, ties,
+    Action, Changes, Desired, Gist, ImageFact, Reason, ServiceKey, StopTool, Wait, Waits, plan,
+    ties,
 };
 use crate::docker::engine::HOOK;
 use crate::problem::{Cause, Problem};
@@ -203,6 +205,13 @@ impl Target {
     ) -> Result<(), Problem> {
         for (key, event) in self.waits_for_tools(observation) {
             self.waiting.add(Waiter::ComposeService(key), event);
+        }
+        for (old, new) in predecessors::renames(scope, &self.stacks, record) {
+            if observation.observed.suspended_by(&old) == Some(StopTool::Backup) {
+                let event = WaitFor::Tool(StopTool::Backup, old.service.clone());
+                self.waiting.add(Waiter::ComposeService(new.clone()), event);
+            }
+            self.waiting.pass_on(&new, &old);
         }
         let waits = self.current_waits(scope, record, Some(&observation.observed.images));
         let mut exempt: BTreeSet<ServiceKey> = waits

@@ -53,6 +53,8 @@ fn leave_keeps_a_rolled_back_service_on_the_good_version_even_beside_a_daemon() 
     wait_for("the daemon", 300, || sandbox.state().join("renew.sock").exists().then_some(()));
     let before = sandbox.ids();
     let left = wait_for("a moment without a run", 300, || {
+        // The rollback has taken the file back too.
+        shell(&sandbox, "cp author/compose.yaml SANDBOX/");
         Some(sandbox.renew(["leave", "app"])).filter(|left| left.code == 0)
     });
     assert!(left.stdout.contains(&sandbox.fill("SANDBOX-web-1")), "it warns of the tree: {left}");
@@ -122,6 +124,7 @@ fn two_separate_failures_are_both_reported_and_leave_warns_of_the_bad_tag() {
     let told = ["version of web is not", "version of worker is not", "its tag moved to image"];
     sandbox.renew(["status"]).expect(0).shows(&told);
 
+    shell(&sandbox, "docker pull -q IMAGES/worker:1");
     let left = sandbox.renew(["leave"]).expect(0);
     let retag =
         left.stdout.lines().find(|line| line.starts_with("  docker") && line.contains(" tag "));

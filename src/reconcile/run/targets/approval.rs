@@ -1,9 +1,9 @@
 //! Finds the changes that wait for `renew approve`, and those that have a tie to them. Changes nothing.
 
-mod predecessors;
 mod tied;
 mod versions;
 
+use super::predecessors;
 use super::wait_list::{WaitFor, WaitList};
 use crate::config::value::choice::Approval;
 use crate::decide::plan::{Action, Step};

@@ -70,6 +70,14 @@ impl WaitList {
         self.0.insert((waiter, event));
     }
 
+    /// Lets a compose service wait for all that another waits for.
+    pub fn pass_on(&mut self, from: &ServiceKey, to: &ServiceKey) {
+        let from = Waiter::ComposeService(from.clone());
+        for (_, event) in self.0.clone().into_iter().filter(|(waiter, _)| *waiter == from) {
+            self.add(Waiter::ComposeService(to.clone()), event);
+        }
+    }
+
     /// Removes the wait for this kind of event.
     pub fn remove(&mut self, waiter: &Waiter, event: &WaitFor) {
         self.0.retain(|(who, what)| who != waiter || discriminant(what) != discriminant(event));

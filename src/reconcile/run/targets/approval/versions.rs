@@ -6,7 +6,6 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::predecessors::{Predecessor, data_of};
 use crate::config::Mode;
 use crate::config::value::choice::Approval;
 use crate::decide::plan::{
@@ -17,6 +16,7 @@ use crate::decide::version::{VersionChange, is_major};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::predecessors::{Predecessor, data_of};
 use crate::reconcile::run::ties;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::desired::read_desired;

@@ -88,6 +88,26 @@ pub fn find(
     found
 }
 
+/// Lists the old and the new name of each compose service that git renames within its project. Neither half
+/// of that may happen while the other waits.
+pub fn renames(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    record: &Record,
+) -> Vec<(ServiceKey, ServiceKey)> {
+    let mut pairs = Vec::new();
+    for (old, _) in record.services().filter(|(key, _)| !stacks.declares_in(key)) {
+        let of_project = stacks.list.iter().filter(|stack| stack.project() == old.project);
+        for (name, _) in of_project.flat_map(|stack| stack.model().services()) {
+            let new = ServiceKey::new(&old.project, name);
+            if find(scope, stacks, record, &new).iter().any(|found| found.key == old) {
+                pairs.push((old.clone(), new));
+            }
+        }
+    }
+    pairs
+}
+
 /// The data that a recorded compose service could write.
 pub fn data_of(past: &ServiceRecord) -> Vec<Data> {
     writes(Model::new(&past.definition), &past.definition["service"])
