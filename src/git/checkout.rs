@@ -11,6 +11,7 @@ use super::handle::Git;
 use super::index::{self, push_entry};
 use super::moves::{Move, Moves, movable};
 use super::objects::{Blob, Commit, EMPTY_TREES, SUBMODULE};
+use super::ownership::Ownerships;
 use super::stash::{self, SavedWork};
 use super::submodules::connected::{self, StoreLink};
 use super::submodules::gitmodules;
@@ -154,8 +155,11 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
     index::update(git, linked)?;
     // A checkout of paths converts them by the attribute files that it finds on disk.
     for feed in [attribute_files, others].into_iter().filter(|feed| !feed.is_empty()) {
+        let ownerships =
+            Ownerships::note(git, feed.split(|byte| *byte == 0).map(OsStr::from_bytes));
         partial_checkout::mark_started(git, target);
         git.check_with_input(&args, Some(feed))?;
+        ownerships.give_back(git);
         partial_checkout::mark_finished(git);
     }
     Ok(())

@@ -79,6 +79,13 @@ pub(super) struct SubmoduleOptions {
 pub(super) const DEPTH_MAX: usize = 8;
 
 impl<'a> Git<'a> {
+    /// The path of a note about this tree or submodule, next to the record of the git process.
+    pub(super) fn beside_record(&self, subject: &str) -> Option<PathBuf> {
+        let inside = self.submodules.as_ref().map_or("", |options| &options.inside);
+        let name = format!("{subject}{}~", inside.replace('/', "-"));
+        self.record.as_ref().map(|record| record.with_file_name(name))
+    }
+
     /// Creates a handle without credentials or options. Checks nothing.
     pub(super) fn new(
         exec: &'a dyn Exec,

@@ -33,6 +33,7 @@ mod names;
 mod objects;
 mod open;
 pub mod outgoing;
+mod ownership;
 pub mod partial_checkout;
 mod permissions;
 pub mod position;

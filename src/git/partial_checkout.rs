@@ -10,6 +10,7 @@ use super::differences::{self, RawLine};
 use super::handle::Git;
 use super::index::{self, push_entry};
 use super::objects::{Blob, Commit, SUBMODULE, is_id};
+use super::ownership::Ownerships;
 use super::submodules::connected;
 use super::worktree_hash;
 use crate::problem::Problem;
@@ -21,9 +22,7 @@ const BYTES_MAX: u64 = 64 << 20;
 
 /// The path of the file that marks an unfinished checkout, next to the record of the git process.
 fn marker_path(git: &Git<'_>) -> Option<PathBuf> {
-    let inside = git.submodules.as_ref().map_or("", |options| &options.inside);
-    let name = format!("checkout{}~", inside.replace('/', "-"));
-    git.record.as_ref().map(|record| record.with_file_name(name))
+    git.beside_record("checkout")
 }
 
 /// Marks the start of a checkout of `target`. An earlier marker is kept, because its time
@@ -76,6 +75,7 @@ pub fn recover(git: &Git<'_>) -> Result<(), Problem> {
         push_entry(&mut feed, mode, oid, name);
     }
     index::update(git, feed)?;
+    Ownerships::load(git).give_back(git);
     mark_finished(git);
     Ok(())
 }

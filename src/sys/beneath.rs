@@ -32,6 +32,11 @@ impl Beneath {
             Ok(()) | Err(rustix::io::Errno::EXIST) => {}
             Err(cause) => return Err(cause.into()),
         }
+        Beneath::at(path)
+    }
+
+    /// Opens a folder that is there.
+    pub(crate) fn at(path: &Path) -> io::Result<Beneath> {
         Ok(Beneath { root: open(path, FOLDER, Mode::empty())?, last: None })
     }
 
@@ -64,6 +69,13 @@ impl Beneath {
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW;
         let mode = Mode::RUSR | Mode::WUSR | Mode::RGRP | Mode::ROTH;
         File::from(openat(above, name, flags | OFlags::CLOEXEC, mode)?).write_all(content)
+    }
+
+    /// Opens what is at a path for reading, unless it is a link. Waits for no FIFO.
+    pub(crate) fn open(&mut self, path: &Path) -> io::Result<File> {
+        let (above, name) = self.above(path)?;
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
+        Ok(openat(above, name, flags | OFlags::CLOEXEC, Mode::empty())?.into())
     }
 
     /// Removes a file or a link.
