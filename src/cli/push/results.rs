@@ -18,7 +18,7 @@ use crate::decide::plan::{Reason, Step};
 use crate::lease::SlotOutlook;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::push::sender::delivery::{DeliveryEnd, Errand};
-use crate::push::sender::rollout::{HostChoice, HostResult, Rollout};
+use crate::push::sender::rollout::{HostChoice, HostResult, Rollout, n_reached};
 use crate::push::sender::self_update::UpdateEnd;
 use crate::reconcile::short;
 use crate::state::history::{ContainerEvidence, StoredProblem};
@@ -63,10 +63,8 @@ pub fn print(rollout: &Rollout<'_>, results: &[HostResult], args: &Args) -> u8 {
     let has_taker = !results.iter().all(|result| rollout.choice.passes_over(result));
     let plans = Vec::from_iter(rows.iter().map(|row| row.answer));
     for (index, (row, result)) in rows.iter_mut().zip(results).enumerate() {
-        // The first host goes alone, and the hosts of one batch take turns.
-        let n_reached =
-            index.next_multiple_of(rollout.batch.max(1)).saturating_add(1).min(plans.len());
-        let refusal = lease_refusal(row.answer, &plans[..n_reached]);
+        // The hosts of one batch take turns.
+        let refusal = lease_refusal(row.answer, &plans[..n_reached(results, rollout.batch, index)]);
         if has_taker && rollout.choice.passes_over(result) {
             row.exit_code = 0;
         } else if args.has(EXIT_CODE) && row.exit_code == 0 {

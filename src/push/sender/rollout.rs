@@ -8,6 +8,7 @@ use super::delivery::{DeliveryEnd, Errand, HostDelivery};
 use super::fleet::Fleet;
 use super::self_update::{self, UpdateEnd};
 use super::upkeep::{FleetMember, RosterGap, for_each_host};
+use crate::decide::plan::Reason;
 use crate::problem::Cause;
 use crate::reconcile::Outcome;
 use crate::sys::mutex::locked;
@@ -165,14 +166,36 @@ fn in_batches(
     let mut results = Vec::new();
     while !waiting.is_empty() && results.iter().all(|result| signal(result, choice) != Signal::Bad)
     {
-        let is_proven = results.iter().any(|result| signal(result, choice) == Signal::Proven);
-        let (next, rest) =
-            waiting.split_at(if is_proven { batch.clamp(1, waiting.len()) } else { 1 });
+        let size = next_batch(results.iter().map(|result| signal(result, choice)), batch);
+        let (next, rest) = waiting.split_at(size.min(waiting.len()));
         results.extend(deliver(next));
         waiting = rest;
     }
     results.extend(waiting.iter().map(|name| HostResult::untried(name)));
     results
+}
+
+/// The number of hosts that go next, after those with these `signals`.
+fn next_batch(mut signals: impl Iterator<Item = Signal>, batch: usize) -> usize {
+    if signals.any(|signal| signal == Signal::Proven) { batch.max(1) } else { 1 }
+}
+
+/// The number of hosts that a push with these `plans` has reached when the one at `index` has its turn.
+pub(crate) fn n_reached(plans: &[HostResult], batch: usize, index: usize) -> usize {
+    let mut reached = 0;
+    while reached <= index {
+        reached += next_batch(plans.iter().take(reached).map(foreseen_signal), batch);
+    }
+    reached.min(plans.len())
+}
+
+/// The signal of a host that does as it has planned. A plan is for all hosts, so none stops the others.
+fn foreseen_signal(plan: &HostResult) -> Signal {
+    let Some(DeliveryEnd::Answered(answer)) = &plan.end else { return Signal::Untried };
+    let services = answer.document["services"].as_array().into_iter().flatten();
+    let actions = services.filter_map(|service| service["actions"].as_array()).flatten();
+    let mut reasons = actions.filter_map(|action| action["reason"].as_str()?.parse().ok());
+    if reasons.any(Reason::stays) { Signal::Untried } else { Signal::Proven }
 }
 
 fn signal(result: &HostResult, choice: HostChoice<'_>) -> Signal {
@@ -205,6 +228,28 @@ mod tests {
     fn answer(name: &str) -> HostResult {
         let answer = HostAnswer { status: 200, document: serde_json::json!({ "result": name }) };
         HostResult { end: Some(DeliveryEnd::Answered(answer)), ..HostResult::untried(name) }
+    }
+
+    #[test]
+    fn a_plan_has_the_batches_of_the_push() {
+        let plan = |name: &String| {
+            let reason = if name == "changed" { "image" } else { name };
+            let document =
+                serde_json::json!({ "services": [{ "actions": [{ "reason": reason }] }] });
+            let end = Some(DeliveryEnd::Answered(HostAnswer { status: 200, document }));
+            HostResult { end, ..HostResult::untried(name) }
+        };
+        for first in ["changed", "deferred", "paused held", "observed changed deferred"] {
+            let names = Vec::from_iter(first.split(' ').chain(["changed"; 4]).map(String::from));
+            let mut reached = Vec::new();
+            in_batches(&names, (3, HostChoice::Named), |batch| {
+                reached.resize(reached.len() + batch.len(), reached.len() + batch.len());
+                batch.iter().map(|name| answer(name)).collect()
+            });
+            let plans = Vec::from_iter(names.iter().map(plan));
+            let foreseen = Vec::from_iter((0..names.len()).map(|at| n_reached(&plans, 3, at)));
+            assert_eq!(foreseen, reached, "{first}");
+        }
     }
 
     #[test]
