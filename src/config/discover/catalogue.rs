@@ -113,6 +113,9 @@ pub(crate) struct Departure {
     /// True if a folder that does not continue it may be the same stack.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_have_moved: bool,
+    /// True if the target has its file as `.yml` in place of `.yaml`, or the reverse.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_ending: bool,
 }
 
 /// The number of stacks that leave together.
@@ -137,6 +140,9 @@ impl Departure {
     /// The reason why the removal may be a mistake, if there is one.
     pub fn doubt(self) -> Option<&'static str> {
         match self.extent {
+            _ if self.has_other_ending => Some(
+                "its file only has another ending, which the pattern of `discover` does not match",
+            ),
             Extent::All => Some("the pattern matches no folder any more"),
             Extent::Many => Some("more than three stacks leave at once"),
             Extent::Few if self.may_have_moved => Some("it may only have been renamed"),

@@ -320,8 +320,13 @@ impl Folders<'_> {
             let may_have_moved = earlier.may_have_moved
                 || moves == Moves::Unknown && member.departure.is_none()
                 || stranded.contains(&member.folder);
-            member.departure =
-                is_gone(member).then_some(Departure { extent, folder_remains, may_have_moved });
+            let has_other_ending = member.is_file()
+                && !continued.contains(&member.folder)
+                && ["yml", "yaml"]
+                    .iter()
+                    .any(|it| kind_of(listing, &path.with_extension(it)).is_some());
+            let departure = Departure { extent, folder_remains, may_have_moved, has_other_ending };
+            member.departure = is_gone(member).then_some(departure);
         }
     }
 }

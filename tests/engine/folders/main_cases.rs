@@ -80,3 +80,25 @@ fn a_daemon_without_a_match_deploys_pushed_folders_in_order_and_takes_one_down()
     let log = daemon.finish().expect(0);
     assert!(!log.stderr.contains(&sandbox.fill("SANDBOX-shared")), "{log}");
 }
+
+#[test]
+fn another_ending_of_its_file_takes_no_stack_down() {
+    let Some(sandbox) = discovering(&json!({ "discover": "apps/*.yaml", "on_removed": "down" }))
+    else {
+        return;
+    };
+    let [wiki, blog] = ["wiki", "blog"].map(|name| super::repository::stack(name, ""));
+    sandbox.commit(&[("apps/wiki.yaml", &wiki), ("apps/blog.yaml", &blog)], "Two stacks");
+    sandbox.renew(["sync"]).expect(0);
+    let before = sandbox.ids();
+    sandbox.push_after("mv apps/wiki.yaml apps/wiki.yml");
+    sandbox.renew(["sync", "--json"]).expect(3).shows(&["another ending"]);
+    let entry =
+        |pattern| super::repository::entry(&json!({ "discover": pattern, "on_removed": "down" }));
+    sandbox.config(json!(["apps/*.yaml", "apps/*.yml"].map(entry)));
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.push_after("mv apps/blog.yaml apps/blog.yml");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &[]);
+    sandbox.settled();
+}
