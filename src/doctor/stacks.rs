@@ -9,7 +9,7 @@ use crate::config::risks::MOUNT_LESS;
 use crate::docker::engine::Container;
 use crate::docker::swarm;
 use crate::problem::{Cause, Problem, SET_VARIABLES};
-use crate::reconcile::{ServiceFacts, StackFacts};
+use crate::reconcile::{Gap, ServiceFacts, StackFacts};
 use crate::state::StateDir;
 use crate::sys::fs::real;
 
@@ -44,11 +44,39 @@ fn of_service(host: Host<'_>, facts: &ServiceFacts, running: &[Container]) -> Ve
         findings.extend(unlisted.map(|problem| Finding::warn("overrides", problem)));
     }
     findings.extend(facts.snapshot_obstacles.iter().map(|it| Finding::fail("data", it.clone())));
+    findings.extend(facts.references.iter().map(|it| Finding::warn("stack", it.clone())));
+    findings.extend(facts.gaps.iter().map(|(gap, names)| of_gap(*gap, &names.join(", "))));
     for warning in &facts.exposures {
         let problem = Problem::setup(Cause::ExposesRepository, warning, MOUNT_LESS);
         findings.push(Finding::warn("mounts", problem));
     }
     findings
+}
+
+fn of_gap(gap: Gap, names: &str) -> Finding {
+    let unchecked =
+        format!("no health check and no owed port, so only a crash fails an update: {names}");
+    let problem = match gap {
+        Gap::PortsOff => {
+            return Finding::ok("verify", format!("{unchecked} (verify.ports is off)"));
+        }
+        Gap::Unchecked => Problem::setup(
+            Cause::Unchecked,
+            unchecked,
+            "add a `healthcheck`, or name its port under `expose`",
+        ),
+        Gap::Unseen => Problem::setup(
+            Cause::PortsUnseen,
+            format!("verify.ports cannot see the processes of {names}"),
+            "run renew on the engine's host, and in a container with `pid: host`",
+        ),
+        Gap::UnknownHolder => Problem::setup(
+            Cause::PortsUnseen,
+            format!("verify.ports cannot tell which ports of a shared network belong to {names}"),
+            "rely on a `healthcheck` there, or give it a `user` other than root",
+        ),
+    };
+    Finding::warn("verify", problem)
 }
 
 fn resolved(StackFacts { project, unset, encrypted, .. }: &StackFacts) -> Finding {

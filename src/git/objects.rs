@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry};
 use crate::problem::Problem;
+use crate::sys::exec::Exit;
 use crate::sys::fs::PATH_BYTES_MAX;
 
 /// The mode and content of a path in a commit or in the index.
@@ -99,6 +100,16 @@ impl Git<'_> {
         let mut whole = Vec::new();
         self.read_objects([oid].into_iter(), |_, content| whole = content.to_vec())?;
         Ok(whole)
+    }
+
+    /// Returns true if a file has a match of an extended regular expression. renew does not load it.
+    pub(crate) fn has_match(&self, entry: TreeEntry<'_>, pattern: &str) -> Result<bool, Problem> {
+        let done =
+            self.run(&["grep", "--quiet", "--no-textconv", "-E", "-e", pattern, entry.oid])?;
+        match done.exit {
+            Exit::Code(code @ (0 | 1)) => Ok(code == 0),
+            _ => Err(self.damaged("grep", &done.complaint())),
+        }
     }
 
     /// The content of one path of a commit, if it has that path.

@@ -83,3 +83,4 @@ pub use stack::containment::covers;
 pub use stack::containment::requests::asked_for;
 pub(crate) use stack::overlaps::obstacles_to_overlap;
 pub(crate) use stack::working_tree::{host_paths, settings_in_working_tree};
+pub(crate) use verify::coverage::Gap;

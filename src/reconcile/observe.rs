@@ -12,6 +12,7 @@ pub mod hooks;
 mod images;
 pub mod incidents;
 pub mod interrupted;
+pub mod listeners;
 pub mod local_image;
 pub mod mounts;
 pub mod networks;
@@ -267,12 +268,7 @@ fn definition_of(
     if known.containers.contains(&container.id.0) {
         return Definition::Known;
     }
-    // Compose by hand mounts the sealed file of a secret, and its hash does not show that.
-    let opened = opened::of_definition(&known.definition);
-    if container.mounts.iter().any(|mount| opened.contains_key(&mount.source)) {
-        return Definition::Foreign;
-    }
-    if known.labels.contains(label) {
+    if known.labels.contains(label) && opened::are_mounted(&known.definition, &container.mounts) {
         return Definition::Known;
     }
     made_from(cx, stacks, container, joins)

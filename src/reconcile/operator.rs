@@ -20,7 +20,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::removed_services::carry_over;
 use crate::state::{
     Attempt, CopyStage, DataCopy, Delays, Hold, OrderStage, Record, Release, RollbackOrder,
-    ServiceLock, ServiceRecord, StateDir, releases,
+    ServiceLock, StateDir, releases,
 };
 
 /// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
@@ -87,7 +87,7 @@ fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock
 
 /// Turns quarantined targets into open attempts, and resets the counts of interruptions.
 ///
-/// After a failed rollback the containers of the bad target still run. The attempt makes the next
+/// After a failed rollback the containers of the bad target may still run. The attempt makes the next
 /// run verify them instead of taking them for the current release.
 fn reopen_attempts(record: &mut Record) {
     for (project, services) in &record.quarantine {
@@ -97,23 +97,13 @@ fn reopen_attempts(record: &mut Record) {
             };
             let known = record.projects.get(project).and_then(|past| past.services.get(name));
             let before = known.map(|known| known.containers.clone()).unwrap_or_default();
-            let attempt = Attempt {
-                ports: [].into(),
-                goal: last.target.clone(),
-                before,
-                cut_off: 0,
-                ended: false,
-                excused: true,
-                began: None,
-                well_since: None,
-                left_because: None,
-                by_hand: false,
-                begun_now: false,
-            };
+            let attempt = Attempt { goal: last.target.clone(), before, ..Attempt::default() };
             let attempts = record.attempts.entry(project.clone()).or_default();
-            // The last attempt is the rollback or a later change. An interrupted change continues.
-            let continues = attempts.get(name).is_some_and(|last| {
-                !last.ended && !known.is_some_and(|known| has_goal(last, known))
+            // The last attempt is the rollback or a later change, which knows its own containers.
+            let continues = attempts.get(name).is_some_and(|later| {
+                let is_rollback = known.is_some_and(|known| later.has_goal(known));
+                let has_failed_again = later.ended && later.has_goal(&last.target);
+                !is_rollback && !has_failed_again
             });
             if !continues {
                 attempts.insert(name.clone(), attempt);
@@ -241,21 +231,12 @@ fn has_unreleased_attempt(record: &Record) -> bool {
     for (project, attempts) in &record.attempts {
         for (name, attempt) in attempts {
             let known = record.service(&ServiceKey::new(project, name));
-            if known.is_none_or(|known| !has_goal(attempt, known)) {
+            if known.is_none_or(|known| !attempt.has_goal(known)) {
                 return true;
             }
         }
     }
     false
-}
-
-/// Returns true if the goal of an attempt is `known`. A new attempt may lack its image id.
-fn has_goal(attempt: &Attempt, known: &ServiceRecord) -> bool {
-    let mut goal = attempt.goal.clone();
-    if goal.image_id.is_empty() {
-        goal.image_id.clone_from(&known.image_id);
-    }
-    goal.runs_as(known)
 }
 
 /// Refuses a rollback after another one: the operator hardly means to go back twice.
@@ -300,7 +281,7 @@ mod tests {
 
     /// Whose containers renew takes for proven depends on what it believes to have begun last.
     #[test]
-    fn a_failed_target_is_retried_unless_a_newer_attempt_was_cut_off() {
+    fn a_failed_target_is_retried_unless_a_newer_one_has_begun() {
         let service_record = |text: &str| ServiceRecord {
             definition_sha256: text.to_owned(),
             containers: BTreeSet::from([text.to_owned()]),
@@ -313,7 +294,7 @@ mod tests {
             (Some("good"), false, "failed"),
             (Some("failed"), true, "failed"),
             (Some("newer"), false, "newer"),
-            (Some("newer"), true, "failed"),
+            (Some("newer"), true, "newer"),
         ] {
             let mut record = Record::default();
             let project = record.projects.entry("p".to_owned()).or_default();

@@ -2,6 +2,7 @@
 //! A compose service that is neither settled nor acted on keeps its old record.
 
 pub mod attempt;
+mod deployment;
 pub mod downtime;
 mod elsewhere;
 pub mod explanation;
@@ -21,32 +22,10 @@ use crate::decide::plan::{
 use crate::reconcile::observe::{Observation, networks};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
-use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::state::{Attempt, Projects, Record, ServiceRecord};
+use crate::reconcile::verify::Verdict;
+use crate::state::{Projects, Record, ServiceRecord};
 
-/// The inputs and results of a run, from which its record is built.
-pub struct Deployment<'a> {
-    /// The stacks.
-    pub stacks: &'a Stacks,
-    /// The state that the stacks declare.
-    pub desired: &'a Desired,
-    /// The planned actions.
-    pub actions: &'a [Action],
-    /// The verdicts on the actions.
-    pub verdicts: &'a Verdicts,
-    /// The compose services whose change stays open, so that the next run judges it.
-    pub open: &'a BTreeSet<ServiceKey>,
-    /// The reasons why changes that are not good stay in place.
-    pub withheld: &'a BTreeMap<ServiceKey, String>,
-    /// The containers and images after the actions.
-    pub observation: &'a Observation,
-    /// The target commit.
-    pub commit: &'a str,
-    /// True if the whole service is at the target and nothing is deferred.
-    pub arrived: bool,
-    /// Files that did not move to the target.
-    pub unmoved: &'a Unmoved,
-}
+pub use deployment::Deployment;
 
 /// The record after a run. Equal to the old one when nothing happened.
 pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
@@ -72,7 +51,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
             let past = old.service(&key);
             let fresh = record_service(deployment, stack, &key, service);
             if fresh.is_none() {
-                carry_over_attempt(&mut record, old, &key, deployment);
+                deployment.carry_over_attempt(&mut record, old, &key);
             }
             let project = record.projects.entry(desired.project.clone()).or_default();
             if let Some(mut now) = fresh.or_else(|| past.cloned()) {
@@ -81,8 +60,12 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
                     _ if now.files.is_empty() => String::new(),
                     _ => deployment.commit.to_owned(),
                 };
+                let same =
+                    past.filter(|past| past.runs_as(&now) || past.containers == now.containers);
+                now.listened = same.and_then(|past| past.listened.clone());
                 let Deployment { observation, desired, .. } = deployment;
                 elsewhere::note(&mut now, &key, observation, &desired.directories);
+                elsewhere::note_mounts(&mut now, &key, observation, service);
                 project.services.insert(name.clone(), now);
             }
         }
@@ -119,7 +102,7 @@ fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment
             && deployment.observation.containers_of(&key).next().is_some()
         {
             // After a failed first deployment only the attempt names the containers.
-            carry_over_attempt(record, old, &key, deployment);
+            deployment.carry_over_attempt(record, old, &key);
         }
         let is_only_reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
         if !is_only_reported
@@ -150,36 +133,6 @@ fn left_running(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Proj
         }
     }
     left
-}
-
-/// Keeps an unverified attempt, so that the next run verifies the change and does not repeat it.
-/// The config hashes of its containers distinguish them from foreign ones later.
-fn carry_over_attempt(
-    record: &mut Record,
-    old: &Record,
-    key: &ServiceKey,
-    deployment: &Deployment<'_>,
-) {
-    let observation = deployment.observation;
-    if let Some(attempt) = old.attempt(key) {
-        let attempts = record.attempts.entry(key.project.clone()).or_default();
-        let is_open = deployment.open.contains(key);
-        let mut attempt = Attempt { ended: attempt.ended || !is_open, ..attempt.clone() };
-        attempt.excused |= is_open;
-        if let Some(why) = deployment.withheld.get(key) {
-            attempt.left_because = Some(why.clone());
-        }
-        if attempt.begun_now && !attempt.goal.files.is_empty() && attempt.goal.commit.is_empty() {
-            deployment.commit.clone_into(&mut attempt.goal.commit);
-        }
-        if observation.unproven.contains(key) {
-            attempt.goal.labels =
-                observation.containers_of(key).filter_map(|c| c.config_hash.clone()).collect();
-            let made_from = observation.containers_of(key).next().map(|c| c.image_id.0.clone());
-            attempt.goal.image_id = made_from.unwrap_or_default();
-        }
-        attempts.insert(key.service.clone(), attempt);
-    }
 }
 
 /// The new record of a compose service, or `None` if the old one stays.

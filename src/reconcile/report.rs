@@ -75,7 +75,7 @@ pub struct ServiceReport {
     pub undecided: BTreeMap<ServiceKey, String>,
     /// Compose services whose image a person has to build, although their action has another reason.
     pub unbuilt: BTreeMap<ServiceKey, String>,
-    /// Compose services that were healed to their release, while their change goes on waiting.
+    /// Compose services whose change waits, although their action has another reason.
     pub still_deferred: BTreeMap<ServiceKey, String>,
     /// The order of each change that was meant to start first.
     pub orders: BTreeMap<ServiceKey, Order>,
@@ -302,9 +302,12 @@ impl ServiceReport {
 
     /// Returns true if the result and the actions do not say enough without the notes.
     pub(crate) fn needs_explanation(&self) -> bool {
+        let is_placeholder =
+            |it: &Problem| matches!(it.cause, Cause::SealedFile | Cause::UnresolvedReference);
         matches!(self.result, Some(Outcome::Paused | Outcome::Unverified | Outcome::Failed))
             || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)
             || self.starts_by_hand().is_some()
+            || !self.tried.is_empty() && self.warnings.iter().any(is_placeholder)
     }
 }
 

@@ -10,7 +10,7 @@ pub mod export;
 mod failure;
 mod footprint;
 pub(crate) mod inputs;
-mod kept_output;
+pub mod kept_output;
 pub mod plain_files;
 pub mod profiles;
 pub mod recipe;

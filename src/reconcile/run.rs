@@ -14,6 +14,7 @@ mod images;
 mod opening;
 pub mod pause;
 mod plan;
+mod ports;
 mod preview;
 mod progress;
 mod rollback;

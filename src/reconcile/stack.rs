@@ -25,10 +25,11 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::decide::plan::ServiceKey;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::resolve::encrypted::encrypted_values;
 use crate::reconcile::resolve::spec::{StackSpec, inputs};
+use crate::secrets::is_reference;
 use crate::state::{Resolved, ServiceRecord, UnsetVariable};
 use crate::sys::container;
 use crate::sys::fs::Stamp;
@@ -140,6 +141,26 @@ impl Stack {
         let by_service = Some(&self.resolved.encrypted).filter(|found| !found.is_empty())?;
         let files = by_service.values().flatten().cloned().collect();
         Some(encrypted_values(&format!("new containers of project {}", self.project()), &files))
+    }
+
+    /// Warns of each compose service whose variables have a reference in place of a secret.
+    pub fn unresolved_references(&self) -> Vec<Problem> {
+        let mut warnings = Vec::new();
+        for (name, service) in self.model().services() {
+            let all = service["environment"].as_object().into_iter().flatten();
+            let found =
+                all.filter(|(key, value)| value.as_str().is_some_and(|it| is_reference(key, it)));
+            let variables = Vec::from_iter(found.map(|(key, _)| key.as_str())).join(", ");
+            if !variables.is_empty() {
+                warnings.push(Problem::setup(
+                    Cause::UnresolvedReference,
+                    format!("{name} gets a reference to a secret, and not its value, in {variables}"),
+                    "write `${NAME}` there and print the value with env_command, unless the program \
+                     looks it up itself",
+                ));
+            }
+        }
+        warnings
     }
 
     /// A key of a compose service because of which `config --hash` differs from the hash of `up`.

@@ -14,10 +14,10 @@ use crate::decide::plan::{Desired, Lifetime, ServiceKey};
 use crate::docker::engine::{Container, State};
 use crate::docker::reference::Reference;
 use crate::docker::temporary_name::is_temporary;
-use crate::git::Commit;
+use crate::git::{Commit, differences};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
-use crate::reconcile::model::difference;
+use crate::reconcile::model::{difference, opened};
 use crate::reconcile::observe::networks;
 use crate::reconcile::observe::sharing::Joins;
 use crate::reconcile::record::declared_record;
@@ -57,8 +57,15 @@ pub fn take_over(
         let unmoved = cx.worktree.unmoved(service.name.as_str(), stacks.paths())?;
         let target =
             Origin::new(cx, stack.clone(), declared.clone(), &cx.target.id, &all_unrecorded)?;
-        let mut takeover =
-            StackTakeover { cx, service, stacks, unmoved, target, others: Vec::new() };
+        let mut takeover = StackTakeover {
+            cx,
+            service,
+            stacks,
+            unmoved,
+            target,
+            others: Vec::new(),
+            on_disk: None,
+        };
         takeover.search_history(&all_unrecorded)?;
         let project = stack.project();
         for unrecorded in &all_unrecorded {
@@ -156,6 +163,8 @@ struct StackTakeover<'s> {
     target: Origin,
     /// The stack at earlier commits, beginning with the one that was checked out.
     others: Vec<Origin>,
+    /// The position of the first of them that has the mounted files which stay behind the target.
+    on_disk: Option<usize>,
 }
 
 impl StackTakeover<'_> {
@@ -178,15 +187,18 @@ impl StackTakeover<'_> {
             }
         }
         let stack = &self.target.stack;
-        if all_unrecorded.iter().all(|found| found.incomparable_reason(stack, top).is_some()) {
+        if all_unrecorded.iter().all(|found| found.incomparable_reason(stack, top).is_some())
+            && self.knows_mounted_files()
+        {
             return Ok(());
         }
         let (read, listed) = (&stack.resolved.tracked, stack.spec.files.iter());
         let listed = listed.map(|file| file.to_string_lossy().into_owned());
-        let files: BTreeSet<String> = listed.chain(read.keys().cloned()).collect();
+        let files: BTreeSet<String> =
+            listed.chain(read.keys().chain(self.unmoved_mounts()).cloned()).collect();
         for commit in cx.git.last_changes(target, &files, COMMITS_MAX)? {
             let knows_tree = !self.has_older_files() || self.with_other_files().is_some();
-            if knows_tree && self.explains_all(all_unrecorded) {
+            if knows_tree && self.knows_mounted_files() && self.explains_all(all_unrecorded) {
                 break;
             }
             if tried.insert(commit.id.clone()) {
@@ -194,6 +206,23 @@ impl StackTakeover<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The mounted paths that stay behind the target, although the branch may have moved on.
+    fn unmoved_mounts(&self) -> impl Iterator<Item = &String> {
+        let mounted = self.target.declared.services.values().flat_map(|it| it.files.keys());
+        mounted.filter(|path| self.unmoved.touches(path))
+    }
+
+    fn knows_mounted_files(&self) -> bool {
+        self.on_disk.is_some() || self.unmoved_mounts().next().is_none()
+    }
+
+    /// Returns true if the working tree has those paths as a commit does.
+    fn has_mounts_of(&self, commit: &Commit) -> Result<bool, Problem> {
+        let moves = differences::list(self.cx.git, commit)?.into_iter();
+        let other = Unmoved(moves.filter(|it| it.changes_file()).map(|it| it.path).collect());
+        Ok(!self.unmoved_mounts().any(|path| other.touches(path)))
     }
 
     fn explains_all(&self, all_unrecorded: &[Unrecorded]) -> bool {
@@ -214,7 +243,12 @@ impl StackTakeover<'_> {
         }
         let (stack, env) = (&self.target.stack, &self.stacks.env);
         match Origin::at(cx, self.service, stack, env, commit, all_unrecorded) {
-            Ok(origin) => self.others.push(origin),
+            Ok(origin) => {
+                if !self.knows_mounted_files() && self.has_mounts_of(commit)? {
+                    self.on_disk = Some(self.others.len());
+                }
+                self.others.push(origin);
+            }
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             Err(problem) => log::debug!("cannot resolve the stack at {}: {problem}", commit.id),
         }
@@ -259,6 +293,10 @@ impl StackTakeover<'_> {
         if made.is_none() {
             record.apart = networks::apart(&record.definition, unrecorded.containers.iter());
         }
+        if !opened::are_mounted(&record.definition, unrecorded.mounts()) {
+            opened::take_from_mounts(&mut record.definition, unrecorded.mounts());
+            record.definition_sha256 = sha256(&record.definition.to_string());
+        }
         Ok(Some(ServiceRecord { first_seen: Some(note), ..record }))
     }
 
@@ -272,7 +310,8 @@ impl StackTakeover<'_> {
         let Some(declared) = origin.declared.services.get(name) else { return Ok(None) };
         let is_target = origin.commit == self.target.commit;
         // The mounted files are those of the working tree.
-        let before = self.others.first().and_then(|tree| {
+        let in_tree = self.others.get(self.on_disk.unwrap_or_default());
+        let before = in_tree.and_then(|tree| {
             let declared = tree.declared.services.get(name)?;
             declared_record(&tree.stack, name, declared, None, &Unmoved::default())
         });
@@ -288,8 +327,7 @@ impl StackTakeover<'_> {
             Ok(id) => engine.image(&id)?.map(|image| image.repo_digests).unwrap_or_default(),
             Err(_) => Vec::new(),
         };
-        let of_tree =
-            self.others.first().filter(|_| is_target && unmoved.touches_any(&declared.files));
+        let of_tree = in_tree.filter(|_| is_target && unmoved.touches_any(&declared.files));
         let commit = of_tree.map_or(&origin.commit, |tree| &tree.commit);
         Ok(Some(ServiceRecord {
             image: if first.image_ref.is_empty() { made.image } else { first.image_ref.clone() },

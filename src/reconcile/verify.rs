@@ -1,5 +1,6 @@
 //! Verifies changed containers by inspecting them. Never relies on compose's exit code.
 
+pub mod coverage;
 pub mod meter;
 pub mod neighbours;
 pub mod ports;
@@ -252,8 +253,9 @@ fn failure(name: &str, seen: &Inspected, sign: Sign, timeout: Duration) -> Probl
         Sign::NotListening(port) => (
             Cause::NotListening,
             format!(
-                "{name} runs and does not listen on port {port} as the old version did, still after {} (its loopback \
-                 address does not count); if it only needs longer, raise verify.timeout",
+                "{name} runs and does not listen on port {port} as it did before, still after {} \
+                 (its loopback address does not count); if that is meant, take the port out of the \
+                 compose file, and if it only needs longer, raise verify.timeout",
                 show(timeout)
             ),
         ),

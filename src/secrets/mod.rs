@@ -11,6 +11,7 @@ mod setting;
 pub use address::hide_credentials;
 pub use known::{RunSecrets, SecretScope, hide, hide_in_log, know, known_in};
 pub use set::Secrets;
+pub(crate) use setting::is_reference;
 pub(crate) use setting::names_secret;
 
 #[cfg(test)]

@@ -144,9 +144,38 @@ fn is_commit(text: &str) -> bool {
         && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }
 
+/// Returns true for a value that a secret manager or another deploy tool was to replace. Programs have
+/// templates of their own, so brackets count only under the name of a secret.
+pub(crate) fn is_reference(name: &str, value: &str) -> bool {
+    let has_scheme = |scheme: &str| {
+        let mut places = value.match_indices(scheme);
+        places.any(|(at, _)| !value[..at].ends_with(char::is_alphanumeric))
+    };
+    let is_between = |open, close| value.trim().starts_with(open) && value.trim().ends_with(close);
+    has_scheme("op://")
+        || has_scheme("ref+") && value.contains("://")
+        || names_secret(name) && (is_between("{{", "}}") || is_between("[[", "]]"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::is_setting;
+
+    #[test]
+    fn references_are_told_from_values() {
+        for (name, value, expected) in [
+            ("DB_USER", "op://vault/db/user", true),
+            ("URL", "postgres://u:{{ op://vault/db/password }}@db", true),
+            ("A", "ref+vault://secret/db#/password", true),
+            ("DB_PASSWORD", "[[DB_PASSWORD]]", true),
+            ("API_TOKEN", "{{ token }} ", true),
+            ("NOTICE_TEMPLATE", "{{range .}}{{end}}", false),
+            ("CALLBACK", "shop://done", false),
+            ("DB_PASSWORD", "ref+Zm9v", false),
+        ] {
+            assert_eq!(super::is_reference(name, value), expected, "{value}");
+        }
+    }
 
     #[test]
     fn settings_are_shown_and_secrets_are_hidden() {

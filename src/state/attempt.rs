@@ -53,6 +53,20 @@ impl Attempt {
         self.cut_off + u32::from(!self.excused)
     }
 
+    /// Returns true if `renew retry` has made it of a quarantined target, which has no definition.
+    pub(crate) fn is_reopened(&self) -> bool {
+        self.began.is_none() && self.goal.definition.is_null()
+    }
+
+    /// Returns true if its goal is this version. A new attempt may lack its image id.
+    pub(crate) fn has_goal(&self, version: &ServiceRecord) -> bool {
+        let mut goal = self.goal.clone();
+        if goal.image_id.is_empty() {
+            goal.image_id.clone_from(&version.image_id);
+        }
+        goal.runs_as(version)
+    }
+
     /// Forgets earlier interruptions, because an operator asked for a retry.
     pub fn begin_anew(&mut self) {
         (self.cut_off, self.excused) = (0, true);

@@ -12,8 +12,8 @@ use crate::decide::plan::ServiceKey;
 use crate::sys::folders;
 use crate::text::size::bytes;
 
-/// The time for which the newest snapshot outlasts `keep_releases`.
-const REGRET: TimeDelta = TimeDelta::days(7);
+/// The time for which the newest snapshot and the previous version outlast `keep_releases`.
+pub(super) const REGRET: TimeDelta = TimeDelta::days(7);
 
 /// Copies by their paths, each with the inode that it has to have: an exchange gives a path other data.
 pub(crate) type ChosenCopies = BTreeMap<PathBuf, u64>;

@@ -2,6 +2,7 @@
 //! any.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,9 @@ pub(crate) struct LeftRunning {
     pub projects: BTreeMap<String, BTreeSet<String>>,
     /// The paths of the repository that they mount.
     pub mounted: BTreeSet<String>,
+    /// The decrypted files in the state directory that they may mount.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub opened: BTreeSet<PathBuf>,
     /// Says what is left, and why.
     pub message: String,
     /// The command that removes it.

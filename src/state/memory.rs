@@ -31,6 +31,8 @@ fn service(record: &ServiceRecord) -> ServiceMemory {
         unlike: record.unlike.as_ref().map(|unlike| unlike.how.clone()).unwrap_or_default(),
         elsewhere: record.elsewhere.clone(),
         binds_elsewhere: record.binds_elsewhere.clone(),
+        mounted_otherwise: record.other_mounts().collect(),
+        rotated_files: Vec::new(),
         first_seen: record.first_seen.clone(),
         difference: String::new(),
     }

@@ -77,7 +77,7 @@ pub use local_work::SavedWorkEntry;
 pub use locks::ServiceLock;
 pub(crate) use order::{OrderStage, RollbackOrder, Standing};
 pub use pause::Pause;
-pub use projects::{ProjectRecord, Projects, ServiceRecord, Unlike};
+pub use projects::{Listened, ProjectRecord, Projects, ServiceRecord, Unlike};
 pub use quarantine::{Forward, Hold, Probation, Quarantine, Quarantines};
 pub use record::Record;
 pub use releases::Release;

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::file::is_zero;
-use crate::decide::plan::ServiceKey;
+use crate::decide::plan::{MountSource, ServiceKey};
+use crate::sys::ports::InnerPorts;
 use crate::sys::sha256::sha256;
 
 /// The compose projects of a release, by name.
@@ -83,9 +84,37 @@ pub struct ServiceRecord {
     /// The host paths that such containers mount, without links, by their path in the container.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub binds_elsewhere: BTreeMap<String, String>,
+    /// The host paths and volumes that its containers mount although git would give them others, by their
+    /// path in the container.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub mounted_otherwise: BTreeMap<String, String>,
+    /// The ports on which this version has listened, once `verify.ports` has looked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listened: Option<Listened>,
     /// A note for the plan, set if this run saw the compose service for the first time.
     #[serde(skip)]
     pub first_seen: Option<String>,
+}
+
+/// The ports on which the containers of a compose service were seen to listen.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Listened {
+    /// Those that were their own.
+    pub(crate) own: InnerPorts,
+    /// Those of a shared network that were theirs or a sibling's.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) shared: InnerPorts,
+    /// The names of those siblings' containers.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) siblings: BTreeSet<String>,
+}
+
+impl Listened {
+    /// Its own and the shared ports.
+    pub(crate) fn all(&self) -> InnerPorts {
+        &self.own | &self.shared
+    }
 }
 
 /// The origin of containers that renew took over and that no known commit declares.
@@ -113,6 +142,15 @@ impl ServiceRecord {
         let all =
             self.definition["service"][Self::MOUNTED_IMAGES].as_object().into_iter().flatten();
         all.filter_map(|(source, id)| Some((source.as_str(), id.as_str()?)))
+    }
+
+    /// Lists [`ServiceRecord::mounted_otherwise`] in the planner's terms.
+    pub(crate) fn other_mounts(&self) -> impl Iterator<Item = (String, MountSource)> {
+        self.mounted_otherwise.iter().map(|(target, source)| {
+            let kind =
+                if source.starts_with('/') { MountSource::Bind } else { MountSource::Volume };
+            (target.clone(), kind(source.clone()))
+        })
     }
 
     /// A commit that has its files, in a release of the commit `of_release`.

@@ -152,6 +152,11 @@ impl Record {
         Ok(record)
     }
 
+    /// The entry of a compose service in the current release, to be changed.
+    pub(crate) fn service_mut(&mut self, key: &ServiceKey) -> Option<&mut ServiceRecord> {
+        self.projects.get_mut(&key.project)?.services.get_mut(&key.service)
+    }
+
     /// Returns true if git adds a compose service to the release, and the last run has held it back.
     pub(crate) fn awaits_first_start(&self, key: &ServiceKey) -> bool {
         self.pending.of(key).is_some() && self.service(key).is_none() && self.is_release()
@@ -397,6 +402,7 @@ mod tests {
             include_str!("../../tests/golden/service-record-v1-successor.json"),
             include_str!("../../tests/golden/service-record-v1-settings.json"),
             include_str!("../../tests/golden/service-record-v1-pending.json"),
+            include_str!("../../tests/golden/service-record-v1-seen.json"),
         ] {
             let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
             let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();

@@ -1,11 +1,13 @@
 //! The earlier releases of a service, to which a rollback can return. They are stored beside the
 //! record, so that a settled run does not read them.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use super::data::REGRET;
 use super::dir::StateDir;
 use super::file::{self, StateFile};
 use super::locks::ServiceLock;
@@ -25,6 +27,9 @@ pub struct Release {
     /// Time at which it became the current release.
     #[serde(default)]
     pub at: Option<DateTime<Utc>>,
+    /// Time at which another release took its place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<DateTime<Utc>>,
     /// Its compose projects.
     pub projects: Projects,
     /// The settings from its compose files.
@@ -39,6 +44,7 @@ impl Release {
             id: record.release,
             commit: record.commit.clone(),
             at: record.at,
+            until: None,
             projects: record.projects.clone(),
             settings: record.settings.released.clone(),
         }
@@ -93,7 +99,8 @@ pub fn add(
     save(state, lock, releases, n_kept)
 }
 
-/// Forgets all but the `n_kept` newest earlier releases, and those that have a snapshot.
+/// Forgets all but the `n_kept` newest earlier releases, those that have a snapshot, and those with the
+/// previous version of a compose service.
 ///
 /// # Errors
 /// Fails if the file cannot be replaced.
@@ -124,8 +131,13 @@ fn save(
     n_kept: usize,
 ) -> Result<(), Problem> {
     let excess = releases.len().saturating_sub(n_kept);
-    let data = state.record(lock.service()).unwrap_or_default().data;
-    releases.extract_if(..excess, |release| !data.has_snapshot(release.id)).for_each(drop);
+    let record = state.record(lock.service()).unwrap_or_default();
+    for release in releases.iter_mut().filter(|release| release.id != record.release) {
+        release.until = release.until.or(record.at);
+    }
+    let previous = with_previous_versions(&releases, &record);
+    let is_needed = |id| record.data.has_snapshot(id) || previous.contains(&id);
+    releases.extract_if(..excess, |release| !is_needed(release.id)).for_each(drop);
     let path = state.file_of("releases", lock.service());
     let text =
         serde_json::to_vec_pretty(&File { format: File::FORMAT, releases }).unwrap_or_default();
@@ -133,6 +145,18 @@ fn save(
         return Ok(());
     }
     file::write(&path, &text)
+}
+
+/// The ids of the last release before the present image of each compose service, unless the latest change
+/// came more than seven days after that. Updates of side services would otherwise push them out.
+fn with_previous_versions(releases: &[Release], record: &Record) -> BTreeSet<u64> {
+    let previous = record.services().filter_map(|(key, now)| {
+        let is_other = |past: &ServiceRecord| past.image_id != now.image_id;
+        releases.iter().rfind(|release| release.service(&key).is_some_and(is_other))
+    });
+    let is_recent =
+        |it: &&Release| it.until.zip(record.at).is_some_and(|(end, now)| now - end < REGRET);
+    previous.filter(is_recent).map(|release| release.id).collect()
 }
 
 #[cfg(test)]

@@ -3,6 +3,8 @@
 
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
+pub(crate) mod inside;
+
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
@@ -136,39 +138,6 @@ pub fn holder(port: &Port) -> Option<Holder> {
 /// Ports inside a container.
 pub(crate) type InnerPorts = BTreeSet<(u16, Protocol)>;
 
-/// The sockets of a network namespace that count for a container.
-#[derive(Clone, Copy)]
-pub(crate) enum Sockets {
-    All,
-    /// Those that its own processes hold. Only root sees them.
-    Own,
-}
-
-/// The ports that others can reach in the network of a container. `None` if renew cannot see its first
-/// process, which has this `pid`.
-pub(crate) fn listening(container: &str, pid: i32, sockets: Sockets) -> Option<InnerPorts> {
-    let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
-    read("cgroup").filter(|groups| groups.contains(container))?;
-    let mut open = Vec::new();
-    for protocol in [Protocol::Tcp, Protocol::Udp] {
-        let [ipv4, ipv6] = protocol.tables().map(|table| read(&format!("net/{table}")));
-        open.extend(entries(&(ipv4? + &ipv6.unwrap_or_default()), protocol));
-    }
-    open.retain(|entry| entry.port.address.is_none_or(|it| !it.to_canonical().is_loopback()));
-    if let Sockets::Own = sockets {
-        let held: BTreeSet<u64> =
-            processes().filter(|id| is_in(*id, container)).flat_map(sockets_of).collect();
-        open.retain(|entry| held.contains(&entry.inode));
-    }
-    Some(open.iter().map(|entry| (entry.port.number, entry.port.protocol)).collect())
-}
-
-/// Returns true if a container is seen to listen on any TCP port.
-pub(crate) fn listens(container: &str, pid: i32) -> bool {
-    listening(container, pid, Sockets::All)
-        .is_some_and(|open| open.iter().any(|(_, it)| *it == Protocol::Tcp))
-}
-
 fn is_in_use(port: &Port) -> bool {
     let fails = |address: SocketAddr| match port.protocol {
         Protocol::Tcp => TcpListener::bind(address).err(),
@@ -183,6 +152,8 @@ fn is_in_use(port: &Port) -> bool {
 #[derive(Debug, PartialEq)]
 struct Entry {
     port: Port,
+    /// The user who has opened the socket.
+    uid: u32,
     inode: u64,
 }
 
@@ -200,7 +171,8 @@ fn listener(line: &str, protocol: Protocol) -> Option<Entry> {
     let (address, number) = local.split_once(':')?;
     let number = u16::from_str_radix(number, 16).ok()?;
     let address = Some(address_of(address)?);
-    Some(Entry { port: Port { address, number, protocol }, inode: inode.parse().ok()? })
+    let uid = fields.get(7)?.parse().ok()?;
+    Some(Entry { port: Port { address, number, protocol }, uid, inode: inode.parse().ok()? })
 }
 
 /// Parses an address as the kernel prints it: 32-bit words in native byte order.
@@ -218,7 +190,7 @@ fn address_of(hex: &str) -> Option<IpAddr> {
 
 /// Finds the process that has a socket open. Only root sees the sockets of other users.
 fn process_of(inode: u64) -> Option<(u32, String)> {
-    let id = processes().find(|id| sockets_of(*id).any(|held| held == inode))?;
+    let id = processes().find(|id| sockets_of(*id).is_ok_and(|held| held.contains(&inode)))?;
     let name = fs::read_to_string(format!("/proc/{id}/comm")).ok()?;
     Some((id, name.trim().to_owned()))
 }
@@ -229,12 +201,17 @@ fn processes() -> impl Iterator<Item = u32> {
 }
 
 /// The inodes of the sockets that a process has open.
-fn sockets_of(process: u32) -> impl Iterator<Item = u64> {
-    let open = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
-    open.filter_map(|entry| {
-        let target = fs::read_link(entry.path()).ok()?;
-        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
-    })
+fn sockets_of(process: u32) -> io::Result<Vec<u64>> {
+    let mut inodes = Vec::new();
+    for entry in fs::read_dir(format!("/proc/{process}/fd"))?.flatten() {
+        let target = match fs::read_link(entry.path()) {
+            Err(cause) if cause.kind() == io::ErrorKind::NotFound => continue,
+            target => target?,
+        };
+        let inode = target.to_str().and_then(|it| it.strip_prefix("socket:[")?.strip_suffix(']'));
+        inodes.extend(inode.and_then(|inode| inode.parse::<u64>().ok()));
+    }
+    Ok(inodes)
 }
 
 fn is_in(process: u32, container: &str) -> bool {
@@ -262,8 +239,8 @@ mod tests {
              3: nonsense:0050 x 0A\n";
         let found = entries(tcp, Protocol::Tcp);
         let expected = [
-            Entry { port: port("127.0.0.1", 8080, Protocol::Tcp), inode: 4711 },
-            Entry { port: port("::1", 80, Protocol::Tcp), inode: 7 },
+            Entry { port: port("127.0.0.1", 8080, Protocol::Tcp), uid: 0, inode: 4711 },
+            Entry { port: port("::1", 80, Protocol::Tcp), uid: 0, inode: 7 },
         ];
         assert_eq!(found, expected);
         assert!(entries(tcp, Protocol::Udp).is_empty());

@@ -126,6 +126,7 @@ mod reporting {
     pub mod status_after_failure;
 }
 mod rollback {
+    mod as_it_was;
     pub mod restore;
 }
 mod secrets {
@@ -134,6 +135,7 @@ mod secrets {
     pub mod decrypt;
     pub mod env_file;
     pub mod files;
+    mod managers;
     pub mod redaction;
     pub mod sealed;
 }
@@ -157,6 +159,7 @@ mod takeover {
 }
 mod verify {
     pub mod ports;
+    mod shared_network;
 }
 
 #[allow(unused_imports, reason = "as above")]

@@ -242,6 +242,14 @@ impl Sandbox {
         });
     }
 
+    /// Pushes an image with these ports in its `EXPOSE`.
+    pub fn publish_exposing(&self, name_and_tag: &str, ports: &[u16]) {
+        let exposed = ports.iter().map(|port| (format!("{port}/tcp"), serde_json::json!({})));
+        self.push(name_and_tag, |image| {
+            image.configure(|config| config["ExposedPorts"] = exposed.collect())
+        });
+    }
+
     /// Pushes images that share a layer with a program.
     pub fn publish_program(&self, program: Program, names_and_tags: &[&str]) {
         let layer = program.layer();

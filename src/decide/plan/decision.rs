@@ -42,7 +42,7 @@ impl Decision {
         let unlike = past.unlike.as_str();
         let note = if unlike.is_empty() {
             past.first_seen.clone().unwrap_or_default()
-        } else if self.reason == Reason::Missing {
+        } else if self.reason == Reason::Missing && past.mounted_otherwise.is_empty() {
             format!("it was made {unlike}, and is made as git declares now")
         } else {
             format!("made {unlike}: not as git declares")

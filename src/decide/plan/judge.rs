@@ -132,6 +132,11 @@ fn drift(
             return Some(recreate(Reason::Config, detail, image).of_kind(Gist::RecreatedOutside));
         }
     }
+    // Each plain text has a path of its own, so neither a signal nor a restart would deliver it.
+    if service.policy.recreate_on.files && !up_to_date && !past.rotated_files.is_empty() {
+        let detail = format!("changed: {}", past.rotated_files.join(", "));
+        return Some(recreate(Reason::Files, detail, image));
+    }
     files::drift(service, past, containers, image)
 }
 

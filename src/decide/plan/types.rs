@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 
 use super::key::ServiceKey;
 use super::leaving::Leaving;
-use super::mounts::{Mount, Mounts};
+use super::mounts::{Mount, MountSource, Mounts};
 use super::policy::{Changes, Policy};
 use super::sharing::{Join, Tie};
 use super::stop_tool::StopTool;
@@ -251,6 +251,10 @@ pub struct ServiceMemory {
     pub elsewhere: Option<String>,
     /// The host paths that such containers mounted, by their path in the container.
     pub binds_elsewhere: BTreeMap<String, String>,
+    /// The sources that its containers mounted in place of the declared ones, by their path in the container.
+    pub mounted_otherwise: BTreeMap<String, MountSource>,
+    /// The sealed files whose plain text has changed since.
+    pub rotated_files: Vec<String>,
     /// A note for the plan, set only in the run that takes the compose service over.
     pub first_seen: Option<String>,
     /// A description of the difference between the recorded and the desired definition.

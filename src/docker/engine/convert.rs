@@ -321,6 +321,7 @@ impl From<Image> for types::Image {
             size: raw.size,
             created: raw.created.as_str().and_then(time),
             architecture: Some(raw.architecture).filter(|text| !text.is_empty()),
+            exposed_ports: raw.config.exposed_ports.into_keys().collect(),
             volumes: raw.config.volumes.into_keys().collect(),
             versions: raw.config.env.into_iter().filter(|it| it.contains("_VERSION=")).collect(),
             labels: raw.config.labels,

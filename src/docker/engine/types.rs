@@ -401,6 +401,8 @@ pub struct Image {
     /// Paths that get an anonymous volume unless something is mounted there. Set by an inspection,
     /// not by a listing.
     pub volumes: BTreeSet<String>,
+    /// The ports of its `EXPOSE`, as in `80/tcp`. Set by an inspection, not by a listing.
+    pub exposed_ports: BTreeSet<String>,
     /// The labels, which its containers inherit. Set by an inspection, not by a listing.
     pub labels: BTreeMap<String, String>,
     /// Its variables that may name a version, as `NAME=VALUE`. Set by an inspection, not by a listing.

@@ -231,6 +231,7 @@ wire!(Image {
 });
 
 wire!(ImageConfig {
+    exposed_ports: BTreeMap<String, serde::de::IgnoredAny>,
     env: Vec<String>,
     volumes: BTreeMap<String, serde::de::IgnoredAny>,
     labels: BTreeMap<String, String>,

@@ -9,7 +9,7 @@ causes! {
         Exited = "exited", Restarting = "restarting" in Failed: "Read its output and push a fix.";
         /// The health check of a container fails.
         Unhealthy = "unhealthy" in Failed: "Fix the service. For a slow start, push a longer `start_period`; or raise `verify.timeout`, and then `renew retry NAME`.";
-        /// With [`verify.ports`](rules/failures.md#a-version-that-never-listens), a new container does not listen where the old one did.
+        /// With [`verify.ports`](rules/failures.md#a-version-that-never-listens), a container does not listen where the last good release did.
         NotListening = "not_listening" in Failed: "Push a fix, or take the port out of the compose file. For a slow start, raise `verify.timeout` and then `renew retry NAME`.";
         /// `health.local_url` answered before the change, but not after it.
         LocalUrl = "local_url" in Failed: "Push a fix, or raise `verify.timeout` and then `renew retry NAME`.";
@@ -221,6 +221,12 @@ causes! {
         RestartsProxy = "restarts_proxy" in Warning: "If it is the proxy, remove `restart: true`.";
         /// A container gets a [file of sops](secrets.md#sealed-files) as ciphertext.
         SealedFile = "sealed_file" in Warning: "Set `decrypt_files`, unless the program decrypts the file itself.";
+        /// A container gets a [reference to a secret](secrets.md#references), such as `op://…`, in place of its value.
+        UnresolvedReference = "unresolved_reference" in Warning: "Print the value with `env_command`, unless the program looks it up itself.";
+        /// [`verify.ports`](rules/failures.md#a-version-that-never-listens) cannot see the ports of a container.
+        PortsUnseen = "ports_unseen" in Warning: "Rely on a health check there.";
+        /// A compose service has neither a health check nor a port that it owes.
+        Unchecked = "unchecked" in Warning: "Add a `healthcheck`, or name its port under `expose`.";
         /// A compose service with `start_first` [cannot run twice](start-first.md#when-a-change-stops-first).
         StopsFirst = "stops_first" in Warning: "Remove the obstacle, or give it the order `together`.";
         /// A service with `snapshot` has peers or a lease, so its data may be replicated.

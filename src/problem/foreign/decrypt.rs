@@ -19,6 +19,9 @@ pub(crate) fn expects_other_format(output: &str) -> bool {
 /// The beginning of a value as sops stores it.
 const CIPHERTEXT: &str = "ENC[AES256_GCM,";
 
+/// An extended regular expression for the checksum that a whole file of sops has, in each of its formats.
+pub(crate) const MAC_PATTERN: &str = r#"(^|sops_|[ "])mac"? *[:=] *"?ENC\[AES256_GCM,"#;
+
 /// Returns true for a value as sops stores it.
 pub fn is_encrypted(value: &str) -> bool {
     value.starts_with(CIPHERTEXT)

@@ -1,6 +1,7 @@
 //! The facts that a pass takes from other runs, and its demand for fresher ones. Asks nobody.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -47,6 +48,8 @@ pub struct Sharing {
     pub(crate) is_touched: Cell<bool>,
     /// The services that were queued before its service, and have let it go first.
     pub(crate) overtaken: Vec<String>,
+    /// The services whose `env_command` this pass has run itself.
+    pub(crate) asked_for_secrets: RefCell<BTreeSet<String>>,
     /// For a requested pass, the monotonic time since which the facts of others are as good as its own.
     requested_at: Option<Duration>,
     needed: Cell<Option<Freshness>>,

@@ -77,6 +77,8 @@ pub(crate) struct EnvOutput {
     pub command: Vec<String>,
     /// The newest commit that it is known to hold for.
     pub commit: String,
+    /// The hash of the output with which the stack had last been resolved, at the last use of this one.
+    pub resolved_with: Option<String>,
     /// The monotonic time at which the command began.
     pub asked: Duration,
     pub text: Vec<u8>,

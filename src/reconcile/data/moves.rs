@@ -5,15 +5,12 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
-use serde_json::{Value, json};
-
 use super::places::folder_of;
 use crate::decide::plan::{Action, Desired, MountSource, ServiceKey};
 use crate::docker::engine::Engine;
 use crate::problem::Problem;
 use crate::reconcile::model::data::{Data, writes};
-use crate::reconcile::model::mounts::clean;
-use crate::reconcile::model::variables::plain;
+use crate::reconcile::model::mounts::set_source;
 use crate::reconcile::model::{Model, inside};
 use crate::state::{CopyStage, DataRecord, Record, ServiceRecord};
 use crate::sys::container;
@@ -139,30 +136,16 @@ pub fn left_behind(from: &Record, to: &Record) -> Vec<String> {
 
 /// Gives the mount at `target` another source. The containers that had the old one no longer count.
 fn redirect(service: &mut ServiceRecord, target: &str, to: &str) {
-    let (mut whole, is_bind) = (service.definition.clone(), Path::new(to).is_absolute());
-    let (kind, other) = if is_bind { ("bind", "volume") } else { ("volume", "bind") };
-    let mounts = whole["service"]["volumes"].as_array_mut().into_iter().flatten();
-    for mount in mounts.filter(|it| target_of(it) == target).filter_map(Value::as_object_mut) {
-        mount.remove(other);
-        mount.extend([
-            ("type".into(), json!(kind)),
-            ("source".into(), json!(to.replace('$', "$$"))),
-        ]);
-    }
-    if !is_bind {
-        whole["volumes"][to] = json!({ "name": to, "external": true });
-    }
+    let mut whole = service.definition.clone();
+    set_source(&mut whole, "/service", target, to);
     let model = Model::new(&whole);
     service.definition = model.definition(&whole["service"]);
     service.definition_sha256 = model.definition_hash(&whole["service"]);
     service.binds_elsewhere.remove(target);
+    service.mounted_otherwise.remove(target);
     service.containers.clear();
     service.labels.clear();
     service.inputs.clear();
-}
-
-fn target_of(mount: &Value) -> String {
-    clean(&plain(mount["target"].as_str().unwrap_or_default()))
 }
 
 /// The data that a recorded compose service can write, by its path in the container.

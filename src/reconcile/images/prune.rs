@@ -224,6 +224,7 @@ mod tests {
                 names: set(names),
             };
             let image = Image {
+                exposed_ports: BTreeSet::new(),
                 versions: Vec::new(),
                 id: ImageId("me".to_owned()),
                 repo_tags: set(tags).into_iter().collect(),

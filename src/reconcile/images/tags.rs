@@ -83,28 +83,16 @@ pub fn marked_lineage(
     Ok(tags.find_map(|tag| Some(tag.strip_prefix(&prefix)?.to_owned())))
 }
 
-/// Moves the mark of a reference to an image.
+/// Moves the mark of a reference to an image. The engine deletes an image with its last tag, so each old
+/// mark moves to that image before it is removed.
 fn mark(clients: &Clients<'_>, reference: &str, id: &str, lineage: &str) -> Result<(), Problem> {
-    let wanted = mark_prefix(reference) + if lineage.is_empty() { OUTDATED } else { lineage };
-    tag(clients, id, &wanted)?;
-    remove_marks(clients, reference, id, Some(&wanted))
-}
-
-/// Removes the marks of a reference, but for one to `keep`. The engine deletes an image with its last tag,
-/// so each moves to the image `by_way_of` first.
-pub fn remove_marks(
-    clients: &Clients<'_>,
-    reference: &str,
-    by_way_of: &str,
-    keep: Option<&String>,
-) -> Result<(), Problem> {
     let prefix = mark_prefix(reference);
+    let wanted = prefix.clone() + if lineage.is_empty() { OUTDATED } else { lineage };
+    tag(clients, id, &wanted)?;
     let marked = clients.engine()?.images_matching(&[format!("{prefix}*")].into())?;
-    let mut old = marked
-        .iter()
-        .flat_map(|image| &image.repo_tags)
-        .filter(|it| it.starts_with(&prefix) && Some(*it) != keep);
-    old.try_for_each(|name| tag(clients, by_way_of, name).and_then(|()| untag(clients, name)))
+    let names = marked.iter().flat_map(|image| &image.repo_tags);
+    let mut old = names.filter(|name| name.starts_with(&prefix) && **name != wanted);
+    old.try_for_each(|name| tag(clients, id, name).and_then(|()| untag(clients, name)))
 }
 
 /// Marks the images that have their names from somebody else, or from an earlier renew.

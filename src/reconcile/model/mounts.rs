@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::dollars::{escaped, plain};
 use super::sharing::volumes_from;
-use super::variables::plain;
 use super::{Model, referred};
 use crate::decide::plan::{MountSource, Mounts, Parent};
 use crate::sys::fs::real;
@@ -94,6 +94,28 @@ pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
 /// Normalises a path inside a container to the form that the engine reports.
 pub fn clean(target: &str) -> String {
     normal(&Path::new("/").join(target)).to_string_lossy().into_owned()
+}
+
+/// Mounts a host path or an existing volume at `target`, in the service at a `pointer` of a model or a
+/// definition.
+pub fn set_source(whole: &mut Value, pointer: &str, target: &str, source: &str) {
+    let is_bind = source.starts_with('/');
+    if !is_bind {
+        whole["volumes"][source] = json!({ "name": source, "external": true });
+    }
+    let Some(service) = whole.pointer_mut(pointer) else { return };
+    let mut mounts = service["volumes"].as_array().cloned().unwrap_or_default();
+    let is_there =
+        |mount: &Value| clean(&plain(mount["target"].as_str().unwrap_or_default())) == target;
+    if !mounts.iter().any(is_there) {
+        mounts.push(json!({ "target": escaped(target) }));
+    }
+    let (kind, other) = if is_bind { ("bind", "volume") } else { ("volume", "bind") };
+    for mount in mounts.iter_mut().filter(|it| is_there(it)).filter_map(Value::as_object_mut) {
+        mount.remove(other);
+        mount.extend([("type".into(), json!(kind)), ("source".into(), escaped(source))]);
+    }
+    service["volumes"] = mounts.into();
 }
 
 #[cfg(test)]

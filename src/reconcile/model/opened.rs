@@ -2,12 +2,15 @@
 //! the plain text beside it. That path changes with the content, and so does the definition.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use serde_json::Value;
 
 use super::dollars::{escaped, plain};
+use super::mounts::clean;
 use super::values::below;
 use super::{Model, referred};
+use crate::docker::engine::ContainerMount;
 
 /// The key with the path of the plain text, in a bind and in a top-level secret or config.
 const OPENED: &str = "x-opened";
@@ -68,6 +71,55 @@ pub fn of_definition(definition: &Value) -> BTreeMap<String, String> {
     entries
         .filter_map(|it| Some((plain(it[path_key(it)].as_str()?), plain(it[OPENED].as_str()?))))
         .collect()
+}
+
+/// The sealed files whose plain text differs between two definitions.
+pub fn rotated(old: &Value, new: &Value) -> Vec<String> {
+    let (mut before, now) = (of_definition(old), of_definition(new));
+    before.retain(|file, plain| now.get(file).is_some_and(|other| other != plain));
+    before.into_keys().collect()
+}
+
+/// Returns true if a container has the plain texts that a definition names. The hash of compose does not
+/// show that, since it lacks the path of a secret.
+pub fn are_mounted(definition: &Value, mounts: &[ContainerMount]) -> bool {
+    mounted_instead(definition, mounts).is_empty()
+}
+
+/// Gives a definition the plain texts that a container has in place of its own.
+pub fn take_from_mounts(definition: &mut Value, mounts: &[ContainerMount]) {
+    for (pointer, source) in mounted_instead(definition, mounts) {
+        let name = source.rsplit('/').next().unwrap_or_default();
+        // Any other file is the sealed one, or the work of another tool.
+        if name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            enter(definition, &pointer, Some(source));
+        }
+    }
+}
+
+/// The sources that a container mounts where a definition has another plain text, by the pointer to that.
+fn mounted_instead<'m>(definition: &Value, mounts: &'m [ContainerMount]) -> Vec<(String, &'m str)> {
+    let mut found = Vec::new();
+    for (section, folder) in [("secrets", "/run/secrets"), ("configs", "/"), ("volumes", "/")] {
+        let uses = definition["service"][section].as_array().into_iter().flatten();
+        for (index, usage) in uses.enumerate() {
+            let source = usage["source"].as_str().unwrap_or_default();
+            let pointer = match section {
+                "volumes" => format!("/service/volumes/{index}"),
+                _ => below(&format!("/{section}"), source),
+            };
+            let Some(opened) = definition.pointer(&pointer).and_then(|it| it[OPENED].as_str())
+            else {
+                continue;
+            };
+            let target = Path::new(folder).join(plain(usage["target"].as_str().unwrap_or(source)));
+            let target = clean(&target.to_string_lossy());
+            let mount = mounts.iter().find(|mount| clean(&mount.destination) == target);
+            let other = mount.filter(|mount| clean(&mount.source) != clean(&plain(opened)));
+            found.extend(other.map(|mount| (pointer, mount.source.as_str())));
+        }
+    }
+    found
 }
 
 /// The path that a container gets for an entry.

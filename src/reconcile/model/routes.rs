@@ -26,6 +26,17 @@ impl Routes {
         routes
     }
 
+    /// Returns true if nothing leads to the compose service.
+    pub fn is_empty(&self) -> bool {
+        self.named.is_empty() && !self.has_default
+    }
+
+    /// The ports to which traffic goes in a container that has these `exposed` TCP ports.
+    pub fn ports(&self, exposed: &[u16]) -> InnerPorts {
+        let default = exposed.iter().min().filter(|_| self.has_default);
+        self.named.iter().copied().chain(default.map(|number| (*number, Protocol::Tcp))).collect()
+    }
+
     fn add_published(&mut self, service: &Value) {
         for port in service["ports"].as_array().into_iter().flatten() {
             self.add(&port["target"].to_string(), port["protocol"].as_str().unwrap_or("tcp"));

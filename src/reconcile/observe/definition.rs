@@ -12,7 +12,7 @@ use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::privileges::paths;
-use crate::reconcile::model::variables;
+use crate::reconcile::model::{opened, variables};
 use crate::reconcile::stack::{Stack, Stacks, declared};
 
 /// Compose computes a hash in tens of milliseconds.
@@ -29,9 +29,12 @@ pub fn made_from(
     joins: &[Join],
 ) -> Definition {
     let label = container.config_hash.as_deref().unwrap_or_default();
-    let Some((stack, _)) = declared(&stacks.list, &container.key()) else {
+    let Some((stack, service)) = declared(&stacks.list, &container.key()) else {
         return Definition::Known;
     };
+    if !opened::are_mounted(&stack.model().definition(service), &container.mounts) {
+        return Definition::Foreign;
+    }
     let name = &container.compose_service;
     // With `volumes_from` the hash covers the parent's id, and compose cannot be asked for that.
     let has_volumes_from = joins.iter().any(|join| join.shared == Shared::Volumes);

@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::decide::plan::{Definition, ServiceKey};
 use crate::docker::engine::Container;
 use crate::docker::temporary_name::is_temporary;
+use crate::reconcile::model::opened;
 use crate::state::{Record, ServiceRecord};
 
 /// Returns the record with the goals of the attempts that took effect, and their compose services.
@@ -36,6 +37,12 @@ pub fn apply_attempts(
                 match &container.config_hash {
                     _ if attempt.before.contains(&container.id.0) => false,
                     Some(hash) if attempt.by_hand && labels.contains(hash) => true,
+                    _ if attempt.is_reopened() => {
+                        let origin = made_from(container, &attempt.goal);
+                        shows_goal(container, origin, &attempt.goal, record.service(&key))
+                    }
+                    _ if attempt.goal.containers.contains(&container.id.0) => true,
+                    _ if !opened::are_mounted(&attempt.goal.definition, &container.mounts) => false,
                     _ if Path::new(from).starts_with(models) => true,
                     _ if files.contains(from) && attempt.begun_now => true,
                     Some(hash) if files.contains(from) && labels.contains(hash) => true,
@@ -50,6 +57,11 @@ pub fn apply_attempts(
                 }
             });
             if now.is_empty() || !all_from_attempt {
+                // What a failed rollback has left has passed no check either.
+                if attempt.is_reopened() && now.iter().any(|it| !attempt.before.contains(&it.id.0))
+                {
+                    unproven.insert(key);
+                }
                 continue;
             }
             let mut done = attempt.goal.clone();
@@ -66,4 +78,19 @@ pub fn apply_attempts(
         }
     }
     (settled, unproven)
+}
+
+/// Returns true if a container fits a `goal`, and has something of it that the `release` lacks. After a
+/// rollback renew has made containers of both, so it is not enough that one is new.
+fn shows_goal(
+    container: &Container,
+    origin: Definition,
+    goal: &ServiceRecord,
+    release: Option<&ServiceRecord>,
+) -> bool {
+    let fits = container.image_id.0 == goal.image_id && origin != Definition::Foreign;
+    fits && release.is_none_or(|release| {
+        release.image_id != goal.image_id
+            || release.definition_sha256 != goal.definition_sha256 && origin == Definition::Declared
+    })
 }

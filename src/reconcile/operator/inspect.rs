@@ -19,6 +19,7 @@ use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::providers::{made_by, taken_by};
 use crate::reconcile::stack::secrets::of_service;
 use crate::reconcile::stack::{Stack, Stacks, policy};
+use crate::reconcile::verify::coverage::{self, Gap};
 use crate::secrets;
 
 /// The repository and its stacks as the next sync would find them.
@@ -43,6 +44,10 @@ pub struct ServiceFacts {
     pub exposures: Vec<String>,
     /// The obstacles that its next snapshot would meet.
     pub snapshot_obstacles: Vec<Problem>,
+    /// The compose services that a verification cannot judge fully.
+    pub(crate) gaps: BTreeMap<Gap, Vec<String>>,
+    /// A warning for each compose service that gets a reference in place of a secret.
+    pub(crate) references: Vec<Problem>,
 }
 
 /// A resolved stack.
@@ -146,5 +151,8 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
     let snapshot_obstacles =
         Surveyor { cx, service, stacks: &stacks, desired: &desired }.lasting_obstacles();
-    Ok(ServiceFacts { stacks: facts.collect(), exposures, snapshot_obstacles })
+    // The check of the engine reports if that does not answer.
+    let gaps = coverage::gaps(cx.clients, service, &stacks.list).unwrap_or_default();
+    let references = stacks.list.iter().flat_map(Stack::unresolved_references).collect();
+    Ok(ServiceFacts { stacks: facts.collect(), exposures, snapshot_obstacles, gaps, references })
 }

@@ -15,7 +15,6 @@ use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::images::second_tags::SecondTags;
-use crate::reconcile::images::tags::remove_marks;
 use crate::reconcile::images::{pulled_tags, retain};
 use crate::reconcile::model::Model;
 use crate::reconcile::pass::removed_services;
@@ -104,7 +103,8 @@ pub fn leave(
     Ok(all)
 }
 
-/// Removes everything that renew keeps for a service, except for the models that `all` need.
+/// Removes everything that renew keeps for a service, except for the models that `all` need. The marks of
+/// built images stay too: without them, a later takeover would credit an image to the working tree.
 fn forget(
     clients: &Clients<'_>,
     state: &StateDir,
@@ -117,11 +117,6 @@ fn forget(
     }
     SecondTags::of(clients, state, lock.service()).remove_all();
     pulled_tags::forget(clients, &record.images);
-    for reference in record.images.built.keys() {
-        if let Err(problem) = remove_marks(clients, reference, reference, None) {
-            log::debug!("{problem}");
-        }
-    }
     for path in (0..STACKS_MAX).map(|index| state.model(lock.service(), index)) {
         if path.exists() && all.iter().all(|stack| stack.model.as_ref() != Some(&path)) {
             Files::OWN.remove(&path).map_err(|cause| {
@@ -130,7 +125,7 @@ fn forget(
             })?;
         }
     }
-    opened_files::delete(clients, state, lock.service(), record.opened.clone());
+    opened_files::delete(clients, state, Some(lock.service()), record.opened.clone());
     known_services::forget(state, lock)
 }
 

@@ -9,6 +9,7 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
+use crate::reconcile::record::opened_files;
 use crate::state::left_running::{self, LeftRunning};
 use crate::state::{Record, ServiceRecord};
 use crate::sys::path::is_yaml;
@@ -74,7 +75,15 @@ pub(super) fn find(
     if runs {
         log::warn!("{message}; {resolution}");
     }
-    Ok(Some(LeftRunning { since: cx.clients.clock.now(), projects, mounted, message, resolution }))
+    let opened = record.opened.clone();
+    Ok(Some(LeftRunning {
+        since: cx.clients.clock.now(),
+        projects,
+        mounted,
+        opened,
+        message,
+        resolution,
+    }))
 }
 
 /// Says why a service is gone.
@@ -101,12 +110,13 @@ pub(super) fn store(
     left_running::set(&cx.state, &repository.lock()?, name, remains)
 }
 
-/// Drops the entries whose containers are gone, or belong to a service again.
+/// Drops the entries whose containers are gone, or belong to a service again. Deletes the secrets that
+/// no container mounts any more.
 ///
 /// # Errors
 /// Fails if the engine does not answer, or as [`store`].
 pub(super) fn review(cx: &Context<'_>) -> Result<(), Problem> {
-    for (name, LeftRunning { projects, .. }) in left_running::load(&cx.state) {
+    for (name, LeftRunning { projects, opened, .. }) in left_running::load(&cx.state) {
         let is_adopted = |key: &ServiceKey| {
             cx.shared_projects.is_claimed(key)
                 || !cx.worktree.ownership().recorded_owners(key).is_empty()
@@ -116,6 +126,7 @@ pub(super) fn review(cx: &Context<'_>) -> Result<(), Problem> {
             remains |= (cx.clients.engine()?.containers(project)?.iter())
                 .any(|it| services.contains(&it.compose_service) && !is_adopted(&it.key()));
         }
+        opened_files::delete(cx.clients, &cx.state, None, opened);
         if !remains {
             store(cx, &name, None)?;
         }

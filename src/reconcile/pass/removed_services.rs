@@ -189,7 +189,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     SecondTags::of(cx.clients, &cx.state, name).remove_all();
     pulled_tags::forget(cx.clients, &record.images);
     departed::add(&cx.state, &lock, record.services())?;
-    opened_files::delete(cx.clients, &cx.state, name, record.opened);
+    opened_files::delete(cx.clients, &cx.state, Some(name), record.opened);
     known_services::forget_all_but_copies(&cx.state, &lock)
 }
 

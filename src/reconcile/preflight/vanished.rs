@@ -94,7 +94,8 @@ fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<
     let is_proven = !preflight.observation.unproven.contains(&candidate.key);
     let past = preflight.observation.record.service(&candidate.key).filter(|_| is_proven);
     let definition = past.map_or(&Value::Null, |past| &past.definition);
-    let recorded = Model::new(definition).mounts(&definition["service"]).declared;
+    let mut recorded = Model::new(definition).mounts(&definition["service"]).declared;
+    recorded.extend(past.into_iter().flat_map(|past| past.other_mounts()));
     let mut sources: Vec<MountSource> = recorded.values().map(without_links).collect();
     sources.retain(
         |source| !matches!(source, MountSource::Bind(path) if inside(path, preflight.top).is_some()),

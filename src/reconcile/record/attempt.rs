@@ -33,6 +33,10 @@ pub fn begin(
             project.services.insert(action.compose_service.clone(), serving.clone());
             begun.provisional = !record.is_release();
         }
+        let listened = outset.ports_of(&action.key()).before;
+        if let Some(release) = begun.service_mut(&action.key()).filter(|_| listened.is_some()) {
+            release.listened.clone_from(&listened);
+        }
         let attempts = begun.attempts.entry(action.project.clone()).or_default();
         let earlier = attempts.get(&action.compose_service);
         let same = earlier.filter(|earlier| earlier.goal.runs_as(&goal) && !earlier.ended);
@@ -46,7 +50,7 @@ pub fn begin(
             excused: false,
             began: Some(began),
             well_since,
-            ports: outset.ports_of(&action.key()).before,
+            ports: listened.unwrap_or_default().own,
             left_because: None,
             by_hand: false,
             begun_now: true,

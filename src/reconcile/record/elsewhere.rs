@@ -1,9 +1,11 @@
-//! Records where containers of another directory came from, and what they mount.
+//! Records where containers that somebody else has made came from, and what they mount.
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{ContainerState, Definition, ServiceKey};
+use crate::decide::plan::{ContainerState, Definition, DesiredService, MountSource, ServiceKey};
+use crate::reconcile::model::data::is_anonymous;
 use crate::reconcile::model::mounts::clean;
+use crate::reconcile::model::{Model, opened};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::elsewhere::without_links;
 use crate::state::ServiceRecord;
@@ -24,4 +26,46 @@ pub fn note(
     let binds = mounts.flat_map(|container| &container.mounts).filter(|it| it.kind == "bind");
     record.binds_elsewhere =
         binds.map(|bind| (clean(&bind.destination), without_links(&bind.source))).collect();
+}
+
+/// Records the binds and named volumes that a new container of the release would not get, as when a path came
+/// from the shell or the home of the person who started this one.
+pub fn note_mounts(
+    record: &mut ServiceRecord,
+    key: &ServiceKey,
+    observation: &Observation,
+    declared: &DesiredService,
+) {
+    let mut containers = observation.containers_of(key);
+    let Some(container) = containers.find(|it| record.containers.contains(&it.id.0)) else {
+        return;
+    };
+    let service = &record.definition["service"];
+    let recorded = Model::new(&record.definition).mounts(service).declared;
+    let opened = opened::of_definition(&record.definition);
+    let is_unlike = record.unlike.is_some();
+    let known = std::mem::take(&mut record.mounted_otherwise);
+    for mount in &container.mounts {
+        let source = match mount.kind.as_str() {
+            "bind" if record.elsewhere.is_none() => &mount.source,
+            "volume" if !is_anonymous(&mount.name) => &mount.name,
+            _ => continue,
+        };
+        let target = clean(&mount.destination);
+        let is_other = |wanted: Option<&MountSource>| match wanted {
+            Some(MountSource::Bind(path)) => {
+                path != source && without_links(path) != without_links(source)
+            }
+            Some(MountSource::Volume(name)) => name != source,
+            Some(_) | None => is_unlike && mount.writable && service["volumes_from"].is_null(),
+        };
+        // While it is healed, the `declared` mounts are its own.
+        let differs = is_other(recorded.get(&target))
+            || is_unlike
+                && (is_other(declared.mounts.declared.get(&target)) || known.contains_key(&target));
+        if differs && !opened.iter().any(|(sealed, plain)| [sealed, plain].contains(&source)) {
+            let source = if mount.kind == "bind" { without_links(source) } else { source.clone() };
+            record.mounted_otherwise.insert(target, source);
+        }
+    }
 }

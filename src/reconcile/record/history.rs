@@ -60,7 +60,11 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let lasting_warnings = report.warnings.iter().filter(|it| {
         matches!(
             it.cause,
-            Cause::SealedFile | Cause::NoEffect | Cause::OwnStack | Cause::StartsByHand
+            Cause::SealedFile
+                | Cause::NoEffect
+                | Cause::OwnStack
+                | Cause::StartsByHand
+                | Cause::UnresolvedReference
         )
     });
     let (seen, runs_now) =

@@ -31,22 +31,22 @@ pub fn tidy(
         opened::of_definition(&past.definition).into_values().map(PathBuf::from)
     }));
     let unneeded = &record.opened - &needed;
-    record.opened = &needed | &delete(cx.clients, &cx.state, service, unneeded);
+    record.opened = &needed | &delete(cx.clients, &cx.state, Some(service), unneeded);
     record.opened != before.opened
 }
 
-/// Deletes `files` of a service, unless another service has them too. Returns those that have to stay for now.
+/// Deletes `files` unless a service other than their `owner` has them. Returns those that have to stay for now.
 pub fn delete(
     clients: &Clients<'_>,
     state: &StateDir,
-    service: &str,
+    owner: Option<&str>,
     mut files: BTreeSet<PathBuf>,
 ) -> BTreeSet<PathBuf> {
     files.retain(|file| file.parent() == Some(&state.opened()) && file.exists());
     if files.is_empty() {
         return files;
     }
-    for other in state.recorded().iter().filter(|other| *other != service) {
+    for other in state.recorded().iter().filter(|other| Some(other.as_str()) != owner) {
         files = &files - &state.record(other).unwrap_or_default().opened;
     }
     let Ok(Ok(containers)) = clients.engine().map(|engine| engine.lasting_containers()) else {

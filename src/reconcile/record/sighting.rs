@@ -51,16 +51,18 @@ pub(super) fn look(
 /// Says if users are hurt. They miss neither a one-shot nor a compose service that is new.
 fn runs_now(record: &Record, report: &ServiceReport, containers: &[Container]) -> String {
     let (name, mut down, mut failing, mut new) = (&report.name, Vec::new(), Vec::new(), Vec::new());
+    let mut is_unproven = false;
     for (key, past) in record.services().filter(|(_, past)| !past.completed && past.replicas > 0) {
         let mut running =
             containers.iter().filter(|it| it.belongs_to(&key) && it.state == State::Running);
+        let is_changed = record.attempt(&key).is_some_and(|attempt| !attempt.has_goal(past));
         match running.clone().find(|it| past.containers.contains(&it.id.0)).or(running.next()) {
             None => down.push(key.service),
             Some(one) if !works(one) => failing.push(key.service),
-            Some(one) if !past.containers.contains(&one.id.0) && record.attempt(&key).is_some() => {
+            Some(one) if !past.containers.contains(&one.id.0) && is_changed => {
                 new.push(key.service)
             }
-            Some(_) => {}
+            Some(_) => is_unproven |= !is_changed && record.attempt(&key).is_some(),
         }
     }
     // A container that keeps crashing runs for a moment each time.
@@ -79,7 +81,7 @@ fn runs_now(record: &Record, report: &ServiceReport, containers: &[Container]) -
             "{name} may be down: the new version of {} runs, and is not known to work.",
             new.join(", ")
         )
-    } else if stays_bad {
+    } else if stays_bad || is_unproven {
         format!("{name} may be down: its containers run, and are not known to work.")
     } else {
         "The old version serves.".to_owned()

@@ -12,6 +12,7 @@ use crate::reconcile::clients::process_cache::EnvOutput;
 use crate::state::StateDir;
 use crate::sys::mutex::locked;
 use crate::sys::path::normal;
+use crate::sys::sha256::sha256;
 
 /// Returns the kept output if it still holds, else the result of `ask`.
 pub(super) fn or_ask(
@@ -32,18 +33,38 @@ pub(super) fn or_ask(
         .saturating_sub(service.env_check_every)
         .max(clients.round.requested_at().unwrap_or_default());
     let kept = locked(&cache.env_outputs).get(&name).cloned();
-    let output = match kept.filter(|it| it.command == service.env_command && it.asked >= oldest) {
-        Some(kept) if kept.commit == commit || !is_touched(service, resolver, &kept.commit) => {
-            EnvOutput { commit, ..kept }
-        }
-        Some(_) | None => {
-            EnvOutput { command: service.env_command.clone(), commit, asked: now, text: ask()? }
+    // Every sync leaves the hash of its output with the model, so this shows if another process has got news.
+    let cached = StateDir::at(&resolver.state_dir).cached(&name, 0);
+    let resolved_with = cached.and_then(|model| model.env_sha256);
+    let holds = |kept: &EnvOutput| {
+        kept.command == service.env_command
+            && kept.asked >= oldest
+            && (resolved_with == kept.resolved_with || resolved_with == Some(sha256(&kept.text)))
+            && (kept.commit == commit || !is_touched(service, resolver, &kept.commit))
+    };
+    let output = match kept.filter(holds) {
+        Some(kept) => EnvOutput { commit, resolved_with, ..kept },
+        None => {
+            let (command, text) = (service.env_command.clone(), ask()?);
+            clients.round.asked_for_secrets.borrow_mut().insert(name.clone());
+            EnvOutput { command, commit, resolved_with, asked: now, text }
         }
     };
     let mut all = locked(&cache.env_outputs);
     all.retain(|name, _| resolver.all_services().iter().any(|it| it.name.as_str() == name));
     all.insert(name, output.clone());
     Ok(output.text)
+}
+
+/// Forgets the output of a service if it is older than this pass. Returns true if so.
+pub fn discard(service: &str, resolver: &Resolver<'_>, clients: &Clients<'_>) -> bool {
+    let is_fresh = clients.round.asked_for_secrets.borrow().contains(service);
+    let cache = clients.process_cache().filter(|_| !is_fresh);
+    let was_kept = cache.is_some_and(|cache| locked(&cache.env_outputs).remove(service).is_some());
+    if was_kept {
+        resolver.memory.env_outputs.borrow_mut().remove(service);
+    }
+    was_kept
 }
 
 /// Returns true if the target may differ from an `earlier` commit in the folder of a stack, in what the

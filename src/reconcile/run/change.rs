@@ -123,7 +123,7 @@ impl Applying {
             if applied.stopped.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())
             {
-                applied.outset = plan.outset(scope, actions)?;
+                applied.outset = plan.outset(scope, record, actions)?;
             }
             let (outgoing, stored) = store_attempt(scope, plan, record, &self.todo, applied);
             self.give_up(plan, stored, Action::starts_again);

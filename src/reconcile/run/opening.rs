@@ -12,9 +12,11 @@ use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
 use super::targets::{Target, settled, started_by_hand};
+use crate::decide::plan::{Action, Gist};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::ServiceReport;
+use crate::reconcile::resolve::kept_output;
 use crate::reconcile::wait::Resumable;
 use crate::state::Record;
 
@@ -35,17 +37,20 @@ pub fn open(
     ordered::rehearse(scope, record)?;
     let withheld = probation::review(scope, record)?;
 
-    let mut target = Target::resolve(scope, record)?;
+    let mut look = Look::take(scope, record)?;
+    if !scope.is_inner()
+        && look.hangs_on_secrets(record)
+        && kept_output::discard(scope.name(), &scope.cx.resolver, scope.cx.clients)
+    {
+        look = Look::take(scope, record)?;
+    }
+    if !scope.is_inner() && adopt_changes_by_hand(scope, &look.target, &look.observation, record)? {
+        // What has waited for those versions need not wait any longer.
+        look = Look::take(scope, record)?;
+    }
+    let Look { target, observation, report } = look;
     let service = Arc::clone(&target.service);
     let scope = scope.with(&service);
-    let report = summary::begin(scope, &target, record);
-
-    let mut observation = settled::observe(scope, &mut target, record)?;
-    if !scope.is_inner() && adopt_changes_by_hand(scope, &target, &observation, record)? {
-        // What has waited for those versions need not wait any longer.
-        target = Target::resolve(scope, record)?;
-        observation = settled::observe(scope, &mut target, record)?;
-    }
     let mut applied = Applied { withheld, ..Applied::new(&observation, record) };
     if !scope.is_inner() {
         applied.by_hand = started_by_hand::actions(record, &observation);
@@ -54,6 +59,43 @@ pub fn open(
     let mut plan = Plan::draft(scope, target, observation, record);
     plan.ask_gate(scope)?;
     Ok(Opening { plan, applied, report })
+}
+
+/// A target, with what runs in its place.
+struct Look {
+    target: Target,
+    observation: Observation,
+    report: ServiceReport,
+}
+
+impl Look {
+    fn take(scope: RunScope<'_>, record: &mut Record) -> Resumable<Look> {
+        let mut target = Target::resolve(scope, record)?;
+        let service = Arc::clone(&target.service);
+        let scope = scope.with(&service);
+        let report = summary::begin(scope, &target, record);
+        let observation = settled::observe(scope, &mut target, record)?;
+        Ok(Look { target, observation, report })
+    }
+
+    /// Returns true if output that the daemon may have kept would give containers other values than they
+    /// have, or would decide about an approval.
+    fn hangs_on_secrets(&self, record: &Record) -> bool {
+        let Look { target, observation, .. } = self;
+        if target.service.env_check_every.is_zero() {
+            return false;
+        }
+        let gets_other_values = |action: &Action| {
+            let key = action.key();
+            let had = observation.record.service(&key).map(|past| &past.env_sha256);
+            let is_rotated = had != target.desired.service(&key).map(|declared| &declared.env);
+            action.makes()
+                && target.follows_git(&key)
+                && (is_rotated || action.gist == Gist::RecreatedOutside)
+        };
+        observation.record.approvals != record.approvals
+            || target.actions(observation).iter().any(gets_other_values)
+    }
 }
 
 /// Enters an attempt for each waiting version that somebody has started. Returns true if there is one.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::check::Check;
+use super::ports::Ports;
 use super::scope::RunScope;
 use super::targets::Target;
 use super::targets::stack_files::KeptFiles;
@@ -21,7 +22,6 @@ use crate::problem::Problem;
 use crate::reconcile::data::members::Members;
 use crate::reconcile::data::survey::{Listed, Survey};
 use crate::reconcile::data::unattended::new_containers;
-use crate::reconcile::model::routes::Routes;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::obstacles::replanned;
@@ -31,7 +31,6 @@ use crate::reconcile::preflight::{Blocked, values};
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::stack::declared;
-use crate::reconcile::verify::ports::OwedPorts;
 use crate::reconcile::verify::subject::Outset;
 use crate::state::Record;
 use crate::state::succession::Successor;
@@ -301,27 +300,16 @@ impl Plan {
     }
 
     /// Notes the state of the service right before `actions` change it.
-    pub fn outset(&self, scope: RunScope<'_>, actions: &[Action]) -> Result<Outset, Problem> {
+    pub fn outset(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+        actions: &[Action],
+    ) -> Result<Outset, Problem> {
         let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
         let dependencies = all_dependencies(&target.stacks.depends_on());
         let mut outset = Outset::observe(clients, observation, actions, dependencies)?;
-        let made = actions.iter().filter(|action| action.makes()).map(Action::key);
-        for key in
-            made.chain(observation.unproven.iter().cloned()).filter(|_| scope.service.verify.ports)
-        {
-            // An earlier version need not listen where a later one did.
-            if let Some((stack, service)) =
-                declared(&target.stacks.list, &key).filter(|_| !target.restores(&key))
-            {
-                let owed = OwedPorts::observe(
-                    clients,
-                    observation,
-                    &key,
-                    Routes::of(stack.model(), service),
-                )?;
-                outset.ports.insert(key, owed);
-            }
-        }
+        outset.ports = Ports { scope, target, observation }.owed(record, actions)?;
         Ok(outset)
     }
 

@@ -71,8 +71,7 @@ pub fn quarantine(
         }
         record.quarantine(key, entry);
         // A container that has reloaded its files keeps what it has read, so it must be replaced.
-        let recorded =
-            record.projects.get_mut(&key.project).and_then(|it| it.services.get_mut(&key.service));
+        let recorded = record.service_mut(key);
         if let Some(recorded) = recorded.filter(|_| tried.is_some_and(|it| it.step == Step::Signal))
         {
             recorded.containers.clear();

@@ -10,11 +10,13 @@ use super::scope::RunScope;
 use crate::config::value::choice::OnFailure;
 use crate::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
 use crate::decide::rollback::{ChangedService, ChangedServices};
+use crate::decide::version::{VersionChange, name_and_tag};
 use crate::decide::waves::{Dependencies, reachable};
 use crate::docker::engine::Container;
 use crate::reconcile::model::data::{mounted_by, written_by};
 use crate::reconcile::model::hosts::{aliases, calls, names};
 use crate::reconcile::model::sharing;
+use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::observe::mounts;
 use crate::state::ServiceRecord;
 
@@ -60,6 +62,7 @@ pub fn describe(
             is_worth_keeping: one.is_good
                 && has_data
                 && !takes_all
+                && !one.follows_a_twin(scope, versions, dependencies, failed)
                 && !demands_rollback(scope, &one.key),
             needs: dependencies.get(&one.key).cloned().unwrap_or_default(),
             ..ChangedService::default()
@@ -93,6 +96,55 @@ pub fn holds_data(
 }
 
 impl Versions<'_> {
+    /// Returns true if one of the `failed` has made the same step of version, as the parts of one product do:
+    /// nobody has tested them apart. That never takes back a database or its working client, which may have
+    /// migrated the data.
+    fn follows_a_twin(
+        &self,
+        scope: RunScope<'_>,
+        all: &[Versions<'_>],
+        dependencies: &AllDependencies,
+        failed: &BTreeSet<ServiceKey>,
+    ) -> bool {
+        let Some(step) = self.step(scope) else { return false };
+        let mut others =
+            all.iter().filter(|it| failed.contains(&it.key) && it.key.project == self.key.project);
+        others.any(|other| other.step(scope).as_ref() == Some(&step))
+            && !dependencies.values().any(|needed| needed.contains(&self.key))
+            && !self.may_use_a_database(scope, dependencies)
+    }
+
+    /// The old and the new version: by the tags if they differ, else by what the images say. A variant such as
+    /// `-cuda` is no part of it.
+    fn step(&self, scope: RunScope<'_>) -> Option<[String; 2]> {
+        self.new_image()?;
+        let tags = [&self.old, &self.new].map(|it| name_and_tag(&it.image).1);
+        let [from, to] =
+            tags.map(|tag| tag.split('-').next().unwrap_or(tag).trim_start_matches('v'));
+        if from != to && !from.is_empty() {
+            return Some([from.to_owned(), to.to_owned()]);
+        }
+        let [old, new] =
+            [&self.old, &self.new].map(|it| claims_of(scope.cx.clients, &it.image, &it.image_id));
+        let VersionChange { from, to, .. } = new.after(old).filter(|it| it.from != it.to)?;
+        Some([from?, to?])
+    }
+
+    /// Returns true if it needs or names a container with data, or a variable gives it a database elsewhere.
+    fn may_use_a_database(&self, scope: RunScope<'_>, dependencies: &AllDependencies) -> bool {
+        let definition = &self.new.definition["service"];
+        let Ok(neighbours) = scope.cx.clients.observed_containers(&self.key.project) else {
+            return true;
+        };
+        let is_used = |other: &&Container| {
+            let is_needed = dependencies.get(&self.key).is_some_and(|it| it.contains(&other.key()));
+            !other.belongs_to(&self.key) && (is_needed || calls(definition, other))
+        };
+        let mut variables = definition["environment"].as_object().into_iter().flatten();
+        variables.any(|(name, _)| is_database_address(name))
+            || neighbours.iter().filter(is_used).any(|it| holds_data(scope, it, &BTreeMap::new()))
+    }
+
     /// Returns true if `other` mounts data that this one writes, or both got the same new image.
     fn shares_with(&self, other: &Versions<'_>) -> bool {
         let theirs: Vec<_> = other.containers.iter().flat_map(|c| mounted_by(c)).collect();
@@ -132,6 +184,13 @@ impl Versions<'_> {
             .filter(|(path, oid)| self.old.files.get(*path).is_some_and(|old| old != *oid));
         changed.map(|(path, _)| Path::new(path))
     }
+}
+
+/// Returns true for the name of a variable such as `DB_HOST` or `DATABASE_URL`.
+fn is_database_address(variable: &str) -> bool {
+    let has = |words: &[&str]| words.iter().any(|word| variable.to_uppercase().contains(word));
+    has(&["DB", "DATABASE", "DATASOURCE", "SQL", "POSTGRES", "PG", "MONGO"])
+        && has(&["HOST", "URL", "URI", "DSN"])
 }
 
 /// The published ports, the container name and the fixed addresses in a `definition`.

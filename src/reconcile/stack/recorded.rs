@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::{Stack, Stacks};
 use crate::decide::plan::{ServiceKey, Waits};
 use crate::decide::waves::Condition;
-use crate::reconcile::model::mounts::clean;
+use crate::reconcile::model::mounts::{clean, set_source};
+use crate::reconcile::model::values::below;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{NOT_DEFINITION, SECTIONS};
 use crate::state::{ProjectRecord, Record, ServiceRecord};
@@ -49,7 +50,8 @@ impl Stacks {
                 }
                 let differs = !declared
                     || wait.restores()
-|| pinned.contains_key(&key)
+                    || pinned.contains_key(&key)
+                    || !past.mounted_otherwise.is_empty()
                     || past.elsewhere.is_some()
                     // Containers that were taken over may have had the plain values.
                     || stack.resolved.encrypted.contains_key(name)
@@ -66,6 +68,7 @@ impl Stacks {
                         let service = &mut stack.resolved.model["services"][name];
                         mount_as_before(service, past, &wanted.unwrap_or_default());
                     }
+                    mount_otherwise(&mut stack.resolved.model, name, past);
                     if let Some(needed) =
                         self.leaving.as_ref().and_then(|it| it.depends_on.get(name))
                     {
@@ -143,6 +146,13 @@ fn mount_as_before(service: &mut Value, past: &ServiceRecord, declared: &Value) 
         } else if let Some(now) = now.find(|now| now["target"] == volume["target"]) {
             volume.clone_from(now);
         }
+    }
+}
+
+/// Gives a compose service of a model the binds and volumes that its containers had in place of the declared.
+fn mount_otherwise(model: &mut Value, name: &str, past: &ServiceRecord) {
+    for (target, source) in &past.mounted_otherwise {
+        set_source(model, &below("/services", name), target, source);
     }
 }
 

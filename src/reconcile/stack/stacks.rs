@@ -15,7 +15,7 @@ use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::model::difference;
+use crate::reconcile::model::{difference, opened};
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::decrypt::settings_hash;
 use crate::reconcile::resolve::env_command::env_of;
@@ -198,6 +198,7 @@ impl Stacks {
                     }
                 } else {
                     remembered.difference = difference(&old.definition, &definition);
+                    remembered.rotated_files = opened::rotated(&old.definition, &definition);
                 }
             }
         }

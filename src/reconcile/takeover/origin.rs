@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::config::Service;
 use crate::decide::plan::{Changes, DesiredStack, Join, Shared};
 use crate::docker::compose::Scope;
-use crate::docker::engine::{Container, Inspected};
+use crate::docker::engine::{Container, ContainerMount, Inspected};
 use crate::git::Commit;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -39,6 +39,11 @@ pub struct Unrecorded {
 }
 
 impl Unrecorded {
+    /// The mounts of the first container.
+    pub fn mounts(&self) -> &[ContainerMount] {
+        self.containers.first().map_or(&[], |first| &first.mounts)
+    }
+
     /// Returns true unless a container's label names another working directory.
     pub fn was_created_in(&self, folder: &Path) -> bool {
         let mut made_in = self.containers.iter().filter_map(|c| c.working_dir.as_deref());
@@ -97,8 +102,8 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Computes the hashes of a stack. Each service is hashed with the image reference of its
-    /// containers, so that a changed image alone does not prevent a match.
+    /// Computes the hashes of a stack. Each service is hashed with the image reference and the opened
+    /// files of its containers, so that a change of these alone does not prevent a match.
     ///
     /// # Errors
     /// Fails if compose cannot be asked.
@@ -112,8 +117,11 @@ impl Origin {
         let mut model = stack.resolved.model.clone();
         for unrecorded in all_unrecorded {
             join(&mut model, &unrecorded.name, &unrecorded.joins);
-            let service = model["services"].get_mut(&unrecorded.name);
-            let image = service.and_then(|service| service.get_mut("image"));
+            let Some(service) = model["services"].get_mut(&unrecorded.name) else { continue };
+            let mut definition = json!({ "service": service.take() });
+            opened::take_from_mounts(&mut definition, unrecorded.mounts());
+            *service = definition["service"].take();
+            let image = service.get_mut("image");
             if let Some(image) = image.filter(|_| !unrecorded.first.image_ref.is_empty()) {
                 *image = unrecorded.first.image_ref.replace('$', "$$").into();
             }

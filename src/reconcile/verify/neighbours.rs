@@ -17,7 +17,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::written_by;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::crash_loop::crashes;
-use crate::sys::ports::listens;
+use crate::sys::ports::inside::listens;
 
 /// The place of a changed compose service among the others, and the times of its change.
 #[derive(Debug, Clone)]

@@ -1,61 +1,75 @@
-//! `verify.ports`: a new container must listen where the old one did. Makes no connection.
+//! `verify.ports`: a container must listen where the last good release did. Makes no connection.
 
-use crate::decide::plan::{ServiceKey, Shared};
 use crate::docker::engine::Inspected;
 use crate::problem::Problem;
+use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::routes::Routes;
-use crate::reconcile::observe::Observation;
-use crate::sys::ports::{InnerPorts, Protocol, Sockets, listening};
+use crate::reconcile::observe::crash_loop::looping;
+use crate::reconcile::observe::listeners::siblings;
+use crate::state::Listened;
+use crate::sys::ports::InnerPorts;
+use crate::sys::ports::inside::listening;
 
-/// The ports that the new containers of a compose service owe.
+/// The ports that the containers of a compose service owe.
 #[derive(Debug, Clone, Default)]
 pub struct OwedPorts {
-    /// Those on which the old version listened.
-    pub before: InnerPorts,
-    /// Those that the target names.
-    routes: Routes,
+    /// Those on which the last good release listened, if anybody has seen that.
+    pub before: Option<Listened>,
+    /// Those that the compose file of the checked version names.
+    pub routes: Routes,
+    pub version: Version,
+}
+
+/// The checked version, compared with the last good release.
+#[derive(Debug, Clone, Default)]
+pub enum Version {
+    /// That release itself. One port of its own is enough, since a setting in its data may have turned
+    /// another off, and its dependents must not stay down for that.
+    #[default]
+    Same,
+    /// An earlier release, which listened only on these ports.
+    Earlier(InnerPorts),
+    /// A new one, whose image has dropped these ports from its `EXPOSE`.
+    New { retired: InnerPorts },
 }
 
 impl OwedPorts {
-    /// Looks at the old containers. If a change has replaced them already, its attempt has their ports.
-    pub fn observe(
+    /// The first port on which a container is seen not to listen, without an excuse.
+    pub fn first_missing(
+        &self,
         clients: &Clients<'_>,
-        observation: &Observation,
-        key: &ServiceKey,
-        routes: Routes,
-    ) -> Result<OwedPorts, Problem> {
-        let mut before =
-            observation.record.attempt(key).map(|it| it.ports.clone()).unwrap_or_default();
-        for container in
-            observation.containers_of(key).filter(|_| !observation.unproven.contains(key))
-        {
-            let Some(old) = clients.engine()?.inspect(&container.id)? else { continue };
-            // A VPN must not wait for the port of a container that starts after it.
-            let mut joins = observation.observed.containers.iter().flat_map(|it| &it.joins);
-            let is_shared = joins
-                .any(|join| join.shared == Shared::Network && join.with == old.id.0)
-                || old.network_mode == "host"
-                || old.network_mode.starts_with("container:");
-            let sockets = if is_shared { Sockets::Own } else { Sockets::All };
-            before.extend(listening(old.id.as_str(), old.pid, sockets).unwrap_or_default());
+        container: &Inspected,
+    ) -> Result<Option<u16>, Problem> {
+        let Some(before) = &self.before else { return Ok(None) };
+        let Some(open) = listening(container.id.as_str(), container.pid) else { return Ok(None) };
+        let owed = &before.all() & &self.routes.ports(&container.exposed_ports);
+        let serves = !owed.is_disjoint(&open);
+        let mut missing = &owed - &open;
+        match &self.version {
+            Version::Same => missing.retain(|port| !serves && before.own.contains(port)),
+            Version::Earlier(had) => missing.retain(|port| had.contains(port)),
+            Version::New { retired } if serves && container.is_healthy() => {
+                missing.retain(|port| !retired.contains(port));
+            }
+            Version::New { .. } => {}
         }
-        Ok(OwedPorts { before, routes })
+        if !missing.is_subset(&before.own) && lacks_a_sibling(clients, before, container)? {
+            missing.retain(|port| before.own.contains(port));
+        }
+        Ok(missing.first().map(|(number, _)| *number))
     }
+}
 
-    /// The first port on which a container is seen not to listen.
-    pub fn first_missing(&self, new: &Inspected) -> Option<u16> {
-        let default = new.exposed_ports.iter().min().filter(|_| self.routes.has_default);
-        let default = default.map(|number| (*number, Protocol::Tcp));
-        let mut owed = self
-            .routes
-            .named
-            .iter()
-            .chain(&default)
-            .filter(|it| self.before.contains(it))
-            .peekable();
-        owed.peek()?;
-        let open = listening(new.id.as_str(), new.pid, Sockets::All)?;
-        owed.find(|port| !open.contains(port)).map(|(number, _)| *number)
-    }
+/// Returns true if a container that may have held a shared port has failed, or is not in the network.
+fn lacks_a_sibling(
+    clients: &Clients<'_>,
+    before: &Listened,
+    container: &Inspected,
+) -> Result<bool, Problem> {
+    let mut present = siblings(clients, container)?;
+    present.retain(|it| {
+        before.siblings.contains(&it.name) && !StatusText::Unhealthy.is_in(&it.status)
+    });
+    Ok(present.len() < before.siblings.len() || !looping(clients, &present)?.is_empty())
 }

@@ -99,7 +99,7 @@ impl Track {
         }
         let sign = match self.sign(clients, subject, seen)? {
             Sign::Well if seen.has_process() => {
-                subject.ports.first_missing(seen).map_or(Sign::Well, Sign::NotListening)
+                subject.ports.first_missing(clients, seen)?.map_or(Sign::Well, Sign::NotListening)
             }
             other => other,
         };

@@ -134,6 +134,17 @@ fn a_new_compose_service_that_was_started_by_hand_is_verified() {
 }
 
 #[test]
+fn a_frozen_container_is_not_ok_while_its_change_waits() {
+    let Some(sandbox) = running(json!({}), &web("1", "")) else { return };
+    sandbox.compose(["pause"]);
+    sandbox.plan_then_sync(0).result("app", "ok");
+    push(&sandbox, &web("2", ""));
+    sandbox.plan_then_sync(0).result("app", "deferred");
+    sandbox.compose(["unpause"]);
+    sandbox.plan_then_sync(0).result("app", "changed");
+}
+
+#[test]
 fn unreadable_state_lets_nothing_through() {
     let Some(sandbox) = running(json!({"approval": "major"}), &web("1", "")) else { return };
     shell(&sandbox, "mkdir state/departed; echo '{' >state/departed/gone.json");
@@ -143,7 +154,9 @@ fn unreadable_state_lets_nothing_through() {
     shell(&sandbox, "rm state/services/app.json; mkdir state/services/app.json");
     let refused = sandbox.renew(["compose", "app", "--", "up", "-d"]).expect(1);
     assert!(refused.stderr.contains("--as-it-is"), "{refused}");
-    sandbox.renew(["compose", "app", "--", "exec", "-T", "web", "echo", "run"]).expect(0);
+    sandbox
+        .renew(["compose", "app", "--", "exec", "-T", "web", "busybox", "echo", "run"])
+        .expect(0);
 }
 
 #[test]

@@ -114,3 +114,33 @@ fn a_moved_tag_waits_through_the_commands_that_renew_prints() {
     nas.sync().expect(0);
     assert_ne!(nas.sandbox.version("db"), old);
 }
+
+#[test]
+fn a_client_behind_a_vpn_keeps_its_private_file_and_owes_its_port() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    nas.amend(|config| {
+        let verify = serde_json::json!({ "ports": true, "timeout": "10s", "soak": "0s" });
+        let media = serde_json::json!({ "name": "media", "compose_files": ["media.yaml"], "verify": verify });
+        config["services"] = serde_json::json!([media]);
+    });
+    let stack = "name: SANDBOX-media\nservices:
+  vpn: {image: 'IMAGES/db:1', expose: [8080], cap_add: [NET_ADMIN]}
+  client:
+    image: IMAGES/db:1
+    network_mode: service:vpn
+    user: '1000'
+    stop_grace_period: 0s
+    volumes: [./start:/start]
+    command: [sh, /start]\n";
+    nas.sandbox.commit(&[("media.yaml", stack), ("start", "busybox httpd -f -p 8080")], "Media");
+    nas.renew("reload").expect(0);
+    nas.sync().expect(0);
+    let client = nas.sandbox.fill("SANDBOX-media-client-1");
+    let private = "busybox chown 1000 /start; busybox chmod 600 /start";
+    nas.sandbox.docker(["exec", "-u0", &client, "sh", "-c", private]);
+    nas.sandbox.commit(&[("start", "sleep 999")], "Stop listening");
+    nas.sync().expect(2);
+    nas.renew("status --json").shows(&["does not listen on port 8080"]);
+    assert_eq!(nas.sandbox.shell_in("client", "busybox stat -c '%u %a' /start"), "1000 600");
+}

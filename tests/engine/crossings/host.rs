@@ -37,6 +37,8 @@ pub struct Host {
     pub db: &'static str,
     /// The peer, or the server of the lease.
     pub server: Endpoint,
+    /// [`OLD`] or [`NEW`], as last pushed.
+    target: &'static str,
     ledger: Ledger,
     /// The commands so far with their output, for the report of a failure.
     transcript: RefCell<String>,
@@ -62,6 +64,7 @@ impl Host {
             cell,
             folder: "shop",
             db: "db",
+            target: OLD,
             server: Endpoint::at("127.0.0.2"),
             transcript: RefCell::default(),
         };
@@ -82,6 +85,7 @@ impl Host {
             }
             Change::Secret => {
                 self.set("env_command", json!(["cat", self.sandbox.root().join("secret.env")]));
+                self.set("env_check_every", "1h");
                 self.stack["services"]["db"]["environment"]["SECRET"] = json!("${SECRET:-}");
             }
             Change::Sealed => {
@@ -109,7 +113,8 @@ impl Host {
     }
 
     /// Makes [`OLD`] or [`NEW`] the target. A new image is a major version.
-    pub fn push_version(&mut self, value: &str) {
+    pub fn push_version(&mut self, value: &'static str) {
+        self.target = value;
         let major = if value == OLD { "1.0" } else { "2.0" };
         let db = &mut self.stack["services"][self.db];
         match self.cell.change {
@@ -152,9 +157,44 @@ impl Host {
         self.sandbox.amend_config(|config| config["services"][0][field] = value.into());
     }
 
+    /// Types a command. If that ends a run with `ok` or `changed`, the stand-in must have the target.
     pub fn renew(&self, line: &str) -> Output {
         let words: Vec<&str> = line.split_whitespace().collect();
-        self.typed(&format!("renew {line}"), self.sandbox.renew_command(&words, &[]))
+        let output = self.typed(&format!("renew {line}"), self.sandbox.renew_command(&words, &[]));
+        let says = |result| output.stdout.contains(&format!("{}: {result}", self.folder));
+        let is_in_order = match words[0] {
+            "status" => self.is_ok(),
+            // From a script, a run prints nothing unless it has news.
+            "sync" | "retry" | "follow" if output.stdout.is_empty() && !self.has_daemon() => {
+                self.is_ok()
+            }
+            _ => says("ok") || says("changed"),
+        };
+        self.check(
+            !is_in_order || self.answer() == Some(self.target),
+            "`ok` must mean that the target runs",
+        );
+        output
+    }
+
+    fn is_ok(&self) -> bool {
+        let status = self.sandbox.renew(["status", self.folder, "--json"]).json();
+        status["services"][0]["state"] == "ok"
+    }
+
+    /// A typed sync may find its service busy then, and the status is that of an earlier run.
+    fn has_daemon(&self) -> bool {
+        self.sandbox.state().join("renew.sock").exists()
+    }
+
+    /// Asks the stand-in for its version. `None` unless it has what it was started with, and no ciphertext.
+    fn answer(&self) -> Option<&'static str> {
+        let version = self.version()?;
+        let script = "echo $VARIABLE $SECRET $(cat /conf /run/secrets/pw)";
+        let seen = self.sandbox.try_docker(["exec", self.running().first()?, "sh", "-c", script]);
+        let has_new_value = version == NEW && !self.cell.change.is_image();
+        let is_whole = seen.stdout.contains(NEW) == has_new_value && !seen.stdout.contains("ENC[");
+        is_whole.then_some(version)
     }
 
     /// Runs compose in the stack's folder, as a backup script would.

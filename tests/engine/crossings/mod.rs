@@ -1,6 +1,10 @@
-//! A generated table of states, changes and events, which searches for breaks of one promise: renew
-//! never starts a version that waits or has failed. Neither does `docker compose up -d`, or else renew
-//! has said that it would. docs/internals/testing.md says how to select cells.
+//! A generated table of states, changes and events, which searches for breaks of two promises.
+//!
+//! - renew never starts a version that waits or has failed. Neither does `docker compose up -d`, or else
+//!   renew has said that it would.
+//! - When renew says `ok` or `changed`, git's version runs.
+//!
+//! docs/internals/testing.md says how to select cells.
 
 mod host;
 mod ledger;
@@ -14,18 +18,20 @@ use crate::support::{needs, prerequisites};
 use table::{Cell, State, WITHOUT_ROW};
 
 /// The cells of `make test-rest`. They have every state, every change and every event.
-const SAMPLE: &str = "Settled:Variable:BesideDaemon Window:MovedTag:Pull Approval:MovedTag:Up \
+const SAMPLE: &str = "Settled:Secret:BesideDaemon Window:MovedTag:Pull Approval:MovedTag:Up \
     Approval:GitTag:RenewUp Approval:StatelessBuild:Nothing Approval:GitTag:RenamedService TooNew:MovedTag:Pull \
     Job:MovedTag:Removed Lease:Build:Removed Gate:GitTag:LostState Script:MovedTag:Pruned \
     Backup:Variable:Up Paused:File:RenewUp Unresolved:Sealed:RenewUp Preflight:Secret:RenewUp \
     NoSnapshot:GitTag:Removed Refused:Variable:RenamedFolder SharedFile:File:Removed \
-    Quarantined:GitTag:Neighbour Held:MovedTag:Up FailedRollback:GitTag:Up";
+    Quarantined:GitTag:Neighbour Held:MovedTag:Up FailedRollback:Variable:Up \
+    Window:Sealed:LostState Window:Build:Left Gate:File:LostState Backup:Variable:RenamedService \
+    SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;
 
 #[test]
-fn what_waits_does_not_run() {
+fn what_waits_does_not_run_and_ok_is_true() {
     if !prerequisites::are_met() || !needs::programs(&["age", "age-keygen"]) {
         return;
     }

@@ -6,7 +6,7 @@ use super::host::{Host, NEW, OLD};
 use super::table::{Cell, Event, State};
 use crate::change::asking::closed_window;
 use crate::fixtures::shell;
-use crate::support::text;
+use crate::support::{Running, text, wait_for};
 
 /// The commands of renew that end a wait.
 const REMEDIES: [&str; 5] = ["approve", "accept", "retry", "follow", "resume"];
@@ -21,7 +21,14 @@ pub fn run(cell: Cell) {
     };
     check_ledger(host, "the first sync");
 
+    let daemon = (cell.event == Event::BesideDaemon).then(|| start_daemon(host));
     let_happen(host);
+    if let Some(daemon) = daemon {
+        end_daemon(host, daemon);
+        if cell.state == State::Settled {
+            return check_target(host);
+        }
+    }
     check_ledger(host, "the event");
     host.renew("sync");
     check_ledger(host, "the sync after the event");
@@ -42,11 +49,37 @@ pub fn run(cell: Cell) {
     }
 
     end_wait(host);
+    check_target(host);
+}
+
+fn check_target(host: &Host) {
+    let cell = host.cell;
+    host.renew("status");
     host.check(host.version() == Some(NEW), "the target must run after the wait");
     // Without its data, a rollback leaves what the new version has written.
     if cell.change.needs_snapshot() && cell.state != State::Held {
         host.check(host.has_snapshot(), "the new image must get its snapshot");
     }
+}
+
+fn start_daemon(host: &Host) -> Running {
+    let daemon = host.sandbox.start_renew(["run"]);
+    host.sandbox.wait_for_runs(1);
+    daemon
+}
+
+/// If nothing waits, the change itself comes beside the daemon, which must not undo it.
+fn end_daemon(host: &mut Host, daemon: Running) {
+    if host.cell.state == State::Settled {
+        host.push_version(NEW);
+        wait_for("a sync to get its turn", 240, || {
+            host.sandbox.renew(["sync"]);
+            host.starts().iter().any(|line| line.contains(NEW)).then_some(())
+        });
+    }
+    host.sandbox.wait_for_runs(2);
+    daemon.terminate();
+    daemon.finish();
 }
 
 fn begin_wait(host: &mut Host) {
@@ -132,14 +165,8 @@ fn let_happen(host: &mut Host) {
                 }
             }
         }
-        Event::BesideDaemon => {
-            let daemon = sandbox.start_renew(["run"]);
-            sandbox.wait_for_runs(1);
-            host.renew("sync");
-            sandbox.wait_for_runs(1);
-            daemon.terminate();
-            daemon.finish();
-        }
+        Event::Left => drop(host.renew("leave").expect(0)),
+        Event::BesideDaemon => drop(host.renew("sync")),
     }
     // `up` has started the container, and the backup goes on.
     if host.cell.state == State::Backup {
@@ -166,7 +193,11 @@ fn end_wait(host: &mut Host) {
         State::Preflight => drop(shell(sandbox, "docker volume create SANDBOX-late")),
         State::NoSnapshot => host.set("snapshot_max_bytes", "1GiB"),
         State::SharedFile => sandbox.write("ledger/other/fails", ""),
-        State::Quarantined | State::FailedRollback => sandbox.write("ledger/fails", ""),
+        State::Quarantined => sandbox.write("ledger/fails", ""),
+        State::FailedRollback => {
+            sandbox.write("ledger/fails", "");
+            host.renew(&format!("retry {}", host.folder));
+        }
         State::Approval | State::Paused | State::Refused | State::Held => {}
     }
     for _ in 0..3 {

@@ -69,6 +69,8 @@ axis! {
         RenamedService,
         RenamedFolder,
         LostState,
+        /// `renew leave`, after which a sync takes the stack over again.
+        Left,
         Pruned,
         BesideDaemon,
     }
@@ -145,10 +147,17 @@ impl Cell {
             }
             (Refused, _) if change == Change::StatelessBuild => "there is no data to guard",
             (SharedFile, _) if change != Change::File => "only a mounted file is shared",
-            (_, Event::LostState) if state == Paused || state.follows_rollback() => {
+            (_, Event::LostState | Event::Left) if state == Paused || state.follows_rollback() => {
                 "a pause, a quarantine and a hold are lost with the state"
             }
-            (_, Event::LostState) if change.is_secret() => "an unknown secret is adopted as it is",
+            (Job, Event::LostState | Event::Left) => {
+                "only the record tells a running job from a server"
+            }
+            (_, Event::LostState | Event::Left)
+                if change == Change::Secret && state != State::Settled =>
+            {
+                "no commit has the old value, so the container is reported as made otherwise"
+            }
             (Gate | Script | Refused | State::Backup, Event::Removed) => {
                 "these protect a container, and end with it"
             }

@@ -304,3 +304,18 @@ fn the_newest_snapshot_outlasts_small_edits_unless_the_disk_needs_room() {
     let events = fs::read_to_string(shop.sandbox.state().join("events.jsonl")).expect("events");
     assert!(events.contains("snapshot_deleted"), "{events}");
 }
+
+#[test]
+fn a_restore_after_a_failed_first_start_says_that_nothing_runs() {
+    let Some(sandbox) = store::published() else { return };
+    crate::fixtures::shell(&sandbox, "mkdir SANDBOX/files; touch SANDBOX/files/row");
+    store::push(&sandbox, "bad", "");
+    sync(&sandbox, 2, "failed");
+    let copy = &copies(&sandbox, "snapshot")[0];
+    let restored = sandbox.renew(["restore", "app", "--copy", text(copy, "/id")]).expect(2);
+    assert!(restored.stderr.contains("the data is back, but app is down"), "{restored}");
+    assert_eq!(store::names(&sandbox.host.join("files")), "row");
+    assert_eq!(sandbox.renew(["status", "--json"]).json()["services"][0]["state"], "failed");
+    store::push(&sandbox, "1", "");
+    sync(&sandbox, 0, "changed");
+}

@@ -170,3 +170,53 @@ fn a_first_start_waits_for_any_blank_secret_that_is_not_meant() {
     sandbox.renew(["sync"]).expect(3);
     sandbox.runs(&["d", "e"]);
 }
+
+#[test]
+fn a_sealed_file_rotates_as_a_file_also_after_lost_state_and_leaves_with_its_container() {
+    let Some(sandbox) = open(Tool::Age) else { return };
+    configure(
+        &sandbox,
+        Tool::Age,
+        json!({ "decrypt_files": true, "recreate_on": ["image", "files"] }),
+    );
+    for value in ["1", "2", "3"] {
+        if value == "3" {
+            shell(&sandbox, "rm -r state");
+        }
+        push(&sandbox, value, value);
+        sandbox.plan_then_sync(0).result("app", "changed");
+        let expected = format!("PW={value}");
+        assert_eq!([password(&sandbox), sandbox.shell_in("auth", "cat /key")], [&*expected; 2]);
+    }
+    let before = sandbox.ids();
+    shell(&sandbox, "rm -r state");
+    sandbox.plan_then_sync(0).result("app", "ok");
+    sandbox.only_changed(&before, &[]);
+
+    let other =
+        "name: SANDBOX-other\nservices: {other: {image: 'IMAGES/app:1', network_mode: none}}";
+    sandbox.commit(&[("other.yaml", other)], "Another stack");
+    sandbox.config(json!([{ "name": "other", "compose_files": ["other.yaml"] }]));
+    for (n_files, next) in [(2, "db-1"), (1, "auth-1"), (0, "other-other-1")] {
+        sandbox.renew(["sync"]).expect(0);
+        shell(&sandbox, &format!("test $(ls state/opened | wc -l) = {n_files}"));
+        sandbox.docker(["rm", "-f", &sandbox.fill(&format!("SANDBOX-{next}"))]);
+    }
+}
+
+#[test]
+fn a_large_sealed_file_is_refused_and_a_large_plain_one_is_not() {
+    let Some(sandbox) = open(Tool::Sops) else { return };
+    let plain = format!("PW={}\n", "x".repeat(2_200_000));
+    sandbox.commit(&[("compose.yaml", STACK), ("pw.env", "PW=1"), ("key.env", &plain)], "Plain");
+    sandbox.renew(["sync"]).expect(0);
+    let before = sandbox.ids();
+    for (format, size) in [("dotenv", 900_000), ("json", 900_000), ("yaml", plain.len())] {
+        let script = format!("sops --encrypt --output-type {format} --age $to plain.env");
+        sandbox.commit(&[("pw.env", &encrypt(&sandbox, &plain[..size], &script))], "Seal");
+        sandbox.renew(["sync", "--json"]).expect(1).shows(&["pw.env", "1 MiB"]);
+    }
+    configure(&sandbox, Tool::Sops, json!({}));
+    sandbox.renew(["sync", "--json"]).expect(3).shows(&["encrypted_value"]);
+    sandbox.only_changed(&before, &[]);
+}

@@ -8,8 +8,12 @@ const LISTENS: &str = "busybox httpd -p 80; busybox httpd -p 81";
 
 /// Pushes a `web` that runs a script and stays up.
 fn push(sandbox: &Sandbox, script: &str, more: &str) {
+    push_image(sandbox, "1", script, more);
+}
+
+fn push_image(sandbox: &Sandbox, tag: &str, script: &str, more: &str) {
     let stack = format!(
-        "services:\n  web:\n    image: IMAGES/web:1\n    stop_grace_period: 0s\n    {more}\n    \
+        "services:\n  web:\n    image: IMAGES/web:{tag}\n    stop_grace_period: 0s\n    {more}\n    \
          command: [sh, -c, '{script}; exec sleep 999']\n"
     );
     sandbox.commit(&[("compose.yaml", &stack)], "Another version");
@@ -17,7 +21,7 @@ fn push(sandbox: &Sandbox, script: &str, more: &str) {
 
 fn running(more: &str) -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
-    sandbox.publish("web:1");
+    sandbox.publish_exposing("web:1", &[80, 81]);
     let verify = json!({ "ports": true, "timeout": "6s" });
     sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"], "verify": verify }]));
     push(&sandbox, LISTENS, more);
@@ -66,4 +70,63 @@ fn a_version_that_works_on_its_data_gets_time_to_listen() {
     std::fs::write(sandbox.host.join("data/done"), "").expect("a file");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&migrating, &[]);
+}
+
+#[test]
+fn a_failure_lasts_until_the_port_is_open() {
+    let more = "expose: [80]\n    volumes: [./data:/data]";
+    let Some(sandbox) = running(more) else { return };
+    push(&sandbox, &format!("[ -e /data/new ] && exit 1; [ -e /data/deaf ] || {LISTENS}"), more);
+    sandbox.renew(["sync"]).expect(0);
+    let fails_until_it_listens = || {
+        for _ in 0..2 {
+            sandbox.renew(["sync", "--json"]).expect(2).shows(&["does not listen on port 80"]);
+        }
+        sandbox.renew(["retry", "app"]).expect(2);
+        sandbox.shell_in("web", "rm -f /data/deaf; busybox httpd -p 80");
+        sandbox.renew(["sync"]).expect(0);
+        sandbox.settled();
+    };
+    sandbox.shell_in("web", ": >/data/deaf");
+    sandbox.compose(["kill"]);
+    fails_until_it_listens();
+    // The old version refuses the marked data, so the new one goes forward again.
+    push(&sandbox, "echo >/data/new", more);
+    fails_until_it_listens();
+}
+
+#[test]
+fn ports_are_owed_without_a_container_and_without_a_record_of_them() {
+    let Some(sandbox) = running("expose: [80]") else { return };
+    let mut record = sandbox.record();
+    let web = &mut record["projects"][sandbox.fill("SANDBOX")]["services"]["web"];
+    assert!(web["listened"].take().is_object());
+    sandbox.store_record(&record);
+    for script in ["true", "false"] {
+        push(&sandbox, script, "expose: [80]");
+        sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back", "take the port out"]);
+        sandbox.compose(["down"]);
+    }
+}
+
+#[test]
+fn a_retired_side_port_and_a_revert_are_spared() {
+    let more = "expose: [80, 81]\n    healthcheck: {test: [CMD, sh, -c, ':'], interval: 1s}";
+    let Some(sandbox) = running(more) else { return };
+    let main_port = "busybox httpd -p 80";
+    sandbox.publish_exposing("web:lost", &[80, 81]);
+    sandbox.publish_exposing("web:moved", &[8080]);
+    for (tag, script) in [("lost", main_port), ("moved", "busybox httpd -p 8080")] {
+        push_image(&sandbox, tag, script, more);
+        sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back", "not_listening"]);
+    }
+    sandbox.amend_config(|all| all["services"][0]["verify"]["timeout"] = json!("2m"));
+    sandbox.publish_exposing("web:2", &[80]);
+    push_image(&sandbox, "2", main_port, more);
+    sandbox.renew(["sync", "--json"]).expect(0).shows(&["has given up port 81"]);
+    for script in [LISTENS, main_port] {
+        push_image(&sandbox, "2", script, more);
+        sandbox.plan_then_sync(0).result("app", "changed");
+    }
+    sandbox.settled();
 }

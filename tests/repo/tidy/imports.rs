@@ -147,6 +147,7 @@ const RUN_ROWS: &[&[&str]] = &[
     &["images", "copies"],
     &["backoff", "comparison"],
     &["plan", "applied"],
+    &["ports"],
     &["targets"],
     &["check", "pause", "ties", "withheld"],
     &["scope"],

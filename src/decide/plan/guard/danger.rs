@@ -85,6 +85,7 @@ impl Danger {
         let named = self.services.is_empty() || self.services.contains(&action.compose_service);
         let causes = match self.kind {
             DangerKind::ProjectLeft | DangerKind::Removal => action.step == Step::Remove,
+            DangerKind::MountMoved if action.image.running.is_none() => action.makes(),
             DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
             DangerKind::BranchMovedBack => false,

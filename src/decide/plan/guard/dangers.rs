@@ -21,6 +21,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
     for stack in &desired.stacks {
         add_files_elsewhere(&mut found, stack, desired, memory, observed);
         found.extend(moved_mounts(stack, observed));
+        found.extend(mounts_of_removed(stack, memory, observed));
         found.extend(moved_by_images(stack, observed));
         found.extend(blank_first_starts(stack, desired, memory, observed));
         found.extend(made_otherwise(stack, memory, observed));
@@ -43,24 +44,45 @@ fn moved_mounts(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
         let image = image.as_ref().and_then(|image| image.volumes.as_ref());
         for mount in &container.mounts {
             let Some((from, to)) = moved(mount, &service.mounts, image) else { continue };
-            let fingerprint =
-                format!("mount_moved {}/{name} {}: {from} -> {to}", stack.project, mount.target);
-            let known = found.iter().any(|danger| danger.fingerprint == fingerprint);
-            if known || is_borrowed(mount, stack, name, observed) {
-                continue;
+            let danger = mount_moved(&container.key(), &mount.target, &from, &to);
+            if !found.contains(&danger) && !is_borrowed(mount, stack, name, observed) {
+                found.push(danger);
             }
-            found.push(Danger {
-                kind: DangerKind::MountMoved,
-                project: stack.project.clone(),
-                services: BTreeSet::from([name.clone()]),
-                topology: String::new(),
-                description: format!("{} is {from} and would be {to}", mount.target),
-                way_out: "move the data by hand if it is needed".to_owned(),
-                fingerprint,
-            });
         }
     }
     found
+}
+
+/// Finds the mounts of containers that are gone, and that had others than git declares.
+fn mounts_of_removed(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Danger> {
+    let mut found = Vec::new();
+    for (name, service) in &stack.services {
+        let key = ServiceKey::new(&stack.project, name);
+        for (target, source) in memory.service(&key).iter().flat_map(|it| &it.mounted_otherwise) {
+            let mount = Mount { target: target.clone(), source: source.clone() };
+            let step =
+                moved(&mount, &service.mounts, None).filter(|_| observed.present(&key).is_empty());
+            found.extend(step.map(|(from, to)| mount_moved(&key, target, &from, &to)));
+        }
+    }
+    found
+}
+
+fn mount_moved(
+    ServiceKey { project, service }: &ServiceKey,
+    target: &str,
+    from: &str,
+    to: &str,
+) -> Danger {
+    Danger {
+        kind: DangerKind::MountMoved,
+        project: project.clone(),
+        services: BTreeSet::from([service.clone()]),
+        topology: String::new(),
+        description: format!("{target} is {from} and would be {to}"),
+        way_out: "move the data by hand if it is needed".to_owned(),
+        fingerprint: format!("mount_moved {project}/{service} {target}: {from} -> {to}"),
+    }
 }
 
 /// Finds the new images that would start empty beside the mounted data.

@@ -172,7 +172,7 @@ fn stop(
     evidence::collect_from_leaving(scope, plan, &actions, applied);
     applied.remember_addresses(&plan.observation, &actions);
     restarts(&mut actions, stopping);
-    applied.outset = plan.outset(scope, &actions)?;
+    applied.outset = plan.outset(scope, record, &actions)?;
     applied.stopped.clone_from(stopping);
     applied.vacated = Some((ties.clone(), stopping.clone()));
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());

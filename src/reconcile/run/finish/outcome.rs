@@ -1,7 +1,5 @@
 //! The error and the result of a run that was not rolled back.
 
-use std::collections::BTreeMap;
-
 use super::release;
 use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
@@ -16,7 +14,7 @@ use crate::reconcile::run::targets::{Target, waits};
 use crate::reconcile::run::verify::soak;
 use crate::reconcile::run::withheld::{command, not_rolled_back};
 use crate::reconcile::verify::Verdict;
-use crate::state::Record;
+use crate::state::{OrderStage, Record};
 
 /// Looks for crash loops, stores the record, and gives the report its error. Returns the result.
 pub fn record(
@@ -32,24 +30,13 @@ pub fn record(
     let root = root_cause(plan, applied).filter(|_| plan.vetoes.would_show(Source::Failure));
     let failure = explain_withheld(scope, record, applied, root, report);
     plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
+    plan.vetoes.add(Source::Failure, Extent::LeftOut, nothing_to_start(scope, record));
     let quarantined = waits::problem(scope.name(), plan.target.waits());
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
     let stored = release::store(scope, plan, record, applied, report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
     report.error = plan.vetoes.error().cloned();
-    report.still_deferred = still_deferred(plan, applied);
     Ok(result(plan, record, applied, report))
-}
-
-/// The changes that wait behind the healing of this run, each with the detail that the next plan gives it.
-fn still_deferred(plan: &Plan, applied: &Applied) -> BTreeMap<ServiceKey, String> {
-    if applied.tried.is_empty() || !plan.target.has_waits() {
-        return BTreeMap::new();
-    }
-    let mut next = plan.target.actions(&plan.observation);
-    next.retain(|action| action.reason == Reason::Deferred && applied.is_good(&action.key()));
-    next.retain(|action| applied.action(&action.key()).is_some());
-    next.into_iter().map(|action| (action.key(), action.detail)).collect()
 }
 
 /// Says for each compose service that is not good why it is not rolled back. For the `root` cause that
@@ -146,5 +133,17 @@ fn not_reached(applied: &Applied) -> Option<Problem> {
         Cause::NotReached,
         format!("{} waits for a service that is not ready yet", waiting.compose_service),
         "the next run continues the change",
+    ))
+}
+
+/// The problem of a service that has got its data back after a failed first start, and so has no version
+/// that could run on it.
+fn nothing_to_start(scope: RunScope<'_>, record: &Record) -> Option<Problem> {
+    record.order_stage().filter(|stage| **stage != OrderStage::Open && !record.is_release())?;
+    let name = scope.name();
+    Some(Problem::engine(
+        Cause::NotStarted,
+        format!("the data is back, but {name} is down: it has not had a good start yet"),
+        format!("push a fix; the next run starts what git has, unless you `renew pause {name}`"),
     ))
 }

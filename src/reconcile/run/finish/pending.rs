@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::decide::data::Keys;
-use crate::decide::plan::{Action, Registry, ServiceKey, Step};
+use crate::decide::plan::{Action, Reason, Registry, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::local_image::parse;
 use crate::reconcile::run::applied::Applied;
@@ -58,6 +58,32 @@ pub fn after_run(
         }
     }
     Ok(Pending { changes, files })
+}
+
+/// The `pending` changes that no action of the run shows, each with a detail: those behind its healing, behind
+/// a restore of data, and of containers that somebody has frozen.
+pub fn still_deferred(
+    plan: &Plan,
+    applied: &Applied,
+    record: &Record,
+    pending: &Pending,
+) -> BTreeMap<ServiceKey, String> {
+    let mut deferred = BTreeMap::new();
+    if pending.changes.is_empty() || record.hold.is_some() {
+        return deferred;
+    }
+    for next in plan.target.actions(&plan.observation) {
+        let key = next.key();
+        let detail = match next.reason {
+            _ if pending.of(&key).is_none() => continue,
+            Reason::Deferred if applied.action(&key).is_some() => next.detail,
+            Reason::Held if record.order.is_some() => "until the next run".to_owned(),
+            Reason::Held if plan.target.follows_git(&key) => "until `docker unpause`".to_owned(),
+            _ => continue,
+        };
+        deferred.insert(key, detail);
+    }
+    deferred
 }
 
 /// Says which of the `pending` changes compose by hand would make.

@@ -19,6 +19,7 @@ use crate::reconcile::run::change::{archive, ordered};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::ports::Ports;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::shared_files;
 use crate::reconcile::stack::builds::Sources;
@@ -75,6 +76,11 @@ pub fn store(
     {
         new.settings.released.clone_from(&new.settings.latest);
     }
+    let remembered = Ports { scope, target, observation }.remember(&mut new, &applied.outset.ports);
+    for note in remembered.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default() {
+        log::warn!("{}: {note}", scope.name());
+        report.notes.push(note);
+    }
     new.local_url_answered = plan.gate(scope).answered();
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
@@ -89,6 +95,7 @@ pub fn store(
     if let Err(problem) = note_pending(scope, plan, applied, &mut new, report) {
         log::warn!("{}: cannot tell what compose by hand would start: {problem}", scope.name());
     }
+    report.still_deferred = pending::still_deferred(plan, applied, old, &new.pending);
     let leaving = old.services().filter(|(key, _)| new.service(key).is_none());
     if let Err(problem) = departed::add(&scope.cx.state, old.lock, leaving) {
         log::warn!("{}: {problem}", scope.name());

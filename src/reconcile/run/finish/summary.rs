@@ -19,7 +19,7 @@ use crate::reconcile::run::targets::{Target, sealed_env, sealed_files, settings}
 use crate::reconcile::run::verify::own_url;
 use crate::reconcile::scripts::Scripts;
 use crate::reconcile::stack::builds::Sources;
-use crate::reconcile::stack::own;
+use crate::reconcile::stack::{Stack, own};
 use crate::reconcile::verify::Verdict;
 use crate::state::{OrderStage, Record};
 
@@ -133,7 +133,12 @@ pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceRepo
     let sealed =
         sealed_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
     let own = own::warning(scope.service, &target.stacks, &scope.cx.config.repo.dir);
-    for warning in sealed.into_iter().chain(settings::warnings(scope, &target.stacks)).chain(own) {
+    let references = target.stacks.list.iter().flat_map(Stack::unresolved_references);
+    let references =
+        references.filter(|it| !scope.cx.config.acknowledges(Some(scope.service), &it.cause));
+    for warning in
+        references.chain(sealed).chain(settings::warnings(scope, &target.stacks)).chain(own)
+    {
         report.notes.push(warning.to_string());
         report.warnings.push(warning);
     }

@@ -141,6 +141,10 @@ impl Fallback {
                 declared.policy.recreate_on.image &= !runs_recorded_image;
                 if let Some(recorded) = recorded {
                     declared.files.clone_from(&recorded.files);
+                    // Its other mounts are part of the release.
+                    if !recorded.mounted_otherwise.is_empty() {
+                        recorded.compared_sha256().clone_into(&mut declared.definition);
+                    }
                 }
             }
         }

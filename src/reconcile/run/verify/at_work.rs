@@ -104,7 +104,7 @@ impl WorkCheck {
             let seen = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;
             let Some(seen) = seen else { continue };
             is_over &= self.has_fresh_health(&seen, elapsed);
-            if has_come_up(applied, &container.key(), &seen)
+            if has_come_up(scope, applied, &container.key(), &seen)
                 || is_over
                     && is_blamed_for_url(applied, &container.key())
                     && plan.gate(scope).answers()?
@@ -144,10 +144,11 @@ impl WorkCheck {
 }
 
 /// Returns true if a container that was late now passes its health check, and listens.
-fn has_come_up(applied: &Applied, key: &ServiceKey, seen: &Inspected) -> bool {
+fn has_come_up(scope: RunScope<'_>, applied: &Applied, key: &ServiceKey, seen: &Inspected) -> bool {
     let was_deaf = matches!(applied.verdicts.get(key), Some(Verdict::Bad(it)) if it.cause == Cause::NotListening);
     let is_well = seen.is_healthy() && seen.failed_probes == 0 || was_deaf && seen.health.is_none();
-    is_well && seen.has_process() && applied.outset.ports_of(key).first_missing(seen).is_none()
+    let ports = applied.outset.ports_of(key);
+    is_well && seen.has_process() && ports.first_missing(scope.cx.clients, seen) == Ok(None)
 }
 
 fn is_blamed_for_url(applied: &Applied, key: &ServiceKey) -> bool {

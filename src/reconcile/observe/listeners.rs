@@ -1,0 +1,69 @@
+//! Finds the ports on which a container listens, also in a network that it shares. Makes no connection.
+
+use crate::docker::engine::{Container, Inspected, State};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::state::Listened;
+use crate::sys::ports::InnerPorts;
+use crate::sys::ports::inside::{Holds, OpenSockets, Socket, sockets};
+
+/// One look at the ports of a container.
+#[derive(Default)]
+pub struct Sight {
+    pub listened: Listened,
+    /// The ports that may be its own, and that it cannot be made to owe. A VPN must not wait for the port of
+    /// a client that starts after it, and nobody knows who else listens in the host's network.
+    pub uncertain: InnerPorts,
+}
+
+/// Looks at a container that runs. `None` if renew cannot see it.
+pub fn look(clients: &Clients<'_>, container: &Inspected) -> Result<Option<Sight>, Problem> {
+    let Some(open) = sockets(container.id.as_str(), container.pid) else { return Ok(None) };
+    let mut sight = Sight::default();
+    let is_on_host = container.network_mode == "host";
+    let is_client = provider_of(container).is_some();
+    let siblings = siblings(clients, container)?;
+    if !is_on_host && siblings.is_empty() {
+        sight.listened.own = open.iter().map(Socket::port).collect();
+        return Ok(Some(sight));
+    }
+    let own = OpenSockets::of(container.id.as_str());
+    let others = Vec::from_iter(siblings.iter().map(|it| (it, OpenSockets::of(it.id.as_str()))));
+    for socket in &open {
+        let strongest = others.iter().map(|(_, theirs)| theirs.holds(socket)).max();
+        let by_others = if is_on_host { Holds::Perhaps } else { strongest.unwrap_or(Holds::No) };
+        let ports = match (own.holds(socket), by_others) {
+            (Holds::No, _) | (Holds::Perhaps, Holds::Yes) => continue,
+            (Holds::Yes, _) | (Holds::Perhaps, Holds::No) => &mut sight.listened.own,
+            (Holds::Perhaps, Holds::Perhaps) if is_client => {
+                let rivals = others.iter().filter(|(_, theirs)| theirs.holds(socket) != Holds::No);
+                sight.listened.siblings.extend(rivals.map(|(sibling, _)| sibling.name.clone()));
+                &mut sight.listened.shared
+            }
+            (Holds::Perhaps, Holds::Perhaps) => &mut sight.uncertain,
+        };
+        ports.insert(socket.port());
+    }
+    Ok(Some(sight))
+}
+
+/// The other containers that run in the network namespace of a container, from any stack.
+pub fn siblings(clients: &Clients<'_>, of: &Inspected) -> Result<Vec<Container>, Problem> {
+    let engine = clients.engine()?;
+    let provider = provider_of(of).unwrap_or(of.id.as_str());
+    let mut found = Vec::new();
+    for other in engine.running_containers()? {
+        let is_inside = other.id.as_str() == provider
+            || other.networks.is_empty()
+                && engine.inspect(&other.id)?.is_some_and(|it| provider_of(&it) == Some(provider));
+        if is_inside && other.id != of.id && other.state != State::Restarting {
+            found.push(other);
+        }
+    }
+    Ok(found)
+}
+
+/// The id of the container whose network this one has joined.
+fn provider_of(container: &Inspected) -> Option<&str> {
+    container.network_mode.strip_prefix("container:")
+}

@@ -1,0 +1,74 @@
+//! What a run has done, and the attempts that it leaves open until a check has passed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::plan::{Action, Desired, ServiceKey};
+use crate::problem::Cause;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::stack::Stacks;
+use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::state::{Attempt, Record};
+
+/// The inputs and results of a run, from which its record is built.
+pub struct Deployment<'a> {
+    /// The stacks.
+    pub stacks: &'a Stacks,
+    /// The state that the stacks declare.
+    pub desired: &'a Desired,
+    /// The planned actions.
+    pub actions: &'a [Action],
+    /// The verdicts on the actions.
+    pub verdicts: &'a Verdicts,
+    /// The compose services whose change stays open, so that the next run judges it.
+    pub open: &'a BTreeSet<ServiceKey>,
+    /// The reasons why changes that are not good stay in place.
+    pub withheld: &'a BTreeMap<ServiceKey, String>,
+    /// The containers and images after the actions.
+    pub observation: &'a Observation,
+    /// The target commit.
+    pub commit: &'a str,
+    /// True if the whole service is at the target and nothing is deferred.
+    pub arrived: bool,
+    /// Files that did not move to the target.
+    pub unmoved: &'a Unmoved,
+}
+
+impl Deployment<'_> {
+    /// Keeps an unverified attempt, so that the next run verifies the change and does not repeat it.
+    /// The config hashes of its containers distinguish them from foreign ones later.
+    pub(super) fn carry_over_attempt(&self, record: &mut Record, old: &Record, key: &ServiceKey) {
+        let observation = self.observation;
+        if let Some(attempt) = old.attempt(key).cloned().or_else(|| self.failed_start(old, key)) {
+            let attempts = record.attempts.entry(key.project.clone()).or_default();
+            let is_open = self.open.contains(key);
+            let mut attempt = Attempt { ended: attempt.ended || !is_open, ..attempt };
+            attempt.excused |= is_open;
+            if let Some(why) = self.withheld.get(key) {
+                attempt.left_because = Some(why.clone());
+            }
+            if attempt.begun_now && !attempt.goal.files.is_empty() && attempt.goal.commit.is_empty()
+            {
+                self.commit.clone_into(&mut attempt.goal.commit);
+            }
+            if observation.unproven.contains(key) && !attempt.is_reopened() {
+                attempt.goal.labels =
+                    observation.containers_of(key).filter_map(|c| c.config_hash.clone()).collect();
+                let made_from = observation.containers_of(key).next().map(|c| c.image_id.0.clone());
+                attempt.goal.image_id = made_from.unwrap_or_default();
+            }
+            attempts.insert(key.service.clone(), attempt);
+        }
+    }
+
+    /// The attempt for containers of the release that were started again, and run without passing their check.
+    /// Without one the next run would find them running, and call the failure resolved.
+    fn failed_start(&self, old: &Record, key: &ServiceKey) -> Option<Attempt> {
+        let Verdict::Bad(problem) = self.verdicts.get(key)? else { return None };
+        let is_replaced_next = self.desired.service(key)?.policy.recreate_on.unhealthy;
+        let lasts = problem.cause == Cause::NotListening
+            || problem.cause == Cause::Unhealthy && !is_replaced_next;
+        let goal = old.service(key).filter(|_| lasts)?.clone();
+        Some(Attempt { goal, ended: true, ..Attempt::default() })
+    }
+}

@@ -1,0 +1,183 @@
+//! Finds the ports that the containers of a run owe, and those that its release is to remember.
+//! Changes nothing.
+
+use std::collections::BTreeMap;
+
+use super::scope::RunScope;
+use super::targets::Target;
+use crate::decide::plan::{Action, Lifetime, ServiceKey, Step};
+use crate::docker::engine::State;
+use crate::problem::Problem;
+use crate::reconcile::model::routes::Routes;
+use crate::reconcile::observe::local_image::parse;
+use crate::reconcile::observe::{Observation, listeners};
+use crate::reconcile::stack::declared;
+use crate::reconcile::verify::ports::{OwedPorts, Version};
+use crate::state::{Listened, Record, ServiceRecord, releases};
+use crate::sys::ports::InnerPorts;
+
+/// The facts about the ports of a service.
+pub struct Ports<'a> {
+    pub scope: RunScope<'a>,
+    pub target: &'a Target,
+    pub observation: &'a Observation,
+}
+
+impl Ports<'_> {
+    /// The ports that are owed after some `actions`, and by the changes that are not verified yet.
+    pub fn owed(
+        &self,
+        record: &Record,
+        actions: &[Action],
+    ) -> Result<BTreeMap<ServiceKey, OwedPorts>, Problem> {
+        let starts = actions.iter().filter(|it| matches!(it.step, Step::Start | Step::Recreate));
+        let mut all = BTreeMap::new();
+        for key in starts.map(Action::key).chain(self.observation.unproven.iter().cloned()) {
+            let Some(routes) = self.routes(&key) else { continue };
+            let release = record.service(&key);
+            let before = self.listened(&key, release)?.or_else(|| {
+                let own = record.attempt(&key)?.ports.clone();
+                (!own.is_empty()).then(|| Listened { own, ..Listened::default() })
+            });
+            let is_made = self.observation.unproven.contains(&key)
+                || actions.iter().any(|action| action.belongs_to(&key) && action.makes());
+            let version = match release.filter(|_| is_made && !self.target.restores(&key)) {
+                Some(release) => self.version(&key, release, before.as_ref())?,
+                None => Version::Same,
+            };
+            all.insert(key, OwedPorts { before, routes, version });
+        }
+        Ok(all)
+    }
+
+    /// Enters the ports into a `new` record. A program may open some long after its start, so each run of
+    /// the probation looks again until all named ports are known. Returns notes on what was `owed` in vain.
+    pub fn remember(
+        &self,
+        new: &mut Record,
+        owed: &BTreeMap<ServiceKey, OwedPorts>,
+    ) -> Result<Vec<String>, Problem> {
+        let probation = self.scope.service.verify.probation;
+        let age = new.at.and_then(|at| (self.scope.now() - at).to_std().ok());
+        let is_recent = age.is_some_and(|age| age < probation);
+        let mut notes = Vec::new();
+        for (key, _) in self.target.effective().services() {
+            let Some(routes) = self.routes(&key).filter(|routes| !routes.is_empty()) else {
+                continue;
+            };
+            let Some(release) = new.service_mut(&key) else { continue };
+            let known = release.listened.as_ref().map(Listened::all);
+            let may_grow = |ports: &InnerPorts| ports.is_empty() || !routes.named.is_subset(ports);
+            if known.as_ref().is_some_and(|ports| !is_recent || !may_grow(ports)) {
+                continue;
+            }
+            let seen = self.listened(&key, Some(release))?;
+            let gains = |now: &Listened, old: &InnerPorts| {
+                let mut added = &now.all() - old;
+                added.retain(|port| routes.named.contains(port) || old.is_empty());
+                !added.is_empty()
+            };
+            match (&known, &seen) {
+                (None, _) => release.listened = seen,
+                (Some(old), Some(now)) if gains(now, old) => release.listened = seen,
+                (Some(_), _) => {}
+            }
+            if let Some(owed) = owed.get(&key).filter(|_| self.runs(&key, release)) {
+                notes.extend(unchecked(&key.service, owed, release.listened.as_ref()));
+            }
+        }
+        Ok(notes)
+    }
+
+    /// The routes of the version that is to run; `None` if its ports are not checked.
+    fn routes(&self, key: &ServiceKey) -> Option<Routes> {
+        let wanted = self.target.effective().service(key)?;
+        if !self.scope.service.verify.ports
+            || wanted.lifetime == Lifetime::OneShot && self.observation.is_completed(key)
+        {
+            return None;
+        }
+        let (stack, service) = declared(&self.target.effective_stacks().list, key)?;
+        Some(Routes::of(stack.model(), service))
+    }
+
+    /// Returns true if the containers of a compose service run, and are those of its `release`.
+    fn runs(&self, key: &ServiceKey, release: &ServiceRecord) -> bool {
+        self.observation.observed.is_running(key)
+            && self.observation.ids_of(key).is_subset(&release.containers)
+    }
+
+    /// The ports of a release. Its running container knows better than the record, unless that has stopped
+    /// serving. Any container will do for a record without ports, but for one that is not verified.
+    fn listened(
+        &self,
+        key: &ServiceKey,
+        release: Option<&ServiceRecord>,
+    ) -> Result<Option<Listened>, Problem> {
+        let clients = self.scope.cx.clients;
+        let recorded = release.and_then(|release| release.listened.clone());
+        let is_witness = release.is_some_and(|release| self.runs(key, release))
+            || recorded.is_none()
+                && !self.observation.unproven.contains(key)
+                && !self.target.restores(key);
+        let mut containers = self.observation.containers_of(key).filter(|_| is_witness);
+        let Some(container) = containers.find(|it| it.state == State::Running) else {
+            return Ok(recorded);
+        };
+        let Some(container) = clients.engine()?.inspect(&container.id)? else {
+            return Ok(recorded);
+        };
+        let Some(sight) = listeners::look(clients, &container)? else { return Ok(recorded) };
+        let mut now = sight.listened;
+        let routed = self.routes(key).unwrap_or_default().ports(&container.exposed_ports);
+        if now.own.is_disjoint(&routed) {
+            now.own.extend(&recorded.unwrap_or_default().own & &routed);
+        }
+        Ok(Some(now))
+    }
+
+    /// Compares the version that is to run with the `release`, which has `listened` on some ports.
+    fn version(
+        &self,
+        key: &ServiceKey,
+        release: &ServiceRecord,
+        listened: Option<&Listened>,
+    ) -> Result<Version, Problem> {
+        let Some(wanted) = self.target.effective().service(key) else { return Ok(Version::Same) };
+        let image = self.observation.observed.image_of(key, &wanted.image);
+        let image_id = image.and_then(|image| image.local_id.clone()).unwrap_or_default();
+        let is_wanted = |past: &&ServiceRecord| {
+            past.image_id == image_id
+                && past.definition_sha256 == wanted.definition
+                && past.files == wanted.files
+        };
+        if is_wanted(&release) {
+            return Ok(Version::Same);
+        }
+        let kept = releases::load(&self.scope.cx.state, self.scope.name());
+        let earlier = kept.iter().filter_map(|release| release.service(key)).rfind(is_wanted);
+        if let Some(had) = earlier.and_then(|past| past.listened.as_ref()) {
+            return Ok(Version::Earlier(had.all()));
+        }
+        let mut retired = listened.map(Listened::all).unwrap_or_default();
+        let engine = self.scope.cx.clients.engine()?;
+        let inspect = |id: &str| parse(id).map_or(Ok(None), |id| engine.image(&id));
+        let images = inspect(&release.image_id)?.zip(inspect(&image_id)?);
+        let dropped = images.map(|(old, new)| &old.exposed_ports - &new.exposed_ports);
+        let dropped = dropped.unwrap_or_default();
+        retired.retain(|(number, protocol)| {
+            dropped.contains(&format!("{number}/{}", protocol.name()))
+        });
+        Ok(Version::New { retired })
+    }
+}
+
+/// Says why a good version has not shown all the ports that it `owed`, given those that it has `now`.
+fn unchecked(name: &str, owed: &OwedPorts, now: Option<&Listened>) -> Option<String> {
+    let Some(now) = now else {
+        return Some(format!("verify.ports cannot see {name}, so its ports were not checked"));
+    };
+    let Version::New { retired } = &owed.version else { return None };
+    let (number, _) = *(&(retired & &owed.routes.named) - &now.all()).first()?;
+    Some(format!("the image of {name} has given up port {number}; take it out of the compose file"))
+}

@@ -1,0 +1,96 @@
+//! The listening sockets in the network of a container, and the containers that hold them.
+
+use std::collections::BTreeSet;
+use std::{fs, io};
+
+use super::{Entry, InnerPorts, Protocol, entries, is_in, processes, sockets_of};
+use crate::sys::identity::Identity;
+
+/// A socket that others can reach.
+pub(crate) struct Socket(Entry);
+
+impl Socket {
+    pub fn port(&self) -> (u16, Protocol) {
+        (self.0.port.number, self.0.port.protocol)
+    }
+}
+
+/// The sockets in the network of a container. `None` if renew cannot see its first process, which has
+/// this `pid`.
+pub(crate) fn sockets(container: &str, pid: i32) -> Option<Vec<Socket>> {
+    let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
+    read("cgroup").filter(|groups| groups.contains(container))?;
+    let mut open = Vec::new();
+    for protocol in [Protocol::Tcp, Protocol::Udp] {
+        let [ipv4, ipv6] = protocol.tables().map(|table| read(&format!("net/{table}")));
+        open.extend(entries(&(ipv4? + &ipv6.unwrap_or_default()), protocol));
+    }
+    open.retain(|entry| entry.port.address.is_none_or(|it| !it.to_canonical().is_loopback()));
+    Some(open.into_iter().map(Socket).collect())
+}
+
+/// The ports of those [`sockets`].
+pub(crate) fn listening(container: &str, pid: i32) -> Option<InnerPorts> {
+    Some(sockets(container, pid)?.iter().map(Socket::port).collect())
+}
+
+/// Returns true if a container is seen to listen on any TCP port.
+pub(crate) fn listens(container: &str, pid: i32) -> bool {
+    listening(container, pid).is_some_and(|open| open.iter().any(|(_, it)| *it == Protocol::Tcp))
+}
+
+/// Whether a container holds a socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Holds {
+    No,
+    Perhaps,
+    Yes,
+}
+
+/// The sockets that the processes of one container have open.
+#[derive(Default)]
+pub(crate) struct OpenSockets {
+    inodes: BTreeSet<u64>,
+    /// The users of the processes into which renew cannot look.
+    unseen_users: BTreeSet<u32>,
+}
+
+impl OpenSockets {
+    /// Without `CAP_SYS_PTRACE`, the kernel shows the files of a process only to its own user, and only
+    /// if it has no capability that the reader lacks (ptrace(2)). So renew looks again as that user.
+    /// That leaves the processes of root, and those that have changed their user by themselves.
+    pub fn of(container: &str) -> OpenSockets {
+        let mut open = OpenSockets::default();
+        for process in processes().filter(|id| is_in(*id, container)) {
+            let Some(user) = user_of(process) else { continue };
+            match sockets_of(process).or_else(|_| user.work(|| sockets_of(process))) {
+                Ok(inodes) => open.inodes.extend(inodes),
+                Err(cause) if cause.kind() == io::ErrorKind::NotFound => {}
+                Err(_) => open.unseen_users.extend([user.uid]),
+            }
+        }
+        open
+    }
+
+    /// Any process may have opened a socket as root, before it changed its user.
+    pub fn holds(&self, Socket(socket): &Socket) -> Holds {
+        if self.inodes.contains(&socket.inode) {
+            Holds::Yes
+        } else if self.unseen_users.iter().any(|user| [*user, 0].contains(&socket.uid)) {
+            Holds::Perhaps
+        } else {
+            Holds::No
+        }
+    }
+}
+
+/// The effective user and group of a process; `None` if it has ended.
+fn user_of(process: u32) -> Option<Identity> {
+    let status = fs::read(format!("/proc/{process}/status")).ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let effective = |field: &str| {
+        let ids = status.lines().find_map(|line| line.strip_prefix(field))?;
+        ids.split_whitespace().nth(1)?.parse().ok()
+    };
+    Some(Identity { uid: effective("Uid:")?, gid: effective("Gid:")? })
+}
