@@ -63,7 +63,7 @@ fn of_gap(gap: Gap, names: &str) -> Finding {
         Gap::Unchecked => Problem::setup(
             Cause::Unchecked,
             unchecked,
-            "add a `healthcheck`, or name its port under `expose`",
+            "add a `healthcheck`, or name a port on which it listens under `expose`",
         ),
         Gap::Unseen => Problem::setup(
             Cause::PortsUnseen,

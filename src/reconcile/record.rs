@@ -66,6 +66,9 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
                 let Deployment { observation, desired, .. } = deployment;
                 elsewhere::note(&mut now, &key, observation, &desired.directories);
                 elsewhere::note_mounts(&mut now, &key, observation, service);
+                if past.is_some_and(|past| past.containers != now.containers) {
+                    elsewhere::note_healed(&mut now);
+                }
                 project.services.insert(name.clone(), now);
             }
         }

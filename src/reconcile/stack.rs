@@ -155,8 +155,7 @@ impl Stack {
                 warnings.push(Problem::setup(
                     Cause::UnresolvedReference,
                     format!("{name} gets a reference to a secret, and not its value, in {variables}"),
-                    "write `${NAME}` there and print the value with env_command, unless the program \
-                     looks it up itself",
+                    "have env_command look it up and print the value, unless the program does that itself",
                 ));
             }
         }

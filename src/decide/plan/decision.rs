@@ -42,8 +42,13 @@ impl Decision {
         let unlike = past.unlike.as_str();
         let note = if unlike.is_empty() {
             past.first_seen.clone().unwrap_or_default()
-        } else if self.reason == Reason::Missing && past.mounted_otherwise.is_empty() {
-            format!("it was made {unlike}, and is made as git declares now")
+        } else if self.reason == Reason::Missing {
+            let but = if past.mounted_otherwise.is_empty() {
+                ""
+            } else {
+                ", with the mounts that it had"
+            };
+            format!("it was made {unlike}, and is made as git declares now{but}")
         } else {
             format!("made {unlike}: not as git declares")
         };

@@ -109,8 +109,12 @@ pub fn withholds(
     }
     wanted(desired, memory, observed).iter().any(|wanted| {
         let key = wanted.key();
-        // A project of another directory refuses healing too, which the current release does.
-        let is_at_stake = |kind| kind != DangerKind::ProjectMismatch || wanted.follows();
+        // Another directory and other mounts refuse healing too, which the current release does.
+        let is_at_stake = |kind| match kind {
+            DangerKind::ProjectMismatch => wanted.follows(),
+            DangerKind::MountMoved => wanted.step != Step::Start,
+            _ => true,
+        };
         open.iter().any(|danger| is_at_stake(danger.kind) && danger.is_caused_by(wanted))
             && actions.iter().any(|action| action.belongs_to(&key) && action.step == Step::Start)
     })

@@ -26,7 +26,12 @@ pub fn action_for(
         image.local_id = None;
     }
     let decision = if containers.is_empty() {
-        absent(service, &image)
+        let mut decision = absent(service, &image);
+        // Nobody misses a compose service that git adds, so it waits for the newest image.
+        let is_added = past.is_none() && !memory.projects.is_empty() && !memory.is_takeover();
+        let has_newer = image.registry == Registry::Newer && service.policy.fetch.follows();
+        decision.pull |= decision.step == Step::Start && is_added && has_newer;
+        decision
     } else {
         // Containers of a service scaled to 0 are removed, not recreated first.
         let scaled_to_zero =

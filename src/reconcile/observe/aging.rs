@@ -157,7 +157,10 @@ impl User<'_> {
         containers: &[ContainerFact],
         record: &Record,
     ) -> Result<Option<String>, Problem> {
-        let past = record.service(&self.key).filter(|_| !fact.digests.is_empty());
+        // A new name gets no younger image than the other users of its tag.
+        let of_tag =
+            || record.services().map(|(_, past)| past).find(|past| past.image == reference);
+        let past = record.service(&self.key).or_else(of_tag).filter(|_| !fact.digests.is_empty());
         let Some(past) = past else { return Ok(None) };
         if self.declared.build {
             let built = record.images.build_of(&past.image, &past.image_id);

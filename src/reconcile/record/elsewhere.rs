@@ -69,3 +69,13 @@ pub fn note_mounts(
         }
     }
 }
+
+/// Describes the new containers of a compose service whose old definition nobody knows. Only their mounts
+/// differ from git.
+pub fn note_healed(record: &mut ServiceRecord) {
+    let mounts = Vec::from_iter(record.mounted_otherwise.keys().cloned()).join(", ");
+    let is_from_git = !record.is_known() && !mounts.is_empty();
+    if let Some(unlike) = record.unlike.as_mut().filter(|_| is_from_git) {
+        unlike.how = format!("with another mount at {mounts}");
+    }
+}

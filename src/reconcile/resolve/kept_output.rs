@@ -6,10 +6,10 @@ use std::path::Path;
 
 use super::Resolver;
 use crate::config::Service;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::process_cache::EnvOutput;
-use crate::state::StateDir;
+use crate::state::{History, StateDir};
 use crate::sys::mutex::locked;
 use crate::sys::path::normal;
 use crate::sys::sha256::sha256;
@@ -33,11 +33,14 @@ pub(super) fn or_ask(
         .saturating_sub(service.env_check_every)
         .max(clients.round.requested_at().unwrap_or_default());
     let kept = locked(&cache.env_outputs).get(&name).cloned();
-    // Every sync leaves the hash of its output with the model, so this shows if another process has got news.
-    let cached = StateDir::at(&resolver.state_dir).cached(&name, 0);
-    let resolved_with = cached.and_then(|model| model.env_sha256);
+    // A sync of another process leaves the hash of its output with the model, or its failure in the history.
+    let state = StateDir::at(&resolver.state_dir);
+    let resolved_with = state.cached(&name, 0).and_then(|model| model.env_sha256);
+    let error = History::read_status(&state, &name).ok().and_then(|history| history.last?.error);
+    let has_failed = error.is_some_and(|error| error.reason == Cause::EnvCommand.key());
     let holds = |kept: &EnvOutput| {
         kept.command == service.env_command
+            && !has_failed
             && kept.asked >= oldest
             && (resolved_with == kept.resolved_with || resolved_with == Some(sha256(&kept.text)))
             && (kept.commit == commit || !is_touched(service, resolver, &kept.commit))

@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use super::check::Check;
 use super::ports::Ports;
 use super::scope::RunScope;
-use super::targets::Target;
 use super::targets::stack_files::KeptFiles;
 use super::targets::wait_list::{WaitFor, Waiter};
+use super::targets::{Target, predecessors};
 use super::ties::all_dependencies;
 use crate::config::Mode;
 use crate::decide::data::{DataTies, Keys};
@@ -232,6 +232,9 @@ impl Plan {
         let Plan { target, observation, .. } = self;
         if Check::Gate.applies_to(scope.kind) {
             self.gate(scope).check(&mut all, observation)?;
+            for (old, new) in predecessors::renames(scope, &target.stacks, &observation.record) {
+                refuse_with(&mut all, &old, &new);
+            }
             stay_as_one(&mut all, &target.desired);
             if target.fallback.is_none() {
                 let memory = target.stacks.memory(&observation.record);
@@ -340,4 +343,17 @@ fn wanted(scope: RunScope<'_>, target: &Target, observation: &Observation) -> Ve
         actions.retain(|it| !it.builds() && record.service(&it.key()).is_some());
     }
     actions
+}
+
+/// Refuses the start of a `new` name if the removal of the `old` one is refused.
+fn refuse_with(actions: &mut [Action], old: &ServiceKey, new: &ServiceKey) {
+    let refused = actions.iter().find(|it| it.belongs_to(old) && it.reason == Reason::Refused);
+    let Some(gist) = refused.map(|removal| removal.gist.clone()) else { return };
+    if let Some(start) = actions.iter_mut().find(|it| it.belongs_to(new) && it.makes()) {
+        start.explain(
+            gist,
+            format!("it takes the place of {}, which stays; {}", old.service, start.wanted()),
+        );
+        (start.step, start.reason, start.pull) = (Step::Nothing, Reason::Refused, false);
+    }
 }

@@ -177,7 +177,13 @@ fn unchecked(name: &str, owed: &OwedPorts, now: Option<&Listened>) -> Option<Str
     let Some(now) = now else {
         return Some(format!("verify.ports cannot see {name}, so its ports were not checked"));
     };
-    let Version::New { retired } = &owed.version else { return None };
-    let (number, _) = *(&(retired & &owed.routes.named) - &now.all()).first()?;
-    Some(format!("the image of {name} has given up port {number}; take it out of the compose file"))
+    let spared = match &owed.version {
+        Version::Same => return None,
+        Version::Earlier(had) => &owed.before.as_ref()?.own - had,
+        Version::New { retired } => retired.clone(),
+    };
+    let (number, _) = *(&(&spared & &owed.routes.named) - &now.all()).first()?;
+    Some(format!(
+        "this version of {name} has given up port {number}, which its compose file still names"
+    ))
 }

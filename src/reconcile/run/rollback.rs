@@ -168,7 +168,12 @@ fn conclude(
         let message = format!("{first}; the rollback failed too: {}", problem.message);
         let impossible = problem.cause == Cause::RollbackImpossible;
         let cause = if impossible { Cause::RollbackImpossible } else { Cause::RollbackFailed };
-        report.error = Some(Problem::engine(cause, message, problem.resolution.clone()));
+        let retry = format!(
+            "if the cause lay outside, `renew retry {}` tries the new version again",
+            report.name
+        );
+        report.error =
+            Some(Problem::engine(cause, message, format!("{}; {retry}", problem.resolution)));
         return Outcome::Failed;
     }
     let is_back = |key: &&ServiceKey| record.last_quarantine(key).is_some_and(Quarantine::holds);

@@ -6,7 +6,7 @@ pub mod fallback;
 mod folders;
 mod missing_file;
 mod mounted_images;
-mod predecessors;
+pub mod predecessors;
 pub mod sealed_env;
 pub mod sealed_files;
 pub mod settings;

@@ -267,8 +267,10 @@ impl Folders<'_> {
             record
                 .is_some_and(|it| it.paths.contains(&*self.git.base().join(file).to_string_lossy()))
         });
+        let holds_back =
+            |it: &Record| it.hold.is_some() || it.went_back && !it.pending.changes.is_empty();
         // Where that cannot be told, the data guard gets to judge.
-        let had_data = record.is_none_or(|record| self.has_data(record).unwrap_or(true));
+        let had_data = record.is_none_or(|it| holds_back(it) || self.has_data(it).unwrap_or(true));
         let (folder, file) = (member.folder.clone(), member.files.first()?.clone());
         let before = member.moved.iter().flat_map(Moved::folders).cloned().collect();
         Some(Moved { folder, file, had_data, recorded_as, before })

@@ -1,6 +1,7 @@
 //! Maps paths and compose services to the services that own them. A path that a service uses moves
 //! with that service's run; any other path follows the branch.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,7 +9,9 @@ use std::sync::Arc;
 use super::target::config_path;
 use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
+use crate::docker::engine::Container;
 use crate::git::{Git, Move};
+use crate::reconcile::clients::Clients;
 use crate::state::{Record, StateDir, known_services, left_running};
 
 /// The owners of paths and compose services.
@@ -68,9 +71,15 @@ pub fn failed_files(service: &str, record: &Record) -> Vec<FailedFile> {
 impl Ownership {
     /// Reads the owners from the records.
     ///
-    /// A service that never ran is assumed to use the folders of its compose files. A service that
-    /// is not meant for this host uses nothing, since no run would ever move its paths.
-    pub fn read(config: &Config, git: &Git<'_>, state: &StateDir) -> Ownership {
+    /// A service that never ran is assumed to use the folders of its compose files, and what the containers
+    /// from there mount. A service that is not meant for this host uses nothing, since no run would ever
+    /// move its paths.
+    pub fn read(
+        clients: &Clients<'_>,
+        config: &Config,
+        git: &Git<'_>,
+        state: &StateDir,
+    ) -> Ownership {
         let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
         all.kept.extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
         let former = known_services::former_with_heirs(
@@ -83,14 +92,23 @@ impl Ownership {
             let record = state.record(name).unwrap_or_default();
             all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
         }
+        // An engine that does not answer fails the runs.
+        let containers = LazyCell::new(|| clients.engine().ok()?.lasting_containers().ok());
         for service in config.here() {
             let name = service.name.as_str();
             let record = state.record(name).unwrap_or_default();
             if !record.quarantine.is_empty() {
                 all.set_failed(name, failed_files(name, &record));
             }
-            let Record { paths, projects, attempts, .. } = record;
-            let paths = if paths.is_empty() { folders(service, git.base()) } else { paths };
+            let Record { mut paths, projects, attempts, .. } = record;
+            if paths.is_empty() {
+                paths = folders(service, git.base());
+                paths.extend(mounted_from(
+                    &paths,
+                    containers.as_deref().unwrap_or_default(),
+                    git.top(),
+                ));
+            }
             all.add(name, paths);
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {
@@ -199,4 +217,15 @@ fn folders(service: &Service, base: &Path) -> BTreeSet<String> {
         folders.insert(file.parent().unwrap_or(Path::new("")).to_string_lossy().into_owned());
     }
     folders
+}
+
+/// The paths of the tree at `top` that are mounted by those `containers` which compose has made in `folders`.
+fn mounted_from(folders: &BTreeSet<String>, containers: &[Container], top: &Path) -> Vec<String> {
+    let in_tree =
+        |path: &String| Some(Path::new(path).strip_prefix(top).ok()?.to_str()?.to_owned());
+    let is_own = |it: &&Container| {
+        it.working_dir.as_ref().and_then(in_tree).is_some_and(|dir| folders.contains(&dir))
+    };
+    let mounts = containers.iter().filter(is_own).flat_map(|container| &container.mounts);
+    mounts.filter_map(|mount| in_tree(&mount.source)).filter(|path| !path.is_empty()).collect()
 }

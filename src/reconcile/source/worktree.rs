@@ -95,7 +95,7 @@ impl<'a> Worktree<'a> {
         repository: Option<Repository<'a>>,
         choice: &'a TargetChoice,
     ) -> Worktree<'a> {
-        let ownership = Ownership::read(config, git, state);
+        let ownership = Ownership::read(clients, config, git, state);
         Worktree {
             repository,
             ..Worktree::read_only(clients, config, state, git, choice, ownership)

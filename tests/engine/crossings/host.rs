@@ -170,8 +170,10 @@ impl Host {
             }
             _ => says("ok") || says("changed"),
         };
+        // `image_min_age` exempts the image, so a run that has done other work is `changed`.
+        let is_exempt = self.cell.state == State::TooNew && self.answer() == Some(OLD);
         self.check(
-            !is_in_order || self.answer() == Some(self.target),
+            !is_in_order || is_exempt || self.answer() == Some(self.target),
             "`ok` must mean that the target runs",
         );
         output

@@ -25,7 +25,9 @@ const SAMPLE: &str = "Settled:Secret:BesideDaemon Window:MovedTag:Pull Approval:
     NoSnapshot:GitTag:Removed Refused:Variable:RenamedFolder SharedFile:File:Removed \
     Quarantined:GitTag:Neighbour Held:MovedTag:Up FailedRollback:Variable:Up \
     Window:Sealed:LostState Window:Build:Left Gate:File:LostState Backup:Variable:RenamedService \
-    SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder";
+    SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder \
+    Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
+    Window:MovedTag:RenamedService";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;

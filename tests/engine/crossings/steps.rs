@@ -185,7 +185,8 @@ fn end_wait(host: &mut Host) {
         State::Job => drop(shell(sandbox, "rm ledger/busy; docker wait SANDBOX-job-1")),
         State::Lease | State::Gate => host.server.says(200),
         State::Script => sandbox.write("consent", ""),
-        State::Backup => drop(shell(sandbox, "docker start SANDBOX-db-1")),
+        // The start fails if an opened secret was lost with the state.
+        State::Backup => drop(shell(sandbox, "docker start SANDBOX-db-1 || true")),
         State::Unresolved => {
             host.stack["x-renew"] = json!({ "heal": "all" });
             host.push();

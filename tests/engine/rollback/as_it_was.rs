@@ -81,17 +81,17 @@ fn a_container_that_was_taken_over_is_healed_onto_its_own_data() {
     );
     sandbox.shell_in("web", "for place in a b c; do echo $place >/$place/row; done");
     sandbox.renew(["sync"]).expect(0);
-    let is_healed = || {
+    let is_healed = |result| {
         sandbox.compose(["down"]);
-        sandbox.renew(["sync"]);
+        sandbox.plan_then_sync(0).result("app", result);
         assert_eq!(sandbox.shell_in("web", "echo $LEVEL $(cat /?/row)"), "1 a b c");
     };
     for _ in 0..2 {
-        is_healed();
+        is_healed("changed");
         sandbox.settled();
     }
     push(&sandbox, &stack("2"));
-    is_healed();
+    is_healed("deferred");
     sandbox.renew(["sync"]).expect(3).shows(&["mount_moved"]);
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);

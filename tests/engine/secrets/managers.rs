@@ -28,6 +28,12 @@ fn the_daemon_asks_anew_before_it_drops_an_approval() {
     sandbox.comes_up_as("web", "web:2");
     sandbox.wait_for_runs(2);
     assert!(sandbox.has_env("web", "PW=new"));
+
+    // Nor does kept output end a failure that a typed sync has met.
+    sandbox.write("vault", "");
+    wait_for("the failure", 120, || (sandbox.renew(["sync"]).code == 1).then_some(()));
+    sandbox.wait_for_runs(2);
+    sandbox.renew(["status"]).shows(&["Needs a human", "env_command"]);
 }
 
 #[test]

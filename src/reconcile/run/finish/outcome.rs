@@ -1,7 +1,7 @@
 //! The error and the result of a run that was not rolled back.
 
 use super::release;
-use crate::decide::plan::{Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::report::{Outcome, ServiceReport};
@@ -74,6 +74,10 @@ fn result(plan: &Plan, record: &Record, applied: &Applied, report: &ServiceRepor
         return result_with_error(&plan.target, applied, error);
     }
     let has = |reason| plan.actions.iter().any(|action| action.reason == reason);
+    let awaits_tool = |action: &Action| {
+        action.gist == Gist::AwaitsStart
+            && plan.observation.observed.suspended_by(&action.key()).is_some()
+    };
     if plan.vetoes.has(Source::Refusal) {
         Outcome::Refused
     } else if !applied.open.is_empty()
@@ -81,6 +85,7 @@ fn result(plan: &Plan, record: &Record, applied: &Applied, report: &ServiceRepor
     {
         Outcome::Unverified
     } else if has(Reason::Deferred)
+        || plan.actions.iter().any(awaits_tool)
         || !report.still_deferred.is_empty()
         || plan.target.waiting.images().next().is_some()
         || applied.tried.is_empty() && awaits_age(plan)

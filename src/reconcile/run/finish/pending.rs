@@ -76,7 +76,7 @@ pub fn still_deferred(
         let key = next.key();
         let detail = match next.reason {
             _ if pending.of(&key).is_none() => continue,
-            Reason::Deferred if applied.action(&key).is_some() => next.detail,
+            Reason::Deferred | Reason::Refused if applied.action(&key).is_some() => next.detail,
             Reason::Held if record.order.is_some() => "until the next run".to_owned(),
             Reason::Held if plan.target.follows_git(&key) => "until `docker unpause`".to_owned(),
             _ => continue,
