@@ -26,6 +26,9 @@ pub(crate) struct PendingChange {
     pub has_new_image: bool,
     /// What the files of the working tree declare, unless that is the release.
     pub in_tree: Option<Declaration>,
+    /// The containers that were there after a rollback, which leaves that of a one-shot on the new version.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub left_by_rollback: BTreeSet<String>,
 }
 
 /// One compose service as the files of some commit declare it.

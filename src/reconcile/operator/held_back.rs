@@ -22,7 +22,7 @@ pub fn keep_to_release(
     let mut changed = Vec::new();
     let as_typed = model.clone();
     let tree = Model::new(&as_typed);
-    for PendingChange { key, has_new_image, in_tree } in &record.pending.changes {
+    for PendingChange { key, has_new_image, in_tree, .. } in &record.pending.changes {
         let name = &key.service;
         let Some(service) = tree.service(name).filter(|_| key.project == tree.project()) else {
             continue;

@@ -35,7 +35,8 @@ pub fn tidy(
     record.opened != before.opened
 }
 
-/// Deletes `files` unless a service other than their `owner` has them. Returns those that have to stay for now.
+/// Deletes `files` unless a service other than their `owner` has them. Returns those that have to
+/// stay for now.
 pub fn delete(
     clients: &Clients<'_>,
     state: &StateDir,

@@ -185,8 +185,7 @@ fn end_wait(host: &mut Host) {
         State::Job => drop(shell(sandbox, "rm ledger/busy; docker wait SANDBOX-job-1")),
         State::Lease | State::Gate => host.server.says(200),
         State::Script => sandbox.write("consent", ""),
-        // The start fails if an opened secret was lost with the state.
-        State::Backup => drop(shell(sandbox, "docker start SANDBOX-db-1 || true")),
+        State::Backup => drop(shell(sandbox, "docker start SANDBOX-db-1")),
         State::Unresolved => {
             host.stack["x-renew"] = json!({ "heal": "all" });
             host.push();

@@ -158,6 +158,9 @@ impl Cell {
             {
                 "no commit has the old value, so the container is reported as made otherwise"
             }
+            (State::Backup, Event::LostState) if change == Change::Sealed => {
+                "the stopped container cannot start without its old plain text"
+            }
             (Gate | Script | Refused | State::Backup, Event::Removed) => {
                 "these protect a container, and end with it"
             }

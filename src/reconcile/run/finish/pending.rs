@@ -54,7 +54,9 @@ pub fn after_run(
         if has_new_image || redeclared.contains(&key) || changed_mounts(plan, &key).next().is_some()
         {
             let in_tree = in_tree.iter().find(|declared| declared.key == key).cloned();
-            changes.push(PendingChange { key, has_new_image, in_tree });
+            let mut left_by_rollback = plan.observation.ids_of(&key);
+            left_by_rollback.retain(|_| plan.target.restores(&key));
+            changes.push(PendingChange { key, has_new_image, in_tree, left_by_rollback });
         }
     }
     Ok(Pending { changes, files })
@@ -94,7 +96,7 @@ pub fn warning(
     pending: &Pending,
 ) -> Result<Option<Problem>, Problem> {
     let mut versions = Vec::new();
-    for PendingChange { key, has_new_image, in_tree } in &pending.changes {
+    for PendingChange { key, has_new_image, in_tree, .. } in &pending.changes {
         let name = &key.service;
         let moved_mount = changed_mounts(plan, key).find(|path| !applied.unmoved.touches(path));
         versions.extend(match (in_tree, plan.observation.record.service(key)) {

@@ -61,10 +61,7 @@ pub fn store(
         unmoved,
     };
     let mut new = after_run(old, &deployment, scope.now());
-    for entry in new.left_down.iter().filter(|entry| !old.left_down.contains(entry)) {
-        let level = if entry.stopped_by.is_some() { log::Level::Info } else { log::Level::Warn };
-        log::log!(level, "{}: {}", scope.name(), entry.describe());
-    }
+    log_left_down(scope, old, &new);
     // A service that is at rest on the target has its settings, also while no window is open.
     let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
         && target.waiting.images().next().is_none()
@@ -76,11 +73,7 @@ pub fn store(
     {
         new.settings.released.clone_from(&new.settings.latest);
     }
-    let remembered = Ports { scope, target, observation }.remember(&mut new, &applied.outset.ports);
-    for note in remembered.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default() {
-        log::warn!("{}: {note}", scope.name());
-        report.notes.push(note);
-    }
+    report.notes.extend(note_ports(scope, plan, applied, &mut new));
     new.local_url_answered = plan.gate(scope).answered();
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
@@ -115,6 +108,29 @@ pub fn store(
     }
     shared_files::tell_others(scope, &new);
     stored
+}
+
+/// Logs the containers that the `new` record is the first to leave down.
+fn log_left_down(scope: RunScope<'_>, old: &Record, new: &Record) {
+    for entry in new.left_down.iter().filter(|entry| !old.left_down.contains(entry)) {
+        let level = if entry.stopped_by.is_some() { log::Level::Info } else { log::Level::Warn };
+        log::log!(level, "{}: {}", scope.name(), entry.describe());
+    }
+}
+
+/// Enters the open ports into the `new` record, and returns the notes on them. If the engine does not
+/// answer, the next run looks again.
+fn note_ports(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    new: &mut Record,
+) -> Vec<String> {
+    let Plan { target, observation, .. } = plan;
+    let notes = Ports { scope, target, observation }.remember(new, &applied.outset.ports);
+    let notes = notes.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default();
+    notes.iter().for_each(|note| log::warn!("{}: {note}", scope.name()));
+    notes
 }
 
 /// Enters the pending changes into the `new` record, and the warning about them into the report.

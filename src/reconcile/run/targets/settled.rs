@@ -80,8 +80,8 @@ fn needs_git(target: &Target) -> bool {
         || target.stacks.list.iter().any(|stack| !stack.resolved.large.is_empty())
 }
 
-/// Returns true if an action is refused for a compose service of another directory, or with other mounts. The data guard
-/// lets git create nothing for it, so only the current release can heal it.
+/// Returns true if an action is refused for a compose service of another directory, or with other mounts.
+/// The data guard lets git create nothing for it, so only the current release can heal it.
 pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
     action.reason == Reason::Refused
         && record.service(&action.key()).is_some_and(|past| {

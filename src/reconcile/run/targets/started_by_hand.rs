@@ -36,6 +36,7 @@ fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -
     let mut containers = observation.facts_of(key).peekable();
     !target.restores(key)
         && observation.record.attempt(key).is_none()
+        && observation.ids_of(key).is_disjoint(&change.left_by_rollback)
         && containers.peek().is_some()
         && containers.all(|it| it.state != ContainerState::Absent && is_new_version(it))
 }
