@@ -163,7 +163,7 @@ struct StackTakeover<'s> {
     target: Origin,
     /// The stack at earlier commits, beginning with the one that was checked out.
     others: Vec<Origin>,
-    /// The position of the first of them that has the mounted files which stay behind the target.
+    /// The position of the first of them that has the files which stay behind the target.
     on_disk: Option<usize>,
 }
 
@@ -187,42 +187,47 @@ impl StackTakeover<'_> {
             }
         }
         let stack = &self.target.stack;
-        if all_unrecorded.iter().all(|found| found.incomparable_reason(stack, top).is_some())
-            && self.knows_mounted_files()
-        {
+        let has_hash = all_unrecorded.iter().any(|it| it.incomparable_reason(stack, top).is_none());
+        if !has_hash && self.knows_files_on_disk() {
             return Ok(());
         }
+        let n_checked_out = self.others.len();
         let (read, listed) = (&stack.resolved.tracked, stack.spec.files.iter());
         let listed = listed.map(|file| file.to_string_lossy().into_owned());
         let files: BTreeSet<String> =
-            listed.chain(read.keys().chain(self.unmoved_mounts()).cloned()).collect();
+            listed.chain(read.keys().chain(self.files_behind()).cloned()).collect();
         for commit in cx.git.last_changes(target, &files, COMMITS_MAX)? {
-            let knows_tree = !self.has_older_files() || self.with_other_files().is_some();
-            if knows_tree && self.knows_mounted_files() && self.explains_all(all_unrecorded) {
+            if self.knows_files_on_disk() && (!has_hash || self.explains_all(all_unrecorded)) {
                 break;
             }
             if tried.insert(commit.id.clone()) {
                 self.add(&commit, all_unrecorded)?;
             }
         }
+        // Neither a hash nor the working tree speaks for any of these commits.
+        if !has_hash && self.on_disk.is_none() {
+            self.others.truncate(n_checked_out);
+        }
         Ok(())
     }
 
-    /// The mounted paths that stay behind the target, although the branch may have moved on.
-    fn unmoved_mounts(&self) -> impl Iterator<Item = &String> {
+    /// The files of the stack that stay behind the target, although the branch may have moved on.
+    fn files_behind(&self) -> impl Iterator<Item = &String> {
         let mounted = self.target.declared.services.values().flat_map(|it| it.files.keys());
-        mounted.filter(|path| self.unmoved.touches(path))
+        mounted
+            .chain(self.target.stack.resolved.tracked.keys())
+            .filter(|path| self.unmoved.touches(path))
     }
 
-    fn knows_mounted_files(&self) -> bool {
-        self.on_disk.is_some() || self.unmoved_mounts().next().is_none()
+    fn knows_files_on_disk(&self) -> bool {
+        self.on_disk.is_some() || self.files_behind().next().is_none()
     }
 
     /// Returns true if the working tree has those paths as a commit does.
-    fn has_mounts_of(&self, commit: &Commit) -> Result<bool, Problem> {
+    fn is_on_disk(&self, commit: &Commit) -> Result<bool, Problem> {
         let moves = differences::list(self.cx.git, commit)?.into_iter();
         let other = Unmoved(moves.filter(|it| it.changes_file()).map(|it| it.path).collect());
-        Ok(!self.unmoved_mounts().any(|path| other.touches(path)))
+        Ok(!self.files_behind().any(|path| other.touches(path)))
     }
 
     fn explains_all(&self, all_unrecorded: &[Unrecorded]) -> bool {
@@ -244,7 +249,7 @@ impl StackTakeover<'_> {
         let (stack, env) = (&self.target.stack, &self.stacks.env);
         match Origin::at(cx, self.service, stack, env, commit, all_unrecorded) {
             Ok(origin) => {
-                if !self.knows_mounted_files() && self.has_mounts_of(commit)? {
+                if !self.knows_files_on_disk() && self.is_on_disk(commit)? {
                     self.on_disk = Some(self.others.len());
                 }
                 self.others.push(origin);
@@ -257,7 +262,8 @@ impl StackTakeover<'_> {
 
     /// The origin of the whole stack: the working tree if files are unmoved, else the target.
     fn stack_origin(&self) -> &Origin {
-        let older = self.with_other_files().filter(|_| self.has_older_files());
+        let on_disk = self.on_disk.and_then(|position| self.others.get(position));
+        let older = on_disk.or(self.with_other_files()).filter(|_| self.has_older_files());
         let checked_out = self.others.first().filter(|_| !self.unmoved.0.is_empty());
         older.or(checked_out).unwrap_or(&self.target)
     }
