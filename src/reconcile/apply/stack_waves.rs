@@ -6,11 +6,12 @@ use std::time::Duration;
 use super::from_worktree;
 use super::wave::{StartedWave, Wave};
 use super::work::{Apply, StackWork};
-use crate::decide::plan::{Action, Lifetime, Sequence, StopTool};
+use crate::decide::plan::{Action, Lifetime, Reason, Sequence, StopTool};
 use crate::decide::waves::{reachable, waves};
 use crate::docker::compose::Scope;
 use crate::problem::Cause;
 use crate::reconcile::observe::condition::suspended_by;
+use crate::reconcile::verify::ports::Version;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::reconcile::wait::{LockWait, Resumable};
 
@@ -116,13 +117,21 @@ fn ready<'w>(
     for name in names {
         let dependencies = reachable(name, &work.in_turn);
         let mut earlier = dependencies.iter().filter(|other| !names.contains(*other));
+        let action = work.acting.get(name.as_str()).copied();
+        let is_missing = action.is_some_and(|action| action.reason == Reason::Missing);
+        let is_release = |name: &str| {
+            matches!(work.apply.outset.ports_of(&work.key(name)).version, Version::Same)
+        };
         let waits = earlier.any(|other| match verdicts.get(&work.key(other)) {
+            // Compose asks for no port, so healing must not leave more down than it would.
+            Some(Verdict::Bad(problem)) if problem.cause == Cause::NotListening => {
+                !(is_missing && is_release(name) && is_release(other))
+            }
             Some(verdict) => *verdict != Verdict::Good,
             // A changing dependency without a verdict is waiting itself.
             None => changing.contains(other),
         });
         let waits = waits || work.waits_for_another_stack(name, verdicts);
-        let action = work.acting.get(name.as_str()).copied();
         if !waits || action.is_some_and(|action| action.starts_again() && !action.restarts()) {
             wave.insert(name, action);
         }

@@ -130,3 +130,21 @@ fn a_retired_side_port_and_a_revert_are_spared() {
     }
     sandbox.settled();
 }
+
+#[test]
+fn a_healed_container_without_its_port_keeps_no_dependent_down() {
+    let Some(sandbox) = running("expose: [80]") else { return };
+    let script = "[ -e /data/deaf ] || busybox httpd -p 80; sleep 999";
+    let web = json!({
+        "image": "IMAGES/web:1", "expose": [80], "volumes": ["./data:/data:ro"],
+        "stop_grace_period": "0s", "command": ["sh", "-c", script],
+    });
+    let client = json!({ "image": "IMAGES/web:1", "depends_on": ["web"] });
+    let stack = json!({ "services": { "web": web, "client": client } });
+    sandbox.commit(&[("compose.yaml", &stack.to_string())], "Add a client");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.compose(["down"]);
+    std::fs::write(sandbox.host.join("data/deaf"), "").expect("a file");
+    sandbox.renew(["sync", "--json"]).expect(2).shows(&["not_listening"]);
+    sandbox.runs(&["client", "web"]);
+}
