@@ -1,7 +1,7 @@
 //! Notes the changes that a run leaves undone, and warns of those that compose by hand would make.
 //! Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::decide::data::Keys;
@@ -32,9 +32,14 @@ pub fn after_run(
     }
     let left = left_undone(plan, applied);
     let redeclared = stack_files::redeclared(&plan.target, record, &left);
+    // A revert ends a wait. But a closed window keeps the files in place that declare the reverted version.
+    let were_in_tree = record.pending.changes.iter().filter(|change| change.in_tree.is_some());
+    let mut in_doubt: Keys = were_in_tree.map(|change| change.key.clone()).collect();
+    in_doubt.retain(|key| applied.action(key).is_none_or(|tried| !tried.makes()));
+    in_doubt.extend(redeclared.clone());
     let mut files = files_ahead(scope, plan, applied, new);
     let mut in_tree = Vec::new();
-    for stack in stack_files::with_any_of(&plan.target, &redeclared) {
+    for stack in stack_files::with_any_of(&plan.target, &in_doubt) {
         let name = stack_files::name_of(stack);
         let mut present = match plan.stack_files.0.get(&name) {
             Some((older, _)) => older.clone(),
@@ -46,20 +51,32 @@ pub fn after_run(
         in_tree.extend(present.declares.iter().flatten().cloned());
         files.insert(name, present);
     }
-    in_tree.retain(|declared| redeclared.contains(&declared.key) && !is_release(declared, record));
+    in_tree.retain(|declared| in_doubt.contains(&declared.key) && !is_release(declared, record));
 
     let mut changes = Vec::new();
-    for key in left {
-        let has_new_image = has_new_image(plan, &key);
-        if has_new_image || redeclared.contains(&key) || changed_mounts(plan, &key).next().is_some()
-        {
-            let in_tree = in_tree.iter().find(|declared| declared.key == key).cloned();
-            let mut left_by_rollback = plan.observation.ids_of(&key);
-            left_by_rollback.retain(|_| plan.target.restores(&key));
+    for key in &left | &in_doubt {
+        let in_tree = in_tree.iter().find(|declared| declared.key == key).cloned();
+        let has_new_image = left.contains(&key) && has_new_image(plan, &key);
+        let has_new_files = left.contains(&key) && changed_mounts(plan, &key).next().is_some();
+        if has_new_image || has_new_files || redeclared.contains(&key) || in_tree.is_some() {
+            let left_by_rollback = left_by_rollback(plan, &key);
             changes.push(PendingChange { key, has_new_image, in_tree, left_by_rollback });
         }
     }
     Ok(Pending { changes, files })
+}
+
+/// The containers that nobody has started by hand, although they may not be of the release. A rollback
+/// leaves that of a one-shot on the failed version, and it is still there when the fix begins to wait.
+fn left_by_rollback(plan: &Plan, key: &ServiceKey) -> BTreeSet<String> {
+    let record = &plan.observation.record;
+    let present = plan.observation.ids_of(key);
+    match record.pending.of(key) {
+        _ if plan.target.restores(key) => present,
+        Some(earlier) => &present & &earlier.left_by_rollback,
+        None if record.service(key).is_some_and(|past| past.completed) => present,
+        None => BTreeSet::new(),
+    }
 }
 
 /// The `pending` changes that no action of the run shows, each with a detail: those behind its healing, behind
@@ -95,10 +112,11 @@ pub fn warning(
     applied: &Applied,
     pending: &Pending,
 ) -> Result<Option<Problem>, Problem> {
-    let mut versions = Vec::new();
+    let (mut versions, mut on_moved_files) = (Vec::new(), Vec::new());
     for PendingChange { key, has_new_image, in_tree, .. } in &pending.changes {
         let name = &key.service;
         let moved_mount = changed_mounts(plan, key).find(|path| !applied.unmoved.touches(path));
+        on_moved_files.extend(moved_mount.map(|_| name.as_str()));
         versions.extend(match (in_tree, plan.observation.record.service(key)) {
             (Some(new), past) if past.is_none_or(|past| past.image != new.image) => {
                 Some(format!("{name} as {}", new.image))
@@ -119,10 +137,14 @@ pub fn warning(
         "`docker compose up -d` by hand would start what renew holds back: {}",
         versions.join(", ")
     );
-    let resolution = format!(
+    let mut resolution = format!(
         "use `renew compose {} -- up -d` meanwhile, which keeps to the release",
         scope.name()
     );
+    if !on_moved_files.is_empty() {
+        let names = on_moved_files.join(", ");
+        resolution += &format!(", but for mounted files: any new start of {names} reads those");
+    }
     Ok(Some(Problem::setup(Cause::StartsByHand, message, resolution)))
 }
 
