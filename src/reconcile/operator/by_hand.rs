@@ -205,24 +205,28 @@ fn copy_local_edits(
             .extend(last.tracked.into_keys().chain(last.opened.into_keys()).chain(last.decrypted));
     }
     let kept = state.record(name).unwrap_or_default().pending.files;
-    inputs.extend(kept.into_values().flat_map(|files| files.paths));
-    for path in inputs {
+    let kept: BTreeSet<String> = kept.into_values().flat_map(|files| files.paths).collect();
+    for path in &inputs | &kept {
         let place = export.root().join(&path);
         let in_tree = resolver.git().top().join(&path);
         // A link of the commit must not lead the write out of the export.
-        if real(&place).starts_with(real(export.root()))
-            && !place.is_symlink()
-            && let Ok(content) = read_bounded(&in_tree, BYTES_MAX)
-        {
-            let folder = place.parent().unwrap_or(export.root());
-            Files::OWN
-                .create_private_dirs(folder)
-                .and_then(|()| Files::OWN.write(&place, &content))
-                .map_err(|cause| {
-                    let message = format!("cannot write {}: {cause}", place.display());
-                    Problem::setup(Cause::Export, message, "free space there, or make it writable")
-                })?;
+        if !real(&place).starts_with(real(export.root())) || place.is_symlink() {
+            continue;
         }
+        let copied = match read_bounded(&in_tree, BYTES_MAX) {
+            Ok(content) => Files::OWN
+                .create_private_dirs(place.parent().unwrap_or(export.root()))
+                .and_then(|()| Files::OWN.write(&place, &content)),
+            // The waiting commit adds this file.
+            Err(_) if kept.contains(&path) && place.is_file() && !in_tree.exists() => {
+                Files::OWN.remove(&place)
+            }
+            Err(_) => Ok(()),
+        };
+        copied.map_err(|cause| {
+            let message = format!("cannot write {}: {cause}", place.display());
+            Problem::setup(Cause::Export, message, "free space there, or make it writable")
+        })?;
     }
     Ok(())
 }

@@ -13,6 +13,22 @@ use crate::reconcile::stack::recorded::overlay;
 use crate::state::pending::PendingChange;
 use crate::state::{Record, ServiceRecord};
 
+/// The lists of a compose service whose order means nothing.
+const SETS: [&str; 12] = [
+    "cap_add",
+    "cap_drop",
+    "configs",
+    "devices",
+    "expose",
+    "extra_hosts",
+    "group_add",
+    "ports",
+    "secrets",
+    "security_opt",
+    "tmpfs",
+    "volumes",
+];
+
 /// Rewrites a model. Returns the names of the compose services that this has changed.
 pub fn keep_to_release(
     clients: &Clients<'_>,
@@ -52,7 +68,12 @@ pub fn keep_to_release(
         }
         if kept != typed || keeps_image && tree.fetches_at_start(service) {
             overlay(model, name, &kept, &kept.image);
-            model["services"][name]["pull_policy"] = json!("missing");
+            // Compose pulls whatever the scale, and no registry has an image that was built here.
+            let may_pull = kept.replicas > 0
+                && service["build"].is_null()
+                && service["pull_policy"] != "never";
+            model["services"][name]["pull_policy"] =
+                json!(if may_pull { "missing" } else { "never" });
             changed.push(name.clone());
         }
     }
@@ -81,15 +102,32 @@ fn merge(typed: &Value, waiting: &Value, released: &Value) -> Value {
             let mut merged = released.as_object().cloned().unwrap_or_default();
             merged.extend(own.clone());
             merged.retain(|key, value| {
-                *value = merge(&typed[key], &waiting[key], &released[key]);
+                let merge_value = if SETS.contains(&key.as_str()) { merge_set } else { merge };
+                *value = merge_value(&typed[key], &waiting[key], &released[key]);
                 let is_edited = own.get(key) != waiting.get(key);
                 if is_edited { own.contains_key(key) } else { released.get(key).is_some() }
             });
             Value::Object(merged)
         }
-        // The items of a list have no names by which they could be told apart.
+        // A list such as `command` is one value.
         _ => typed.clone(),
     }
+}
+
+/// The same for a list whose items stand for themselves: the release's, with what was typed in or taken out.
+fn merge_set(typed: &Value, waiting: &Value, released: &Value) -> Value {
+    if typed == waiting || !typed.is_array() {
+        return merge(typed, waiting, released);
+    }
+    let [typed, waiting, mut merged] =
+        [typed, waiting, released].map(|list| list.as_array().cloned().unwrap_or_default());
+    merged.retain(|item| typed.contains(item) || !waiting.contains(item));
+    for added in typed.into_iter().filter(|item| !waiting.contains(item)) {
+        let is_mount = added["target"].is_string();
+        merged.retain(|item| *item != added && !(is_mount && item["target"] == added["target"]));
+        merged.push(added);
+    }
+    Value::Array(merged)
 }
 
 #[cfg(test)]
@@ -109,5 +147,22 @@ mod tests {
         let expected =
             json!({ "env": { "A": 1, "OLD": 1, "FIX": 1 }, "networks": typed["networks"] });
         assert_eq!(merge(&typed, &waiting, &released), expected);
+    }
+
+    #[test]
+    fn a_further_mount_does_not_bring_the_waiting_ones_along() {
+        let mounts = |all: &str| {
+            let pairs = all.split(' ').filter_map(|mount| mount.split_once(':'));
+            let list = pairs.map(|(source, target)| json!({ "source": source, "target": target }));
+            json!({ "volumes": Vec::from_iter(list) })
+        };
+        let (released, waiting) = (mounts("db:/17 log:/log"), mounts("db:/18 log:/log"));
+        for (typed, expected) in [
+            ("db:/18 log:/log fix:/fix", "db:/17 log:/log fix:/fix"),
+            ("db:/18", "db:/17"),
+            ("db:/18 log:/log other:/17", "log:/log other:/17"),
+        ] {
+            assert_eq!(merge(&mounts(typed), &waiting, &released), mounts(expected), "{typed}");
+        }
     }
 }

@@ -103,6 +103,78 @@ fn a_hotfix_works_beside_a_major_that_a_neighbour_has_checked_out() {
 }
 
 #[test]
+fn the_warning_outlasts_a_revert_whose_files_a_window_keeps_back() {
+    let stack = |db: &str, level: &str| {
+        web("1", &format!("    environment: [LEVEL={level}]\n  db: {{image: 'IMAGES/web:{db}'}}\n"))
+    };
+    let Some(sandbox) = running(json!({"approval": "major"}), &stack("1", "1")) else { return };
+    push(&sandbox, &stack("2", "2"));
+    asked(&sandbox);
+    configure(&sandbox, json!({"approval": "major", "windows": closed_window()}));
+    push(&sandbox, &stack("1", "2"));
+    let before = sandbox.ids();
+    for _ in 0..2 {
+        sandbox.renew(["sync"]).expect(0);
+        assert!(sandbox.status_warnings().contains(&sandbox.fill("db as IMAGES/web:2")));
+    }
+    sandbox.renew(["compose", "app", "--", "up", "-d"]).expect(0);
+    sandbox.only_changed(&before, &[]);
+    configure(&sandbox, json!({"approval": "major"}));
+    sandbox.renew(["sync"]).expect(0);
+    assert!(!sandbox.status_warnings().contains("starts_by_hand"));
+    sandbox.settled();
+}
+
+#[test]
+fn a_failed_one_shot_does_not_pass_for_its_fix_while_that_waits() {
+    let stack = |tag: &str| {
+        let command = "[sh, -c, 'case $$(cat /VERSION) in web:2*) exit 1; esac']";
+        let job = format!("  job: {{image: 'IMAGES/web:{tag}', command: {command}}}\n");
+        web(
+            "1",
+            &format!(
+                "    depends_on: {{job: {{condition: service_completed_successfully}}}}\n{job}"
+            ),
+        )
+    };
+    let Some(sandbox) = running(json!({}), &stack("1")) else { return };
+    push(&sandbox, &stack("2"));
+    sandbox.renew(["sync"]).expect(2);
+    configure(&sandbox, json!({"approval": "images"}));
+    push(&sandbox, &stack("3"));
+    asked(&sandbox);
+    asked(&sandbox);
+    sandbox.renew(["approve", "app"]).expect(0);
+    assert!(sandbox.version("job").starts_with("web:3 "));
+}
+
+#[test]
+fn renew_compose_reads_no_env_file_that_a_waiting_commit_adds() {
+    let stack =
+        |other: &str| web("${TAG:-1}", &format!("  other: {{image: 'IMAGES/web:{other}'}}\n"));
+    let Some(sandbox) = running(json!({"approval": "images"}), &stack("latest")) else { return };
+    sandbox.commit(&[(".env", "TAG=2\n")], "A major by a variable");
+    // A moved tag makes renew give compose a model of its own.
+    sandbox.publish_version("web:latest", "2.0");
+    sandbox.docker(["pull", &sandbox.fill("IMAGES/web:latest")]);
+    asked(&sandbox);
+    sandbox.renew(["compose", "app", "--", "up", "-d"]).expect(0);
+    assert!(sandbox.version("web").starts_with("web:1 "));
+}
+
+#[test]
+fn renew_compose_pulls_no_image_for_a_new_build_that_waits() {
+    let settings = json!({"build": true, "per_service": {"new": {"approval": "always"}}});
+    let Some(sandbox) = running(json!({}), &web("1", "")) else { return };
+    configure(&sandbox, settings);
+    sandbox.commit(&[("new/Dockerfile", "FROM IMAGES/web:1\n")], "A recipe");
+    push(&sandbox, &web("2", "  new: {build: new, image: 'IMAGES/new:1'}\n"));
+    asked(&sandbox);
+    sandbox.renew(["compose", "app", "--", "up", "-d"]).expect(0);
+    sandbox.runs(&["web"]);
+}
+
+#[test]
 fn a_version_that_was_started_by_hand_and_fails_is_rolled_back() {
     for settings in [json!({"approval": "major"}), json!({"windows": closed_window()})] {
         let Some(sandbox) = running(settings, &web("latest", CHOOSY)) else { return };
