@@ -14,6 +14,7 @@ use crate::reconcile::observe::{Observation, listeners};
 use crate::reconcile::stack::declared;
 use crate::reconcile::verify::ports::{OwedPorts, Version};
 use crate::state::{Listened, Record, ServiceRecord, releases};
+use crate::sys::container::{self, Namespace};
 use crate::sys::ports::InnerPorts;
 
 /// The facts about the ports of a service.
@@ -120,7 +121,9 @@ impl Ports<'_> {
             || recorded.is_none()
                 && !self.observation.unproven.contains(key)
                 && !self.target.restores(key);
-        let mut containers = self.observation.containers_of(key).filter(|_| is_witness);
+        // Without the host's processes, every settled run would inspect the container in vain.
+        let can_see = !container::lacks(Namespace::Pid);
+        let mut containers = self.observation.containers_of(key).filter(|_| is_witness && can_see);
         let Some(container) = containers.find(|it| it.state == State::Running) else {
             return Ok(recorded);
         };
