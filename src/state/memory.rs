@@ -1,5 +1,7 @@
 //! Conversion of a record into the planner's input. Reads no file.
 
+use std::collections::BTreeMap;
+
 use super::projects::{ProjectRecord, ServiceRecord};
 use super::record::Record;
 use crate::decide::plan::{Memory, ProjectMemory, ServiceMemory};
@@ -32,6 +34,7 @@ fn service(record: &ServiceRecord) -> ServiceMemory {
         elsewhere: record.elsewhere.clone(),
         binds_elsewhere: record.binds_elsewhere.clone(),
         mounted_otherwise: record.other_mounts().collect(),
+        data_mounts: BTreeMap::new(),
         rotated_files: Vec::new(),
         first_seen: record.first_seen.clone(),
         difference: String::new(),

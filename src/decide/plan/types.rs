@@ -253,6 +253,8 @@ pub struct ServiceMemory {
     pub binds_elsewhere: BTreeMap<String, String>,
     /// The sources that its containers mounted in place of the declared ones, by their path in the container.
     pub mounted_otherwise: BTreeMap<String, MountSource>,
+    /// The sources with data that its definition has, likewise. Empty while git has the same definition.
+    pub data_mounts: BTreeMap<String, MountSource>,
     /// The sealed files whose plain text has changed since.
     pub rotated_files: Vec<String>,
     /// A note for the plan, set only in the run that takes the compose service over.

@@ -6,16 +6,15 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use super::places::folder_of;
-use crate::decide::plan::{Action, Desired, MountSource, ServiceKey};
+use crate::decide::plan::{Action, Desired, ServiceKey};
 use crate::docker::engine::Engine;
 use crate::problem::Problem;
-use crate::reconcile::model::data::{Data, writes};
+use crate::reconcile::model::data::{Data, written_at};
 use crate::reconcile::model::mounts::set_source;
 use crate::reconcile::model::{Model, inside};
 use crate::state::{CopyStage, DataRecord, Record, ServiceRecord};
 use crate::sys::container;
 use crate::sys::files::Files;
-use crate::sys::fs::real;
 use crate::sys::host_path::is_gone;
 
 /// Notes the moves of data that came before the `changes`, whose containers do not exist yet.
@@ -33,7 +32,7 @@ pub fn note(
     }
     let services = desired.stacks.iter().flat_map(|stack| stack.services.values());
     let in_use: BTreeSet<Data> =
-        services.flat_map(|it| it.mounts.declared.values()).filter_map(data_of).collect();
+        services.flat_map(|it| it.mounts.declared.values()).filter_map(Data::of).collect();
     let mut found = BTreeSet::new();
     for new_key in changes.iter().filter(|action| action.makes()).map(|action| action.key()) {
         let key = desired.former_key(&new_key).unwrap_or(new_key.clone());
@@ -45,7 +44,7 @@ pub fn note(
             let tracked = |data: &Data| inside(&name_of(data), top).unwrap_or_default();
             let is_alike =
                 |to: &Data| past.files.get(&tracked(&from)) == wanted.files.get(&tracked(to));
-            let to = wanted.mounts.declared.get(&target).and_then(data_of).filter(is_alike);
+            let to = wanted.mounts.declared.get(&target).and_then(Data::of).filter(is_alike);
             found.extend(to.map(|to| (key.service.clone(), from, to)));
         }
     }
@@ -148,21 +147,8 @@ fn redirect(service: &mut ServiceRecord, target: &str, to: &str) {
     service.inputs.clear();
 }
 
-/// The data that a recorded compose service can write, by its path in the container.
 fn written(past: &ServiceRecord) -> impl Iterator<Item = (String, Data)> + use<> {
-    let (model, definition) = (Model::new(&past.definition), &past.definition["service"]);
-    let (writable, mounts) = (writes(model, definition), model.mounts(definition).declared);
-    mounts.into_iter().filter_map(move |(target, source)| {
-        Some((target, data_of(&source).filter(|it| writable.contains(it))?))
-    })
-}
-
-fn data_of(source: &MountSource) -> Option<Data> {
-    match source {
-        MountSource::Volume(name) => Some(Data::Volume(name.clone())),
-        MountSource::Bind(path) => Some(Data::Path(real(Path::new(path)))),
-        MountSource::Anonymous(_) | MountSource::Other(_) => None,
-    }
+    written_at(&past.definition)
 }
 
 fn name_of(data: &Data) -> String {

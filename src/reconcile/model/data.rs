@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::Model;
 use super::mounts::host_path;
 use super::variables::plain;
+use crate::decide::plan::MountSource;
 use crate::docker::engine::{Container, ContainerMount};
 use crate::sys::fs::real;
 
@@ -25,6 +26,15 @@ pub enum Data {
 }
 
 impl Data {
+    /// The data at the source of a mount, if that has a name.
+    pub fn of(source: &MountSource) -> Option<Data> {
+        match source {
+            MountSource::Volume(name) => Some(Data::Volume(name.clone())),
+            MountSource::Bind(path) => Some(Data::Path(real(Path::new(path)))),
+            MountSource::Anonymous(_) | MountSource::Other(_) => None,
+        }
+    }
+
     /// Returns true if `mount` gives write access to this data.
     pub fn is_written_by(&self, mount: &ContainerMount) -> bool {
         written(mount).as_ref() == Some(self)
@@ -71,6 +81,15 @@ pub fn writes(model: Model<'_>, declared: &Value) -> Vec<Data> {
         }
     }
     data
+}
+
+/// The data that the recorded `definition` of a compose service can write, by its path in the container.
+pub fn written_at(definition: &Value) -> impl Iterator<Item = (String, Data)> + use<> {
+    let (model, service) = (Model::new(definition), &definition["service"]);
+    let writable = writes(model, service);
+    model.mounts(service).declared.into_iter().filter_map(move |(target, source)| {
+        Some((target, Data::of(&source).filter(|data| writable.contains(data))?))
+    })
 }
 
 /// Like [`writes`], with the folders of the host that volumes are backed by.

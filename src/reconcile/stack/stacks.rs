@@ -10,11 +10,12 @@ use super::secrets::of_stack;
 use super::settings::DeclaredSettings;
 use super::{Stack, leaving};
 use crate::config::Service;
-use crate::decide::plan::{Leaving, Memory, Renamed, ServiceKey};
+use crate::decide::plan::{Leaving, Memory, MountSource, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::data::{Data, written_at};
 use crate::reconcile::model::{difference, opened};
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::decrypt::settings_hash;
@@ -197,6 +198,9 @@ impl Stacks {
                         remembered.env.clone_from(env);
                     }
                 } else {
+                    if remembered.definition != hash {
+                        remembered.data_mounts = data_mounts(old);
+                    }
                     remembered.difference = difference(&old.definition, &definition);
                     remembered.rotated_files = opened::rotated(&old.definition, &definition);
                 }
@@ -311,4 +315,24 @@ fn cache(state: &StateDir, lock: Option<&ServiceLock>, index: usize, fresh: &Res
     if let Err(problem) = state.cache(lock, index, fresh) {
         log::warn!("{problem}");
     }
+}
+
+/// The mounts of a release that hold data, by their path in the container. A path that is gone has none
+/// to lose, and containers of another directory have their own guard.
+fn data_mounts(past: &ServiceRecord) -> BTreeMap<String, MountSource> {
+    let mut mounts = BTreeMap::new();
+    for (target, data) in written_at(&past.definition).filter(|_| past.elsewhere.is_none()) {
+        let source = match data {
+            Data::Volume(name) => MountSource::Volume(name),
+            Data::Path(path) => {
+                let is_tracked = past.files.keys().any(|file| path.ends_with(file));
+                if !path.is_dir() && (is_tracked || !path.is_file()) {
+                    continue;
+                }
+                MountSource::Bind(path.to_string_lossy().into_owned())
+            }
+        };
+        mounts.insert(target, source);
+    }
+    mounts
 }

@@ -161,7 +161,7 @@ impl Cell {
             (State::Backup, Event::LostState) if change == Change::Sealed => {
                 "the stopped container cannot start without its old plain text"
             }
-            (Gate | Script | Refused | State::Backup, Event::Removed) => {
+            (Gate | Script | State::Backup, Event::Removed) => {
                 "these protect a container, and end with it"
             }
             (Refused, Event::RenamedService) => "the data guard compares mounts under one name",

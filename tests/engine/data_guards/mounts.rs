@@ -162,6 +162,11 @@ fn the_current_release_is_healed_while_its_change_is_refused() {
     let file = fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
     assert!(file.contains("- data:/data"), "the files wait with the change: {file}");
     sandbox.plan_then_sync(3).assert_actions("db none refused\n web none settled");
+
+    sandbox.compose(["down", "-t", "0"]);
+    sandbox.plan_then_sync(3).result("app", "refused");
+    assert!(sandbox.version("db").starts_with("db:1 "));
+    keeps(&sandbox, &["/data", "/files"]);
 }
 
 #[test]

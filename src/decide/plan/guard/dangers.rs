@@ -53,16 +53,20 @@ fn moved_mounts(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
     found
 }
 
-/// Finds the mounts of containers that are gone, and that had others than git declares.
+/// Finds the mounts that containers which are gone had, and that git does not declare. The data outlasts them.
 fn mounts_of_removed(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Danger> {
     let mut found = Vec::new();
     for (name, service) in &stack.services {
         let key = ServiceKey::new(&stack.project, name);
-        for (target, source) in memory.service(&key).iter().flat_map(|it| &it.mounted_otherwise) {
-            let mount = Mount { target: target.clone(), source: source.clone() };
-            let step =
-                moved(&mount, &service.mounts, None).filter(|_| observed.present(&key).is_empty());
-            found.extend(step.map(|(from, to)| mount_moved(&key, target, &from, &to)));
+        let Some(past) = memory.service(&key).filter(|_| observed.present(&key).is_empty()) else {
+            continue;
+        };
+        let mut had = past.data_mounts.clone();
+        had.extend(past.mounted_otherwise.clone());
+        for (target, source) in had {
+            let mount = Mount { target, source };
+            let step = moved(&mount, &service.mounts, None);
+            found.extend(step.map(|(from, to)| mount_moved(&key, &mount.target, &from, &to)));
         }
     }
     found

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use super::{Target, stack_files, started_by_hand, tags};
-use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::plan::{Action, DangerKind, Gist, Reason, Step};
 use crate::docker::engine::Outgoing;
 use crate::problem::Problem;
 use crate::reconcile::clients::freshness::Freshness;
@@ -83,9 +83,11 @@ fn needs_git(target: &Target) -> bool {
 /// Returns true if an action is refused for a compose service of another directory, or with other mounts.
 /// The data guard lets git create nothing for it, so only the current release can heal it.
 pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
+    let moves_mount = action.gist == Gist::Obstacle(DangerKind::MountMoved.name().to_owned());
     action.reason == Reason::Refused
         && record.service(&action.key()).is_some_and(|past| {
             past.elsewhere.is_some()
-                || !past.mounted_otherwise.is_empty() && action.image.running.is_none()
+                || (moves_mount || !past.mounted_otherwise.is_empty())
+                    && action.image.running.is_none()
         })
 }
