@@ -57,7 +57,7 @@ struct Document<'f> {
 
 #[derive(Serialize)]
 struct Check<'f> {
-    /// The [check](internals/host.md#the-checks-of-doctor). A name can occur several times.
+    /// The [check](reference/doctor.md). A name can occur several times.
     name: &'f str,
     /// The service; `None` for the host as a whole.
     service: Option<&'f str>,

@@ -52,7 +52,7 @@ pub struct LiveConfig {
 pub struct LiveWorkers {
     /// Number of services that may run at once.
     pub size: usize,
-    /// Number of runs that work now. [Parked](internals/daemon.md#waiting) ones are not counted.
+    /// Number of runs that work now. [Parked](rules/daemon.md#waiting) ones are not counted.
     pub busy: usize,
     /// Number of services that wait for a worker.
     pub waiting: usize,

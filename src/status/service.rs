@@ -53,7 +53,7 @@ pub struct ServiceStatus {
 pub struct ServicePart<'s> {
     /// The name of the service.
     name: &'s str,
-    /// As [STATE](internals/output.md#the-status); `never_run` before the first run.
+    /// As [STATE](reference/output.md#the-status); `never_run` before the first run.
     state: String,
     /// The beginning of that state, if it is known.
     since: Option<DateTime<Utc>>,
@@ -65,7 +65,7 @@ pub struct ServicePart<'s> {
     waits: &'s [PendingService],
     /// The change that waits for [approval](updates.md#ask-before-an-update).
     approval: Option<&'s ApprovalRequest>,
-    /// The images whose registry [could not be asked](internals/images.md#asking-registries) in several passes.
+    /// The images whose registry [could not be asked](rules/registries.md#asking-registries) in several passes.
     unasked: &'s [UncheckedImage],
     /// The compose services that run although [their profile is off](rules/drift.md#inactive-profiles).
     inactive: Vec<InactivePart<'s>>,

@@ -172,7 +172,7 @@ named_enum! {
         /// It shares something with a container that is replaced, gone, or was started later; or it asks to
         /// be restarted with that container; or it lost one of its networks. The detail says which.
         /// - actions: `recreate`, `start`
-        /// - what you can do: see [dependent containers](internals/ordering.md#dependent-containers)
+        /// - what you can do: see [dependent containers](rules/ordering.md#dependent-containers)
         Dependent = "dependent",
         /// There is no container, or fewer than declared; with `none` it is [left
         /// alone](rules/healing.md#healing).

@@ -87,7 +87,7 @@ causes! {
         FolderName = "folder_name" in Blocked: "Rename it, add it to `exclude`, or write an entry for it.";
         /// A pushed folder has a compose file, and no service has it.
         NewStack = "new_stack" in Blocked: "Add an entry, or use [`discover`](rules/stacks.md#stacks-by-folder).";
-        /// A [build](internals/images.md#failed-builds) failed or took too long, or its sources are not in git.
+        /// A [build](rules/builds.md#failed-builds) failed or took too long, or its sources are not in git.
         BuildFailed = "build_failed" in Image: "Read its last lines and push a fix, or raise `timeouts.build`.";
     }
     (Owner::Commit, Blame::None, Retry::Later) {
@@ -432,7 +432,7 @@ causes! {
         /// Another job or container deploys too, and would undo rollbacks.
         OldTimer = "old_timer", RivalUpdater = "rival_updater" in Doctor: "Turn it off.";
         /// `renew init` found no compose project in git, or several files to choose from.
-        NoStacks = "no_stacks" in Host: "Run it in a clone, give it a git address, or [choose](internals/host.md#choices).";
+        NoStacks = "no_stacks" in Host: "Run it in a clone, give it a git address, or [choose](reference/init.md#choices).";
         /// Other hosts hold all slots.
         LeaseTaken = "lease_taken" in Refused: "Wait, or see [the brake](fleet.md#the-brake).";
         /// The lease server does not answer.

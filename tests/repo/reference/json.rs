@@ -152,7 +152,8 @@ fn plain_type(rust: &str) -> &'static str {
 
 #[test]
 fn the_examples_have_only_keys_that_exist() {
-    let (page, examples) = (page(), read("docs/reference.md") + &read("docs/internals/output.md"));
+    let page = page();
+    let examples = read("docs/reference.md") + &read("docs/reference/examples.md");
     let blocks = markdown::blocks(&examples).into_iter().filter(|it| it.language == "json");
     let code = String::from_iter(blocks.map(|block| block.code));
     let keys = Vec::from_iter(code.split("\": ").filter_map(|before| before.rsplit('"').next()));
