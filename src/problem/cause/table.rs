@@ -399,7 +399,7 @@ causes! {
         NetworkInUse = "network_in_use" in Blocked: "Disconnect that container.";
         /// The [command](secrets.md#when-a-command-fails) failed or printed no variable.
         EnvCommand = "env_command" in Resolve: "Run it by hand, and check its key.";
-        /// The engine has [limits](install.md#engines).
+        /// The engine has [limits](reference/platforms.md#engines).
         EnginePodman = "engine_podman", EngineRootless = "engine_rootless", EngineSnap = "engine_snap" in Doctor: "Check that your stacks stay within them.";
         /// A swarm stack has this name.
         SwarmStack = "swarm_stack" in Blocked: "Remove the service from `renew.json`, or the stack from the swarm.";
