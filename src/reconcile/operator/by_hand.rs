@@ -213,16 +213,17 @@ fn copy_local_edits(
         if !real(&place).starts_with(real(export.root())) || place.is_symlink() {
             continue;
         }
-        let copied = match read_bounded(&in_tree, BYTES_MAX) {
-            Ok(content) => Files::OWN
-                .create_private_dirs(place.parent().unwrap_or(export.root()))
-                .and_then(|()| Files::OWN.write(&place, &content)),
-            // The waiting commit adds this file.
-            Err(_) if kept.contains(&path) && place.is_file() && !in_tree.exists() => {
-                Files::OWN.remove(&place)
+        let content = match read_bounded(&in_tree, BYTES_MAX) {
+            Ok(content) => content,
+            // The waiting commit adds this env file, and the export would write a removed one again.
+            Err(_) if kept.contains(&path) && path.ends_with(".env") && !in_tree.exists() => {
+                Vec::new()
             }
-            Err(_) => Ok(()),
+            Err(_) => continue,
         };
+        let copied = Files::OWN
+            .create_private_dirs(place.parent().unwrap_or(export.root()))
+            .and_then(|()| Files::OWN.write(&place, &content));
         copied.map_err(|cause| {
             let message = format!("cannot write {}: {cause}", place.display());
             Problem::setup(Cause::Export, message, "free space there, or make it writable")
