@@ -111,6 +111,7 @@ impl Fallback {
             let key = action.key();
             observation.record.service(&key).is_some() || !self.waits.by_service.contains_key(&key)
         });
+        healed.retain(|action| !repeats_failed_one_shot(action, &observation.record));
         let healed = HealingPlan { actions: &healed, current: &self.desired };
         put_off(actions, &healed, declared, memory, &observation.observed, &self.waits)
     }
@@ -150,4 +151,11 @@ impl Fallback {
         }
         observed
     }
+}
+
+/// Returns true if an action would start the container that a rollback has left to a one-shot. That is of
+/// the version which failed, and the release's own has completed long ago.
+fn repeats_failed_one_shot(action: &Action, record: &Record) -> bool {
+    let past = record.service(&action.key()).filter(|past| past.completed && action.starts_again());
+    past.is_some_and(|past| action.containers.iter().any(|id| !past.containers.contains(id)))
 }
