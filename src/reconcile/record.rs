@@ -160,6 +160,11 @@ fn record_service(
     now.completed |= action.step == Step::Nothing
         && declared.lifetime == Lifetime::OneShot
         && past.is_some_and(|past| past.completed && past.containers == now.containers);
+    // An old container starts in place of a refused change, whose reference is not that of its image.
+    if let Some(past) = past.filter(|past| action.starts_again() && past.image_id == now.image_id) {
+        now.image.clone_from(&past.image);
+        now.image_digests.clone_from(&past.image_digests);
+    }
     if action.reason == Reason::Adopted && past.is_none() {
         now.apart = networks::apart(&now.definition, deployment.observation.containers_of(key));
     } else if change == DefinitionChange::Applied {

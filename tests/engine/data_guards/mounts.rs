@@ -164,7 +164,9 @@ fn the_current_release_is_healed_while_its_change_is_refused() {
     sandbox.plan_then_sync(3).assert_actions("db none refused\n web none settled");
 
     sandbox.compose(["down", "-t", "0"]);
+    sandbox.renew(["sync"]);
     sandbox.plan_then_sync(3).result("app", "refused");
+    assert!(!sandbox.status_warnings().contains("starts_by_hand"));
     assert!(sandbox.version("db").starts_with("db:1 "));
     keeps(&sandbox, &["/data", "/files"]);
 }
