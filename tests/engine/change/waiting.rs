@@ -145,6 +145,7 @@ fn a_failed_one_shot_does_not_pass_for_its_fix_while_that_waits() {
     asked(&sandbox);
     asked(&sandbox);
     sandbox.renew(["approve", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.version("job").starts_with("web:3 "));
 }
 

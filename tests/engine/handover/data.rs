@@ -109,6 +109,7 @@ fn a_handover_of_data_is_blocked_while_its_writer_stays() {
     sandbox.only_changed(&before, &[]);
     assert_sole_writer(&sandbox, "b", "as it ran");
     sandbox.docker(["rm", "-f", &before["b"][0]]);
+    sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
     // Taking the data away from a needs `renew accept`.
     sandbox

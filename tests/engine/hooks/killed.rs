@@ -3,10 +3,10 @@
 
 use serde_json::json;
 
-use super::stack::{commit, pre_start, ran, running};
+use super::stack::{PRE_START, commit, pre_start, ran, running};
 use crate::chaos::{Point, Traps};
 use crate::faults::killed_in_remedy::at_each_point;
-use crate::support::text;
+use crate::support::{Sandbox, text};
 
 /// Kills the run that deploys a new image with the hook `word`. Two runs later the service has to
 /// have the `expected` result, and these hooks have run. Returns false if the run has no such point.
@@ -27,10 +27,12 @@ fn survives(point: Point, word: &str, expected: (&str, &str)) -> bool {
 
 #[test]
 fn a_hook_runs_once_after_any_kill() {
+    let Some(()) = Sandbox::with_compose(PRE_START).map(drop) else { return };
     at_each_point(&|point| survives(point, "new", ("ok", "new")));
 }
 
 #[test]
 fn a_failed_hook_runs_once_and_is_rolled_back_after_any_kill() {
+    let Some(()) = Sandbox::with_compose(PRE_START).map(drop) else { return };
     at_each_point(&|point| survives(point, "bad", ("quarantined", "bad old")));
 }
