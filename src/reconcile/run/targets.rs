@@ -375,7 +375,9 @@ impl Target {
     pub fn puts_off(&self, action: &Action) -> bool {
         let is_settled = action.reason.is_in_sync() || action.reason == Reason::Completed;
         let waits = !self.follows_git(&action.key()) && !is_settled;
-        waits || action.reason.puts_off() || action.gist == Gist::AwaitsStart
+        // The person who is to build an image needs the files that declare it.
+        let is_held_back = action.reason.puts_off() && action.reason != Reason::NeedsBuild;
+        waits || is_held_back || action.gist == Gist::AwaitsStart
     }
 
     /// Returns true if a compose service is rolled back to the current release, or kept there.
