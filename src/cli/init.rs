@@ -91,6 +91,8 @@ Example:
   cd /srv/stacks && renew --config /etc/renew/renew.json init
 ";
 
+const DATA: &str = "a rollback leaves it as it is. To have it copied before each new image, \
+                    read about \"snapshot\": true in docs/snapshots.md.";
 const NEXT: &str = "`renew doctor`, `renew plan`, then `renew sync`";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
@@ -113,9 +115,10 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
             wrote.extend(
                 own.iter().map(|it| format!("Wrote {}, which runs renew.\n\n", it.path.display())),
             );
+            let data = Screen::of_stdout().item("Data: ", DATA);
             let next = own.map_or(NEXT.to_owned(), |it| it.next());
             output::print_text(
-                &(wrote + &notes + &Screen::of_stdout().item("Next: ", &next)),
+                &(wrote + &notes + &data + &Screen::of_stdout().item("Next: ", &next)),
                 Vec::new(),
             )
         }

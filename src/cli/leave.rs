@@ -1,5 +1,7 @@
 //! `renew leave`: gives services back to plain docker compose. Their containers keep running.
 
+use std::collections::BTreeMap;
+
 use super::clients::clients;
 use super::command::{Args, Command, Operands, Usage};
 use super::screen::Screen;
@@ -10,10 +12,11 @@ use crate::doctor::{self, Host};
 use crate::events::{self, Event};
 use crate::problem::Problem;
 use crate::reconcile::{self, Handback};
-use crate::state::Pause;
+use crate::state::{DataCopy, Pause, StateDir};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::container;
 use crate::text::sanitize;
+use crate::text::size::bytes;
 
 /// The `leave` command.
 pub(super) const COMMAND: Command = Command {
@@ -31,7 +34,7 @@ Gives service NAME, or every service, back to you. Removes its state, with its
 history and earlier releases, and the stopped containers that keep old images
 for a rollback. Prints the `docker compose up` that carries on without
 recreating anything. Running containers, volumes, images, the working tree and
-renew.json stay as they are.
+renew.json stay as they are. So do copies of data, which it lists.
 
 Turn off the daemon or timer first. If one is still on, the service stays
 paused, so that it is not taken over again.
@@ -57,7 +60,11 @@ fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<Strin
     let clients = clients(&clock, config, signals.stop.clone());
     let runner = doctor::runner_of(Host { config, clients: &clients });
     let pause = Pause::new(clock.now(), None, Some("given back by `renew leave`".to_owned()));
+    let state = StateDir::at(&config.state_dir);
+    let mut copies = copies_by_service(&state);
     let stacks = reconcile::leave(&clients, config, only, runner.as_ref().map(|_| &pause))?;
+    let recorded = state.recorded();
+    copies.retain(|service, _| !recorded.contains(service));
     if config.state_dir.exists() {
         for service in load::selected(config, name.map(str::to_owned).as_slice()) {
             audit::record(config, "leave", service.name.as_str(), "");
@@ -80,7 +87,37 @@ fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<Strin
             config.state_dir.display()
         );
     }
-    Ok(stacks.iter().map(describe).collect::<String>() + &Screen::of_stdout().item("", &end))
+    let mut text: String = stacks.iter().map(describe).collect();
+    text.extend(copies.iter().map(|(service, copies)| describe_copies(service, copies)));
+    Ok(text + &Screen::of_stdout().item("", &end))
+}
+
+/// The copies of data on the disk, of each service that has some.
+fn copies_by_service(state: &StateDir) -> BTreeMap<String, Vec<DataCopy>> {
+    let mut all = BTreeMap::new();
+    for service in state.recorded() {
+        let mut copies = state.record(&service).unwrap_or_default().data.copies;
+        copies.retain(|copy| !copy.is_gone());
+        all.extend((!copies.is_empty()).then_some((service, copies)));
+    }
+    all
+}
+
+fn describe_copies(service: &str, copies: &[DataCopy]) -> String {
+    let sentence = format!(
+        "{service}: these copies of data stay on the disk, and renew no longer knows them. Delete \
+         those that you do not need:"
+    );
+    let mut text = Screen::of_stdout().item("", &sentence);
+    for copy in copies {
+        let kind = match copy.set_aside_at() {
+            Some(_) => "set aside, with writes that are nowhere else",
+            None => "a snapshot",
+        };
+        let line = format!("{} ({}, {kind})", copy.path.display(), bytes(copy.bytes));
+        text += &format!("  {}\n", sanitize::one_line(&line));
+    }
+    text + "\n"
 }
 
 fn describe(stack: &Handback) -> String {

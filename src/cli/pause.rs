@@ -12,6 +12,7 @@ use super::load::{self, UsableConfig};
 use super::verb;
 use crate::config::ConfigFile;
 use crate::config::value::duration;
+use crate::events::PAUSE;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::pause_in_words;
 use crate::state::{Pause, StateDir, pause};
@@ -165,7 +166,7 @@ fn pause_all<'p>(
     let mut services = Vec::new();
     for name in names {
         pause::begin(&state, name, pause, &SystemClock::default())?;
-        actor.record(&usable.config, "pause", Some(name), &pause_in_words(pause));
+        actor.record(&usable.config, PAUSE, Some(name), &pause_in_words(pause));
         // The lock is taken for an instant, only to detect a run in progress.
         let busy = state.lock(name).err().filter(|error| error.trouble == Trouble::Busy);
         let busy = busy.map(|busy| busy.message.clone());

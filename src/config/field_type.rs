@@ -69,6 +69,8 @@ pub enum FieldType {
     ComposeFiles,
     /// A list of objects, whose fields have their own rows.
     Objects,
+    /// `true`, `false`, or a list of texts.
+    ListOrBool,
 }
 
 /// The value of a field that is left out.
@@ -99,6 +101,7 @@ impl FieldType {
             Self::Size => "a size like \"1GiB\"",
             Self::List(_) | Self::ComposeFiles => "a list",
             Self::Objects => "a list of objects",
+            Self::ListOrBool => "a list, true or false",
             _ => "text",
         }
     }
@@ -121,6 +124,7 @@ impl FieldType {
             Self::Choice(_) | Self::FilesAction => "choice",
             Self::Profile | Self::HostGlob | Self::Window | Self::Ask => "text",
             Self::List(_) | Self::ComposeFiles | Self::Objects => "list",
+            Self::ListOrBool => "list, true or false",
         }
     }
 
@@ -180,6 +184,9 @@ impl FieldType {
                 json!({"type": ["array", "string"], "minItems": 1, "items": {"anyOf": [file, inner]}})
             }
             Self::Objects => json!({"type": "array"}),
+            Self::ListOrBool => {
+                json!({"type": ["array", "string", "boolean"], "items": Self::Text.schema()})
+            }
             _ => json!({"type": "string", "minLength": 1}),
         }
     }
@@ -187,9 +194,12 @@ impl FieldType {
     /// A default as JSON.
     pub fn preset_json(&self, text: &str) -> Json {
         match self {
-            Self::Bool | Self::Count(..) | Self::List(_) | Self::ComposeFiles | Self::Objects => {
-                serde_json::from_str(text).unwrap_or(Json::Null)
-            }
+            Self::Bool
+            | Self::Count(..)
+            | Self::List(_)
+            | Self::ListOrBool
+            | Self::ComposeFiles
+            | Self::Objects => serde_json::from_str(text).unwrap_or(Json::Null),
             _ => Json::String(text.to_owned()),
         }
     }
@@ -207,7 +217,9 @@ impl FieldType {
             }
             (Self::Size, Value::Text(written)) => size::parse(written) == size::parse(text),
             (Self::Size, Value::Number(written)) => size::parse(written) == size::parse(text),
-            (Self::List(_) | Self::Objects, Value::List(items)) => items.is_empty() && text == "[]",
+            (Self::List(_) | Self::ListOrBool | Self::Objects, Value::List(items)) => {
+                items.is_empty() && text == "[]"
+            }
             (_, Value::Text(written)) => *written == text,
             _ => false,
         }

@@ -162,6 +162,26 @@ impl Service {
         policies.any(|policy| policy.update_order == UpdateOrder::StartFirst)
     }
 
+    /// Returns true if any of its stacks has `snapshot: true`.
+    pub(crate) fn wants_all_data_copied(&self) -> bool {
+        self.per_service.values().chain([&self.policy]).any(|policy| policy.wants_all_data_copied)
+    }
+
+    /// Returns true if that has an effect. A replica must not go back in time, and `start_first` must not stop.
+    pub(crate) fn copies_all_data(&self) -> bool {
+        self.wants_all_data_copied() && !self.has_peers() && !self.starts_first()
+    }
+
+    /// Returns true if a new image may take a snapshot.
+    pub(crate) fn takes_snapshots(&self) -> bool {
+        !self.snapshot.data.is_empty() || self.copies_all_data()
+    }
+
+    /// Returns true if it has peers or a lease, as one member of a fleet.
+    pub(crate) fn has_peers(&self) -> bool {
+        !self.health.peer_urls.is_empty() || self.lease.is_some()
+    }
+
     /// Returns true if any of its compose services may need approval.
     pub(crate) fn asks_approval(&self) -> bool {
         self.per_service
@@ -303,7 +323,10 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
     let usable = schedule.is_some();
     // Go on with the default after a bad schedule, so that other errors are reported too.
     let schedule = schedule.or_else(|| Schedule::parse(reader.preset("schedule")).ok())?;
-    let policy = policy::read(reader, EffectivePolicy::default());
+    let wanted_data = snapshot::Wanted::read(reader);
+    let wants_all_data_copied = wanted_data.as_ref().is_some_and(snapshot::Wanted::is_all);
+    let base = EffectivePolicy { wants_all_data_copied, ..EffectivePolicy::default() };
+    let policy = policy::read(reader, base);
     let (env_file, env_command) = read_env(reader, config_dir);
     check_placeholders(reader);
     let service = Service {
@@ -335,7 +358,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
             probation: reader.duration("verify.probation"),
             ports: reader.flag_or_preset("verify.ports"),
         },
-        snapshot: snapshot::read(reader),
+        snapshot: snapshot::read(reader, wanted_data),
         pre_script: None,
         clean_script: None,
         contained: read_contained(reader),

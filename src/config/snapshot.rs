@@ -1,5 +1,6 @@
 //! The data of a service that is copied before an image changes.
 
+use crate::config::json::Value;
 use crate::config::read::Reader;
 use crate::config::value::{ValueError, plain};
 
@@ -16,19 +17,48 @@ pub struct Snapshot {
     pub required: Vec<String>,
 }
 
-pub(super) fn read(reader: &mut Reader) -> Snapshot {
-    let data = reader.set("snapshot", parse_entry).unwrap_or_default();
+/// A value of `snapshot`.
+pub(super) enum Wanted {
+    /// `true`.
+    All,
+    /// A list. `false` is an empty one.
+    Listed(Vec<String>),
+}
+
+impl Wanted {
+    /// Reads the value, if there is one. In quotes, `"true"` is the name of a volume.
+    pub(super) fn read(reader: &mut Reader) -> Option<Wanted> {
+        match reader.find("snapshot")?.node.value {
+            Value::Bool(true) => Some(Wanted::All),
+            Value::Bool(false) => Some(Wanted::Listed(Vec::new())),
+            _ => reader.set("snapshot", parse_entry).map(Wanted::Listed),
+        }
+    }
+
+    pub(super) fn is_all(&self) -> bool {
+        matches!(self, Wanted::All)
+    }
+
+    pub(super) fn into_list(self) -> Vec<String> {
+        match self {
+            Wanted::All => Vec::new(),
+            Wanted::Listed(entries) => entries,
+        }
+    }
+}
+
+pub(super) fn read(reader: &mut Reader, wanted: Option<Wanted>) -> Snapshot {
     let is_inherited =
         reader.find("snapshot").is_some_and(|it| !it.path.starts_with(reader.path()));
     Snapshot {
-        data,
+        data: wanted.map(Wanted::into_list).unwrap_or_default(),
         is_inherited,
         required: Vec::new(),
         max_bytes: reader.size("snapshot_max_bytes"),
     }
 }
 
-pub(super) fn parse_entry(text: &str) -> Result<String, ValueError> {
+fn parse_entry(text: &str) -> Result<String, ValueError> {
     match plain(text.trim())? {
         "" => Err("is empty".into()),
         entry if entry.contains(":/") && !entry.contains("${") => Err(ValueError::new(

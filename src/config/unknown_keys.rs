@@ -93,7 +93,10 @@ pub fn check(root: &mut Node, sink: &mut Sink) {
 /// The same for a part of a document.
 pub(super) fn walk(shape: &Shape, node: &mut Node, path: &str, sink: &mut Sink) {
     if let Some(field) = shape.field {
-        let is_list = matches!(field.kind, FieldType::List(_) | FieldType::ComposeFiles);
+        let is_list = matches!(
+            field.kind,
+            FieldType::List(_) | FieldType::ListOrBool | FieldType::ComposeFiles
+        );
         if is_list && node.text().is_some() {
             let value = std::mem::replace(&mut node.value, Value::Null);
             node.value = Value::List(vec![Node { offset: node.offset, value }]);

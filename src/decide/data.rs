@@ -1,14 +1,13 @@
-//! Decides when listed data is copied, who stops for that, and if it may go back. The promise: by
-//! itself, renew sets aside only writes that the failed change made or took.
+//! Decides when data is copied, and who stops for that. `writers` decides if it may go back.
 //!
-//! An *owner* mounts listed data writable. A *client* depends on an owner, names it or shares a
-//! namespace of it.
+//! An *owner* mounts the data writable. A *client* depends on an owner, names it or shares a namespace
+//! of it.
 
 #[cfg(test)]
 mod tests;
+pub(crate) mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::path::PathBuf;
 
 use super::plan::ServiceKey;
@@ -28,7 +27,7 @@ pub(crate) struct Member {
     /// Those whose namespaces it shares.
     pub joins: Keys,
     pub role: Role,
-    /// The way in which others reach it without a proxy of this service.
+    /// The way in which others reach it, apart from the containers in its networks.
     pub reach: Option<Reach>,
 }
 
@@ -37,7 +36,8 @@ pub(crate) struct Member {
 pub(crate) enum Role {
     #[default]
     Ordinary,
-    /// It only passes requests on, so it is nobody's client.
+    /// It passes requests on, and so keeps running during a copy. This comes from the name of its image, and
+    /// therefore never excuses it as a writer.
     Proxy,
     /// A one-shot that others await, or that has completed before.
     Job,
@@ -48,10 +48,10 @@ pub(crate) enum Role {
 pub(crate) enum Reach {
     Port,
     HostNetwork,
-    /// A network that another service joins.
+    /// A network whose other members the engine does not list.
     Network(String),
-    /// A proxy passes requests on to it.
-    Proxy(String),
+    /// Labels from which a proxy makes a route.
+    Labels,
 }
 
 /// The compose services whose new image calls for a copy.
@@ -69,40 +69,17 @@ pub(crate) struct Circle {
     pub members: Keys,
 }
 
-/// The version in which a compose service has run since a copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ran {
-    /// It is no part of the change.
-    Unchanged,
-    /// It was to change, and its old version ran.
-    Old,
-    /// Its new version ran, and has not failed.
-    Good,
-    /// Its new version ran and failed.
-    Failed,
-}
-
-/// A compose service through which others could write since a copy.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Writer {
-    pub key: ServiceKey,
-    /// The way to it; `None` if it may have written by itself.
-    pub reach: Option<Reach>,
-}
-
-impl fmt::Display for Writer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = &self.key.service;
-        match &self.reach {
-            None => write!(f, "{name} runs beside the change, and can write"),
-            Some(Reach::Port) => write!(f, "others can write through the published port of {name}"),
-            Some(Reach::HostNetwork) => {
-                write!(f, "others can write to {name} in the host's network")
-            }
-            Some(Reach::Network(it)) => write!(f, "others can write to {name} in the network {it}"),
-            Some(Reach::Proxy(it)) => write!(f, "others can write to {name} through {it}"),
-        }
-    }
+/// The part that compose services have in a change, for the choice of those that are held.
+#[derive(Debug, Default)]
+pub(crate) struct Parts {
+    /// Those that the run replaces, signals or removes.
+    pub acted_on: Keys,
+    /// Those among them that get another image, or go. The others count as unchanged.
+    pub changed: Keys,
+    /// Those that run now.
+    pub running: Keys,
+    /// Those that a running container seems to need, although no compose file says so.
+    pub in_demand: Keys,
 }
 
 /// The compose services of one service, with their ties to listed data and to each other.
@@ -143,13 +120,15 @@ impl DataTies {
             || copy_for == CopyFor::OwnersAndClients && !self.owners_of(key).is_empty()
     }
 
-    /// The data that is connected to these compose services through owners and clients.
+    /// The data that is connected to these compose services through owners and clients. A proxy with data
+    /// takes along what it calls, since it may be a client, but is not stopped for the others.
     pub fn circle(&self, keys: &Keys) -> Circle {
         let tied = keys.iter().filter(|key| self.needs_copy(key, CopyFor::OwnersAndClients));
         let members = closure(tied.cloned().collect(), |key| {
             let writes = &self.0[key].writes;
             let others = self.select(|other, it| {
-                !it.writes.is_disjoint(writes) || self.owners_of(other).contains(key)
+                let is_client = it.role != Role::Proxy && self.owners_of(other).contains(key);
+                is_client || !it.writes.is_disjoint(writes)
             });
             &others | &self.owners_of(key)
         });
@@ -169,12 +148,16 @@ impl DataTies {
         closure(keys.clone(), |key| self.select(|_, member| member.joins.contains(key)))
     }
 
-    /// The members of a circle that stay down until the `changed` ones are judged: the unchanged
-    /// clients of unchanged owners that nobody reaches, and that nothing which runs needs.
-    pub fn held(&self, circle: &Circle, changed: &Keys) -> Keys {
-        let mut held = &circle.members - changed;
-        held.retain(|key| !self.owners_of(key).is_subset(changed) && self.reach(key).is_none());
-        let running = &(&circle.members - &held) | changed;
+    /// The members of a circle that stay down until a change is judged: the unchanged clients of unchanged
+    /// owners that nobody reaches, and that nothing which runs needs.
+    pub fn held(&self, circle: &Circle, parts: &Parts) -> Keys {
+        let mut held = &(&circle.members - &parts.acted_on) - &parts.in_demand;
+        held.retain(|key| {
+            !self.owners_of(key).is_subset(&parts.changed) && self.reach(key).is_none()
+        });
+        let mut running = &parts.running - &self.with_sidecars(&circle.members);
+        running.extend(&circle.members - &held);
+        running.extend(parts.acted_on.clone());
         let needed = closure(running, |key| self.calls(key));
         self.with_sidecars(&(&held - &needed))
     }
@@ -194,29 +177,11 @@ impl DataTies {
         closure([key.clone()].into(), |key| self.calls(key))
     }
 
-    /// Finds a way for writes that are not those of the failed change. `ran` has the members of the
-    /// circle that have run since the copy.
-    pub fn other_writer(&self, ran: &BTreeMap<ServiceKey, Ran>) -> Option<Writer> {
-        ran.iter().find_map(|(key, how)| {
-            let reach = self.reach(key);
-            let serves = |owner: &ServiceKey| ran.get(owner).is_some_and(|it| *it != Ran::Failed);
-            let could_write = match how {
-                Ran::Failed => false,
-                Ran::Good => reach.is_some(),
-                Ran::Unchanged | Ran::Old if self.owners_of(key).iter().any(serves) => true,
-                Ran::Unchanged => {
-                    self.is_owner(key) && (reach.is_some() || self.has_role(key, Role::Job))
-                }
-                Ran::Old => self.is_owner(key),
-            };
-            could_write.then(|| Writer { key: key.clone(), reach })
-        })
-    }
-
     /// The owners of which a compose service is a client.
     fn owners_of(&self, key: &ServiceKey) -> Keys {
+        let only_passes_on = self.has_role(key, Role::Proxy) && !self.is_owner(key);
         let mut owners = self.calls(key);
-        owners.retain(|other| self.is_owner(other) && !self.has_role(key, Role::Proxy));
+        owners.retain(|other| self.is_owner(other) && !only_passes_on);
         owners
     }
 
@@ -224,12 +189,7 @@ impl DataTies {
     fn reach(&self, key: &ServiceKey) -> Option<Reach> {
         let parents =
             |key: &ServiceKey| self.get(key).map(|it| it.joins.clone()).unwrap_or_default();
-        closure([key.clone()].into(), parents).iter().find_map(|key| {
-            let proxies =
-                self.select(|other, it| it.role == Role::Proxy && self.calls(other).contains(key));
-            let proxy = proxies.first().map(|proxy| Reach::Proxy(proxy.service.clone()));
-            self.get(key)?.reach.clone().or(proxy)
-        })
+        closure([key.clone()].into(), parents).iter().find_map(|key| self.get(key)?.reach.clone())
     }
 
     fn dependencies(&self, key: &ServiceKey) -> Keys {
@@ -259,8 +219,8 @@ fn closure(mut keys: Keys, next: impl Fn(&ServiceKey) -> Keys) -> Keys {
 /// Returns true for an image of Traefik, Caddy, nginx or HAProxy, but not for a tool beside one.
 pub(crate) fn is_proxy(image: &str) -> bool {
     const PROXIES: [&str; 4] = ["traefik", "caddy", "nginx", "haproxy"];
-    const EDITIONS: [&str; 8] =
-        ["unprivileged", "proxy", "manager", "docker", "alpine", "debian", "ubuntu", "cloudflare"];
+    const EDITIONS: [&str; 7] =
+        ["unprivileged", "proxy", "docker", "alpine", "debian", "ubuntu", "cloudflare"];
     let name = image.rsplit('/').next().and_then(|last| last.split([':', '@']).next());
     let mut words = name.unwrap_or_default().split('-');
     words.next().is_some_and(|first| PROXIES.contains(&first))

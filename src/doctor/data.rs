@@ -1,8 +1,10 @@
-//! Shows the space that copies of data take.
+//! Shows which data is copied, and the space that the copies take.
 
 use std::collections::BTreeSet;
 
 use super::finding::{Finding, Host};
+use crate::config::Service;
+use crate::reconcile::Cover;
 use crate::state::StateDir;
 use crate::text::size::bytes;
 
@@ -14,7 +16,7 @@ pub(super) fn check(Host { config, .. }: Host<'_>) -> Vec<Finding> {
         .map(|it| {
             it.with_settings(&state.record(it.name.as_str()).unwrap_or_default().settings.latest)
         })
-        .filter(|it| !it.snapshot.data.is_empty());
+        .filter(Service::takes_snapshots);
     let listing: BTreeSet<String> = listing.map(|it| it.name.to_string()).collect();
     for name in &(&listing | &state.recorded().into_iter().collect()) {
         let data = state.record(name).unwrap_or_default().data;
@@ -35,4 +37,23 @@ pub(super) fn check(Host { config, .. }: Host<'_>) -> Vec<Finding> {
         findings.push(Finding::ok("data", message).about(name));
     }
     findings
+}
+
+/// Says what a snapshot of a stack has, as a list that `snapshot` would take, and what it lacks.
+pub(super) fn of_cover(Cover { project, copied, left_out, unlisted }: &Cover) -> Finding {
+    let entries: Vec<String> = copied.iter().map(|entry| format!("{entry:?}")).collect();
+    let mut message = match copied.is_empty() {
+        true => format!("{project}: nothing is copied"),
+        false => format!("{project}: a snapshot copies [{}]", entries.join(", ")),
+    };
+    if !left_out.is_empty() {
+        message += &format!("; left out: {}", left_out.join("; "));
+    }
+    if !left_out.is_empty() && !copied.is_empty() {
+        message += "; so what is tied to that goes back only by your command";
+    }
+    if !unlisted.is_empty() {
+        message += &format!("; not listed: {}", unlisted.join(", "));
+    }
+    Finding::ok("data", message)
 }

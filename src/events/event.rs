@@ -13,6 +13,9 @@ use crate::state::ServiceLock;
 use crate::state::approvals::ApprovalRequest;
 use crate::state::history::{HistoryEntry, RunStatus, Sighting, StoredProblem, UncheckedImage};
 
+/// The action of an operator who pauses a service.
+pub(crate) const PAUSE: &str = "pause";
+
 /// Something that happened. Publish it every time: the stream drops repetitions.
 #[derive(Debug, Clone, Copy)]
 pub enum Event<'a> {

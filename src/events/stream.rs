@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use chrono::{DateTime, Utc};
 
-use super::event::Event;
+use super::event::{Event, PAUSE};
 use super::history::{HistoryUpdate, store_pass};
 use super::line::{EventLevel, EventLine, EventName};
 use super::transitions::{News, Novelty, Occasion};
@@ -79,6 +79,22 @@ pub fn read_after(
 ) -> Result<Vec<EventLine>, Problem> {
     let lines = event_log::read(state, after, limit)?;
     Ok(lines.iter().filter_map(|line| serde_json::from_slice(line).ok()).collect())
+}
+
+/// Returns true if somebody has paused a service `since` a recent time.
+///
+/// # Errors
+/// As [`read_after`].
+pub(crate) fn has_pause(
+    state: &StateDir,
+    service: &str,
+    since: DateTime<Utc>,
+) -> Result<bool, Problem> {
+    /// More lines than a host writes during one change.
+    const LINES: usize = 2000;
+    let mut lines = read_after(state, None, LINES)?;
+    lines.retain(|line| line.is(EventName::Operator) && line.service.as_deref() == Some(service));
+    Ok(lines.iter().any(|line| line.reason == PAUSE && line.ts >= since))
 }
 
 /// The counters over all events of a state directory. Retention does not lower them.

@@ -1,17 +1,23 @@
 //! Snapshots of users' data, and their restore: the only code that writes to such data. It deletes
 //! nothing but its own unused copies, unless a person asks.
 //!
-//! `places` finds the folders behind `snapshot`, `users` the containers that mount them, and `members`
-//! the ties between those; `survey` checks that they can be copied; `copy` takes the snapshot;
-//! `unattended` judges a change that a kill has left alone; `restore` exchanges the folders; `moves`
-//! follows data that a person has moved.
+//! `places` finds the folders behind a list in `snapshot`, and `candidates` all that could be listed; `users`
+//! finds the containers that mount them, and `members` the ties between those; `survey` chooses what
+//! is copied, by its `obstacles`, and `cover` says so for `doctor`; `copy` takes the snapshot; `traffic` and `neighbours`
+//! see who could write meanwhile; `unattended` judges a change that a kill has left alone; `restore`
+//! exchanges the folders; `moves` follows data that a person has moved.
 
+pub mod candidates;
 pub mod copy;
+pub mod cover;
 pub mod members;
 pub mod moves;
+pub mod neighbours;
+pub mod obstacles;
 pub mod places;
 pub mod restore;
 pub mod survey;
+pub mod traffic;
 pub mod unattended;
 pub mod users;
 
@@ -43,13 +49,18 @@ pub fn delete_unused(data: &mut DataRecord) -> bool {
     data.copies.len() != before
 }
 
+/// The words with which the message of an obstacle begins.
+const IMPOSSIBLE: &str = "no snapshot is possible: ";
+
 /// The obstacle to a snapshot.
 pub fn impossible(why: impl std::fmt::Display, resolution: impl Into<String>) -> Problem {
-    Problem::engine(
-        Cause::SnapshotImpossible,
-        format!("no snapshot is possible: {why}"),
-        resolution,
-    )
+    Problem::engine(Cause::SnapshotImpossible, format!("{IMPOSSIBLE}{why}"), resolution)
+}
+
+/// The reason that was given to [`impossible`]; `None` for any other problem.
+fn why_impossible(problem: &Problem) -> Option<&str> {
+    let why = problem.message.trim_start_matches(IMPOSSIBLE);
+    (problem.cause == Cause::SnapshotImpossible).then_some(why)
 }
 
 #[cfg(test)]

@@ -53,6 +53,7 @@ pub(crate) use clients::Asker;
 pub(crate) use clients::freshness::Sharing;
 pub use clients::process_cache::ProcessCache;
 pub use clients::{Clients, DockerPlace, EngineAddress, Urgency};
+pub(crate) use data::cover::Cover;
 pub(crate) use data::places::unmounted_entries;
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;

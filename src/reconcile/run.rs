@@ -24,6 +24,7 @@ mod ties;
 mod verify;
 mod withheld;
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +34,7 @@ use crate::config::Service;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::blind;
 use crate::reconcile::context::Context;
+use crate::reconcile::data::traffic::Traffic;
 use crate::reconcile::record::history;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::stack::secrets::of_service;
@@ -186,6 +188,7 @@ struct Locked {
     began: DateTime<Utc>,
     record: Record,
     state: State,
+    traffic: RefCell<Traffic>,
 }
 
 impl Run {
@@ -247,7 +250,8 @@ impl Run {
         if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, clock) {
             log::warn!("{name}: stopped a process that a killed run had left behind");
         }
-        let locked = Locked { lock, began: clock.now(), record: Record::default(), state: None };
+        let (record, traffic) = Default::default();
+        let locked = Locked { lock, began: clock.now(), record, state: None, traffic };
         let locked = self.locked.insert(Box::new(locked));
         cx.clients.round.begin_run(cx.state.last_written(name), clock);
         let record = RunScope::sync(cx, service, &locked.lock).load_record();
@@ -271,7 +275,9 @@ impl Run {
 
 impl Locked {
     fn advance(&mut self, cx: &Context<'_>, service: &Service) -> Resumable<ServiceReport> {
-        let scope = RunScope::sync(cx, service, &self.lock);
+        self.traffic.get_mut().keep_up(cx.clients);
+        let traffic = Some(&self.traffic);
+        let scope = RunScope { traffic, ..RunScope::sync(cx, service, &self.lock) };
         advance(scope, &mut LockedRecord::new(scope, &self.lock, &mut self.record), &mut self.state)
     }
 }

@@ -40,6 +40,9 @@ pub struct DataRecord {
     /// The copies that are restored once the way back has passed its checks.
     #[serde(skip_serializing_if = "is_zero")]
     pub due: ChosenCopies,
+    /// Owners, each with a container beside it. The due copies are restored only if no such pair has talked.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub silences: BTreeSet<(ServiceKey, String)>,
     /// The copies that are restored only if the old version fails on the present data.
     #[serde(skip_serializing_if = "is_zero")]
     pub last_resort: ChosenCopies,
@@ -83,6 +86,12 @@ pub struct DataCopy {
     /// True if it has outlasted `keep_releases`, and gives way when the disk gets full.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub is_spare: bool,
+    /// The names of the other data of its owners and clients, which has no copy of that moment.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub left_out: BTreeSet<String>,
+    /// True if renew has left some of that out, and not a person's list. It never goes back by itself then.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub is_partial: bool,
 }
 
 /// The purpose of a copy.
@@ -174,6 +183,13 @@ impl DataCopy {
         let name = self.path.to_str().unwrap_or_default();
         let end = name.rmatch_indices('.').nth(1).map_or(name, |(at, _)| &name[at + 1..]);
         self.set_aside_at().map_or(end.to_owned(), stamp)
+    }
+
+    /// Names all that the `parts` of a copy leave out, if there is any.
+    pub(crate) fn left_out_of<'c>(parts: impl IntoIterator<Item = &'c DataCopy>) -> Option<String> {
+        let names: BTreeSet<&str> =
+            parts.into_iter().flat_map(|copy| &copy.left_out).map(String::as_str).collect();
+        (!names.is_empty()).then(|| Vec::from_iter(names).join(", "))
     }
 
     /// Returns true if both are parts of the data of one moment.

@@ -45,6 +45,7 @@ pub(crate) mod receivers;
 mod record;
 pub mod releases;
 pub mod reported;
+pub(crate) mod restore_target;
 pub(crate) mod running_build;
 mod secrets;
 mod seen_tags;

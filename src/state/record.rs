@@ -403,6 +403,7 @@ mod tests {
             include_str!("../../tests/golden/service-record-v1-settings.json"),
             include_str!("../../tests/golden/service-record-v1-pending.json"),
             include_str!("../../tests/golden/service-record-v1-seen.json"),
+            include_str!("../../tests/golden/service-record-v1-partial.json"),
         ] {
             let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
             let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();

@@ -1,11 +1,24 @@
 //! The copies of a service's data and the order to go back, in the status document.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::state::{DataCopy, RollbackOrder};
+use crate::state::restore_target::release_for;
+use crate::state::{DataCopy, Record, RollbackOrder, StateDir, releases};
+
+/// The ids of the set-aside copies of a service that their release still mounts.
+pub(super) fn restorable(state: &StateDir, name: &str, record: &Record) -> BTreeSet<String> {
+    let set_aside = record.data.listed().filter(|copy| copy.set_aside_at().is_some());
+    let mut ids: BTreeSet<String> = set_aside.map(DataCopy::id).collect();
+    if !ids.is_empty() {
+        let earlier = releases::load(state, name);
+        ids.retain(|id| release_for(record, &record.data.named(id), &earlier).is_ok());
+    }
+    ids
+}
 
 /// A snapshot, or data that was set aside.
 #[derive(Debug, Serialize)]
@@ -26,14 +39,16 @@ pub(crate) struct DataPart {
     taken: DateTime<Utc>,
     /// Data that was set aside has the writes from `taken` to this time.
     until: Option<DateTime<Utc>>,
+    /// The other writable mounts of the same containers, which do not go back with it.
+    left_out: BTreeSet<String>,
 }
 
 impl From<&DataCopy> for DataPart {
     fn from(copy: &DataCopy) -> DataPart {
-        let (DataCopy { of, path, bytes, release, taken, .. }, until) =
+        let (DataCopy { of, path, bytes, release, taken, left_out, .. }, until) =
             (copy.clone(), copy.set_aside_at());
         let kind = if until.is_some() { "set_aside" } else { "snapshot" };
-        DataPart { id: copy.id(), of, path, kind, bytes, release, taken, until }
+        DataPart { id: copy.id(), of, path, kind, bytes, release, taken, until, left_out }
     }
 }
 

@@ -284,15 +284,25 @@ fn approval(ServiceStatus { name, record, .. }: &ServiceStatus) -> Option<Attent
 }
 
 /// The snapshots of a service, and the data that restores have set aside.
-fn copies(config: &Config, ServiceStatus { name, record, .. }: &ServiceStatus) -> String {
+fn copies(
+    config: &Config,
+    ServiceStatus { name, record, restorable, .. }: &ServiceStatus,
+) -> String {
     let (mut snapshots, mut set_aside) = (Vec::new(), Vec::new());
     for copy @ DataCopy { of, release, .. } in record.data.listed() {
         let (id, taken, size) = (copy.id(), minute(copy.taken), bytes(copy.bytes));
-        match copy.set_aside_at().map(minute) {
-None => snapshots.push(escape(&format!("{of} has a snapshot of {taken}, for release {release} ({size})"))),
-Some(until) => set_aside.push(with_commands(config, &format!("{of} went back to {taken}. The data with the writes until {until} is set aside ({size}): \
-                     `renew restore {name} --copy {id}` brings it back"))),
-}
+        let Some(until) = copy.set_aside_at().map(minute) else {
+            let text = format!("{of} has a snapshot of {taken}, for release {release} ({size})");
+            snapshots.push(escape(&text));
+            continue;
+        };
+        let mut text = format!(
+            "{of} went back to {taken}. The data with the writes until {until} is set aside ({size})"
+        );
+        if restorable.contains(&id) {
+            text += &format!(": `renew restore {name} --copy {id}` brings it back");
+        }
+        set_aside.push(with_commands(config, &text));
     }
     term("Set aside", set_aside) + &term("Snapshots", snapshots)
 }

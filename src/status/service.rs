@@ -1,9 +1,11 @@
 //! The stored status of one service, and its part of the status document.
 
+use std::collections::BTreeSet;
+
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
-use super::data::{DataPart, OrderPart};
+use super::data::{DataPart, OrderPart, restorable};
 use crate::config::Service;
 use crate::config::value::name::ServiceName;
 use crate::decide::outcome::{Gate, Outcome};
@@ -46,6 +48,8 @@ pub struct ServiceStatus {
     pub(crate) building: Option<RunningBuild>,
     /// What became of it, if it has left the configuration.
     pub(crate) removal: Option<String>,
+    /// The ids of the set-aside copies that `renew restore` would take.
+    pub(crate) restorable: BTreeSet<String>,
 }
 
 /// A service in the document.
@@ -213,6 +217,7 @@ impl ServiceStatus {
         let windows = service.with_settings(&record.settings.latest).windows;
         Ok(ServiceStatus {
             history: History::read(state, &name)?,
+            restorable: restorable(state, &name, &record),
             record,
             is_unattended: pass_problems::is_halted(state),
             building: RunningBuild::of(state, &name),

@@ -17,6 +17,7 @@ use rustix::process::{getegid, geteuid};
 
 use super::exec::Job;
 use super::files::Files;
+use super::temp::TempDir;
 use super::{container, env, mount_table};
 
 /// The unit of `st_blocks`.
@@ -30,7 +31,37 @@ const TRIAL_BYTES_MAX: u64 = 64 << 20;
 /// # Errors
 /// Fails if a part cannot be read, or has an owner that this user could not give to a copy.
 pub(crate) fn size(folder: &Path) -> io::Result<u64> {
-    sum(folder, |_, _| true)
+    sum(folder, Limit::NONE, |_, _| true).map(Option::unwrap_or_default)
+}
+
+/// The point at which the measuring of a folder ends.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Limit {
+    pub bytes: u64,
+    /// Files, folders and links.
+    pub entries: usize,
+}
+
+impl Limit {
+    const NONE: Limit = Limit { bytes: u64::MAX, entries: usize::MAX };
+}
+
+/// The [`size`] of a folder; `None` as soon as it is seen to exceed a limit.
+///
+/// # Errors
+/// As [`size`].
+pub(crate) fn size_within(folder: &Path, limit: Limit) -> io::Result<Option<u64>> {
+    sum(folder, limit, |_, _| true)
+}
+
+/// Returns true if a file, or all that is not a folder below it, `is_known`. Stops at the first other.
+pub(crate) fn has_only(path: &Path, is_known: &impl Fn(&Path) -> bool) -> bool {
+    if !path.symlink_metadata().is_ok_and(|meta| meta.is_dir()) {
+        return is_known(path);
+    }
+    fs::read_dir(path).is_ok_and(|mut entries| {
+        entries.all(|entry| entry.is_ok_and(|entry| has_only(&entry.path(), is_known)))
+    })
 }
 
 /// The part of [`size`] that a copy takes on a file system with reflinks. btrfs makes none between
@@ -45,7 +76,8 @@ pub(crate) fn size_without_reflinks(folder: &Path) -> io::Result<u64> {
         Ok(is_nocow(&from) == is_nocow(&to)
             && (bytes > TRIAL_BYTES_MAX || ioctl_ficlone(to, from).is_ok()))
     };
-    sum(folder, |path, meta| meta.is_file() && shares(path, meta.len()) != Ok(true))
+    sum(folder, Limit::NONE, |path, meta| meta.is_file() && shares(path, meta.len()) != Ok(true))
+        .map(Option::unwrap_or_default)
 }
 
 fn is_nocow(file: impl AsFd) -> bool {
@@ -56,7 +88,12 @@ fn unnamed_in(folder: &Path) -> rustix::io::Result<OwnedFd> {
     open(folder, OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR)
 }
 
-fn sum(folder: &Path, counts: impl Fn(&Path, &fs::Metadata) -> bool) -> io::Result<u64> {
+fn sum(
+    folder: &Path,
+    limit: Limit,
+    counts: impl Fn(&Path, &fs::Metadata) -> bool,
+) -> io::Result<Option<u64>> {
+    let mut n_entries = 0;
     let (mut bytes, mut linked, mut open) = (0, BTreeSet::new(), vec![folder.to_path_buf()]);
     let own = Some((geteuid().as_raw(), getegid().as_raw())).filter(|_| !geteuid().is_root());
     while let Some(path) = open.pop() {
@@ -69,6 +106,10 @@ fn sum(folder: &Path, counts: impl Fn(&Path, &fs::Metadata) -> bool) -> io::Resu
         if meta.is_dir() {
             for entry in if_there(fs::read_dir(&path))?.into_iter().flatten() {
                 open.extend(if_there(entry)?.map(|entry| entry.path()));
+                n_entries += 1;
+                if n_entries > limit.entries {
+                    return Ok(None);
+                }
             }
         } else if meta.nlink() > 1 && !linked.insert(meta.ino()) {
             continue;
@@ -76,8 +117,11 @@ fn sum(folder: &Path, counts: impl Fn(&Path, &fs::Metadata) -> bool) -> io::Resu
         if counts(&path, &meta) {
             bytes += meta.blocks() * BLOCK_BYTES;
         }
+        if bytes > limit.bytes {
+            return Ok(None);
+        }
     }
-    Ok(bytes)
+    Ok(Some(bytes))
 }
 
 fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
@@ -139,10 +183,25 @@ pub(crate) fn make_place_for(copy: &Path) -> io::Result<()> {
     Files::OWN.write(&holder.join(".gitignore"), b"*\n")?;
     fs::create_dir(copy)?;
     Files::OWN.set_mode(copy, 0o700)?;
-    let trial = ["one", "other"].map(|name| copy.join(name));
+    exchange_in(copy)
+}
+
+/// Fails if the file system of a folder cannot exchange two folders. Leaves nothing in it.
+pub(crate) fn try_exchange(folder: &Path) -> io::Result<()> {
+    exchange_in(TempDir::create_in(folder)?.path())
+}
+
+/// Returns true if a folder lies on ext4 or XFS, which need no such trial (statfs(2)).
+pub(crate) fn is_known_to_exchange(folder: &Path) -> bool {
+    rustix::fs::statfs(folder).is_ok_and(|disk| matches!(disk.f_type, 0xEF53 | 0x5846_5342))
+}
+
+fn exchange_in(empty: &Path) -> io::Result<()> {
+    let trial = ["one", "other"].map(|name| empty.join(name));
     trial.iter().try_for_each(fs::create_dir)?;
     exchange(&trial[0], &trial[1]).map_err(|cause| {
-        io::Error::other(format!("its file system cannot exchange two folders: {cause}"))
+        let why = format!("its file system cannot exchange two folders: {cause}");
+        io::Error::new(io::ErrorKind::Unsupported, why)
     })?;
     trial.iter().try_for_each(fs::remove_dir)
 }
@@ -202,7 +261,7 @@ mod tests {
     use std::fs;
     use std::os::unix::fs::symlink;
 
-    use super::{inode, make_place_for, mount_point_in, remove_copy, size};
+    use super::{Limit, inode, make_place_for, mount_point_in, remove_copy, size, size_within};
 
     #[test]
     fn holes_links_and_what_they_lead_to_take_no_space() {
@@ -216,6 +275,8 @@ mod tests {
         symlink(dir.path(), data.join("link")).unwrap();
         fs::File::create(data.join("hole")).unwrap().set_len(1 << 30).unwrap();
         assert_eq!(size(&data).unwrap() >> 20, 1);
+        let fits = |bytes, entries| size_within(&data, Limit { bytes, entries }).unwrap().is_some();
+        assert_eq!([fits(2 << 20, 4), fits(2 << 20, 3), fits(1 << 19, 4)], [true, false, false]);
         assert_eq!((mount_point_in(&data), inode(&data.join("link/data"))), (None, None));
         assert!(mount_point_in("/proc".as_ref()).is_some());
     }

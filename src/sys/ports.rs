@@ -4,6 +4,7 @@
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
 pub(crate) mod inside;
+pub(crate) mod peers;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};

@@ -49,6 +49,7 @@ mod daemon {
     pub mod webhook_round;
 }
 mod data {
+    pub mod all;
     pub mod blocked;
     pub mod clients;
     pub mod copy;
@@ -60,6 +61,8 @@ mod data {
     pub mod regret;
     pub mod shop;
     pub mod store;
+    pub mod truthful;
+    pub mod writers;
 }
 mod data_guards {
     pub mod moved_volume;

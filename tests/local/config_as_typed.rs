@@ -73,7 +73,9 @@ fn spellings(kind: FieldType, value: &Value) -> Vec<(Value, Value)> {
             (json!("Mon-Fri 07:00-09:00"), json!("Monday-Friday 7:00\u{2013}9:00")),
             (json!("Sat,Sun 01:00-02:00"), json!("Sat, Sun 01:00 - 02:00")),
         ],
-        FieldType::List(_) | FieldType::ComposeFiles if value[0].is_string() => {
+        FieldType::List(_) | FieldType::ListOrBool | FieldType::ComposeFiles
+            if value[0].is_string() =>
+        {
             let items = match kind {
                 FieldType::List(item) => spellings(*item, &value[0]),
                 _ => Vec::new(),

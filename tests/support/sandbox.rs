@@ -131,7 +131,7 @@ impl Sandbox {
         let id = format!("rt{}", &image::digest(seed.as_bytes())[7..17]);
         let sandbox = Sandbox {
             host: root.path().join(&id),
-            binary: env!("CARGO_BIN_EXE_renew").into(),
+            binary: std::env::var_os("RENEW").unwrap_or(env!("CARGO_BIN_EXE_renew").into()).into(),
             wrappers: Wrappers::install(root.path()),
             registry: RefCell::new(Registry::start(&root.path().join("registry"))),
             base: image::base(&id),

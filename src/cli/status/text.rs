@@ -297,7 +297,7 @@ fn inactive(status: &HostStatus) -> Vec<String> {
 /// Lists the data that was set aside, and the snapshots of the services that have `rows`.
 fn copies(status: &HostStatus, rows: &[&ServiceStatus], detail: Detail) -> Vec<String> {
     let mut lines = Vec::new();
-    for ServiceStatus { name, record, .. } in &status.services {
+    for ServiceStatus { name, record, restorable, .. } in &status.services {
         let has_row = rows.iter().any(|it| it.name == *name);
         let all: Vec<&DataCopy> =
             record.data.listed().filter(|it| has_row || it.set_aside_at().is_some()).collect();
@@ -320,7 +320,9 @@ fn copies(status: &HostStatus, rows: &[&ServiceStatus], detail: Detail) -> Vec<S
             );
         }
         if let Some(id) = all.iter().rfind(|it| it.set_aside_at().is_some()).map(|it| it.id()) {
-            lines.push(format!("  -> `renew restore {name} --copy {id}` brings it back"));
+            if restorable.contains(&id) {
+                lines.push(format!("  -> `renew restore {name} --copy {id}` brings it back"));
+            }
             lines.push(format!("  -> `renew discard {name} --copy {id}` deletes it"));
         }
     }

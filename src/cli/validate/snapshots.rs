@@ -17,13 +17,21 @@ pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {
     let mut warnings = Vec::new();
     for place in loaded.places.iter().filter(|place| place.subject == PlaceKind::Snapshot) {
         let service = loaded.config.services.get(place.service);
-        let Some(service) = service.filter(|it| !it.snapshot.data.is_empty()) else { continue };
+        let Some(service) = service else { continue };
         let about = |message: &str, hint: &str, cause| {
             Diagnostic::of_place(file, place, ValueError::new(message, hint))
                 .about(service.name.as_str())
                 .because(cause)
         };
-        if !service.health.peer_urls.is_empty() || service.lease.is_some() {
+        if service.wants_all_data_copied() && !service.copies_all_data() {
+            let why = if service.has_peers() { "peers or a lease" } else { "start_first" };
+            let message = format!("true does nothing in a service with {why}");
+            warnings.push(about(&message, "list the data that is to be copied", &Cause::NoEffect));
+        }
+        if service.snapshot.data.is_empty() {
+            continue;
+        }
+        if service.has_peers() {
             let hint = "one member of a replicated database must not go back in time; name only data that is this host's alone";
             warnings.push(about("the service has peers", hint, &Cause::SnapshotWithPeers));
         }

@@ -7,9 +7,10 @@ use super::{Block, KEY};
 use crate::config::diagnostic::Sink;
 use crate::config::json::Node;
 use crate::config::read::{Found, Reader};
+use crate::config::snapshot::Wanted;
 use crate::config::unknown_keys::join;
 use crate::config::value::{ValueError, name, window};
-use crate::config::{EffectivePolicy, HttpUrl, Service, policy, snapshot};
+use crate::config::{EffectivePolicy, HttpUrl, Service, policy};
 use crate::decide;
 
 /// The longest time that a commit may set.
@@ -37,11 +38,13 @@ impl Service {
             self.per_service.entry(name.clone()).or_insert_with(|| self.policy.clone());
         }
         self.policy.approval = self.policy.approval.max(other.policy.approval);
+        self.policy.wants_all_data_copied |= other.policy.wants_all_data_copied;
         for (name, policy) in &mut self.per_service {
             let other_policy = other.for_compose_service(name);
             policy.approval = policy.approval.max(other_policy.approval);
+            policy.wants_all_data_copied |= other_policy.wants_all_data_copied;
             policy.is_exempt_from_snapshots &=
-                other_policy.is_exempt_from_snapshots || other.snapshot.data.is_empty();
+                other_policy.is_exempt_from_snapshots || !other.takes_snapshots();
         }
     }
 }
@@ -82,12 +85,26 @@ pub(super) fn read(
         service.policy = policy::read(&mut reader, host.policy.clone());
         keep_limits(&mut reader, &mut service.policy, &host.policy);
     }
-    if let Some(data) = reader.set("snapshot", snapshot::parse_entry) {
-        service.snapshot.data.retain(|entry| only_for.is_some() && !data.contains(entry));
-        service.snapshot.data.extend_from_slice(&data);
-        service.snapshot.required.extend(data);
+    if let Some(wanted) = Wanted::read(&mut reader) {
+        set_snapshot(service, wanted, only_for);
     }
     read_checks(&mut reader, service);
+}
+
+/// Gives a service the `snapshot` of a stack, which may have only some of its compose services.
+fn set_snapshot(service: &mut Service, wanted: Wanted, only_for: Option<&BTreeSet<String>>) {
+    for (name, policy) in &mut service.per_service {
+        if only_for.is_none_or(|own| own.contains(name)) {
+            policy.wants_all_data_copied = wanted.is_all();
+        }
+    }
+    if only_for.is_none() {
+        service.policy.wants_all_data_copied = wanted.is_all();
+    }
+    let data = wanted.into_list();
+    service.snapshot.data.retain(|entry| only_for.is_some() && !data.contains(entry));
+    service.snapshot.data.extend_from_slice(&data);
+    service.snapshot.required.extend(data);
 }
 
 /// Takes back what is looser than the `host` allows.

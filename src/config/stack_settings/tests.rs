@@ -104,3 +104,40 @@ fn limits_only_get_tighter() {
         assert_eq!(is_open(&both), is_open(&host) && is_open(&alone), "{at}");
     }
 }
+
+#[test]
+fn true_copies_all_data_unless_a_list_takes_its_place() {
+    // The value in `defaults`, in the entry and in `x-renew`; the list, and if all is copied.
+    for (values, list, is_all) in [
+        (json!([true, null, null]), "", true),
+        (json!([null, null, true]), "", true),
+        (json!([["db"], null, true]), "", true),
+        (json!([true, ["db"], null]), "db", false),
+        (json!([true, null, ["db"]]), "db", false),
+        (json!([true, false, true]), "", false),
+        (json!([true, null, []]), "", false),
+        (json!([null, "true", null]), "true", false),
+    ] {
+        let [defaults, entry, stack] = [0, 1, 2].map(|at| json!({ "snapshot": values[at] }));
+        let both = service(&defaults, entry).with_settings(&[block(stack)]);
+        assert_eq!(
+            (both.snapshot.data.join(" "), both.copies_all_data()),
+            (list.into(), is_all),
+            "{values}"
+        );
+    }
+}
+
+#[test]
+fn a_stack_has_true_for_itself_and_cannot_drop_it_for_its_own_change() {
+    let host = service(&json!({}), json!({}));
+    let only_for = Some(["db".to_owned()].into());
+    let released = host.with_settings(&[Block { settings: json!({ "snapshot": true }), only_for }]);
+    let mut latest = host.clone();
+    latest.keep_guards_of(&released);
+    for service in [released, latest] {
+        let wants =
+            ["db", "web"].map(|name| service.for_compose_service(name).wants_all_data_copied);
+        assert_eq!(wants, [true, false]);
+    }
+}

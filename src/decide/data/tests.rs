@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
-use super::{CopyFor, DataTies, Keys, Member, Ran, Reach, Role, ServiceKey, is_proxy};
+use super::writers::{Contact, Neighbour, Ran, SinceCopy};
+use super::{CopyFor, DataTies, Keys, Member, Parts, Reach, Role, ServiceKey, is_proxy};
 
 fn key(name: &str) -> ServiceKey {
     ServiceKey::new("p", name)
@@ -61,13 +62,18 @@ fn a_copy_takes_what_is_connected_and_holds_who_can_wait() {
         ("db /d, a >db, b >db, side &b", "a", "/d", "db, a b, side", "b side"),
         ("db /d ~app ~backup, app >db /f, backup ~db", "app", "/d /f", "db, app backup", "backup"),
         ("app /d >init, init ~app", "init", "", "", ""),
+        ("db /d, api >db, front >api port, x >db", "x", "/d", "db, api x", ""),
+        ("db /d, nginx /c >db port proxy", "nginx", "/c /d", "db, nginx", ""),
+        ("app /d, caddy /c >app port proxy", "app", "/d", "app", ""),
     ] {
         let (ties, changed) = (stack(text), keys(changed));
         let circle = ties.circle(&changed);
         let found: Vec<_> = circle.places.iter().map(|it| it.display().to_string()).collect();
         let groups = ties.in_order(&ties.with_sidecars(&circle.members));
         let groups: Vec<_> = groups.iter().map(names).collect();
-        let found = [found.join(" "), groups.join(", "), names(&ties.held(&circle, &changed))];
+        let running = ties.select(|_, _| true);
+        let parts = Parts { acted_on: changed.clone(), changed, running, ..Parts::default() };
+        let found = [found.join(" "), groups.join(", "), names(&ties.held(&circle, &parts))];
         assert_eq!(found, [places, order, held], "{text}");
     }
 }
@@ -79,32 +85,102 @@ fn with_start_first_only_an_owner_takes_a_copy() {
 }
 
 #[test]
-fn data_stays_if_anybody_but_the_failed_change_could_write() {
-    // The stack; who has run unchanged, in the old version, well and badly; the other writer.
+fn an_owner_that_keeps_its_image_holds_its_clients_unless_they_are_in_demand() {
+    let ties = stack("db /d, app >db, worker >db");
+    let circle = ties.circle(&keys("app"));
+    let mut parts = Parts { acted_on: keys("app db"), changed: keys("app"), ..Parts::default() };
+    assert_eq!(names(&ties.held(&circle, &parts)), "worker");
+    parts.in_demand = keys("worker");
+    assert_eq!(names(&ties.held(&circle, &parts)), "");
+}
+
+/// Reads who has run: unchanged, in the old version, as a new server, as a new worker, and badly. The compose
+/// services outside the circle all run, in one network with its members.
+fn since_copy(ties: &DataTies, ran: &str, contact: impl Fn(&str, &str) -> Contact) -> SinceCopy {
+    let kinds = [Ran::Unchanged, Ran::Old, Ran::Server, Ran::Worker, Ran::Failed];
+    let mut since = SinceCopy::default();
+    for (names, how) in ran.split('|').zip(kinds) {
+        since.ran.extend(keys(names).into_iter().map(|key| (key, how)));
+    }
+    let up = Keys::from_iter(since.ran.keys().cloned());
+    let members = ties.circle(&up).members;
+    since.down = &members - &up;
+    since.beside = &ties.select(|_, _| true) - &members;
+    for key in &up {
+        let others = up.iter().chain(&since.beside).filter(|other| *other != key);
+        let neighbours = others.map(|other| Neighbour {
+            name: other.service.clone(),
+            key: Some(other.clone()).filter(|it| it.service != "stranger"),
+            contact: contact(&key.service, &other.service),
+        });
+        since.neighbours.insert(key.clone(), neighbours.collect());
+    }
+    since
+}
+
+#[test]
+fn without_sight_data_stays_unless_the_ties_clear_everybody() {
+    // The stack; who has run; the compose service through which others could write.
     for (text, ran, expected) in [
-        ("db /d, app >db port, worker >db", "db | | worker | app", ""),
-        ("db /d, app >db port, worker >db", "db | | app | worker", "app"),
-        ("db /d, app >db port, migrate >db job", "db | | | migrate", ""),
-        ("db /d port, app >db", "db | | | app", "db"),
-        ("db /d port, app >db", "| | db | app", "db"),
-        ("db /d port, app >db port", "app | | | db", ""),
-        ("db /d, app >db, backup ~db", "db | | | app", ""),
-        ("db /d, app >db, backup ~db", "db backup | | | app", "backup"),
-        ("db /d, app >db, backup ~db", "backup | | db | app", "backup"),
-        ("db /d, shop >db port, exporter ~db", "db shop | | | exporter", "shop"),
-        ("db /d, app >db /f port", "app | | | db", "app"),
-        ("app /d, nginx >app port proxy", "| | | app", ""),
-        ("app /d, cron /d, nginx >app proxy", "app | | | cron", "app"),
-        ("app /d, cron /d", "cron | | | app", ""),
-        ("app /d, cron /d job", "cron | | | app", "cron"),
-        ("app /d, migrate /d job", "| app | | migrate", "app"),
-        ("db /d, app >db, migrate >db job", "db | app | | migrate", "app"),
+        ("db /d, app >db port, worker >db", "db | | | worker | app", ""),
+        ("db /d, app >db port, worker >db", "db | | app | | worker", "app"),
+        ("db /d, app >db port, migrate >db job", "db | | | | migrate", ""),
+        ("db /d port, app >db", "db | | | | app", "db"),
+        ("db /d port, app >db", "| | db | | app", "db"),
+        ("db /d port, app >db port", "app | | | | db", ""),
+        ("db /d, app >db, backup ~db", "db | | | | app", ""),
+        ("db /d, app >db, backup ~db", "db backup | | | | app", "backup"),
+        ("db /d, app >db, backup ~db", "backup | | db | | app", "backup"),
+        ("db /d, shop >db port, exporter ~db", "db shop | | | | exporter", "shop"),
+        ("db /d, app >db /f port", "app | | | | db", "app"),
+        ("app /d, nginx >app port proxy", "| | | | app", ""),
+        ("app /d, cron /d, nginx >app proxy", "app | | | | cron", "app"),
+        ("app /d, cron /d", "cron | | | | app", ""),
+        ("app /d, cron /d job", "cron | | | | app", "cron"),
+        ("app /d, migrate /d job", "| app | | | migrate", "app"),
+        ("db /d, app >db, migrate >db job", "db | app | | | migrate", "app"),
+        // A new server has served, unless only what failed could call it.
+        ("db /d, api >db, front >api port, x >db", "db | | api | | x", "api"),
+        ("db /d, api >db, tunnel >x, x >db >api port", "db | | api | | x", ""),
+        ("db /d, api >db, tunnel, x >db >api", "db | | api | | x", "api"),
+        ("db /d, app >db, worker >db", "| | db | worker | app", "db"),
+        ("db /d, app >db, migrate >db job", "| | db | migrate | app", ""),
+        // Neighbours.
+        ("wiki /d, backup >wiki, tunnel", "wiki | | | | backup", "wiki"),
+        ("db /d, app >db >cache, cache, tunnel >app", "db | | | | app", ""),
+        ("db /d, app >db, cache", "db | | | | app", "db"),
+        ("db /d, app >db, stranger >app", "db | | | | app", "db"),
+        ("db /d, app >db, front >app, tunnel >front", "db | | | | app", ""),
+        ("db /d, app >db >nginx, nginx ~db proxy", "db | | | | app", "db"),
+        ("db /d, app >db >cache, cache /c, tunnel >app", "db cache | | | | app", ""),
+        ("db /d, app >db, migrate >db job, tunnel >app", "db | | | | migrate", ""),
     ] {
-        let groups = ran.split('|').zip([Ran::Unchanged, Ran::Old, Ran::Good, Ran::Failed]);
-        let all =
-            groups.flat_map(|(names, how)| keys(names).into_iter().map(move |key| (key, how)));
-        let writer = stack(text).other_writer(&all.collect());
+        let ties = stack(text);
+        let writer = ties.rule_out_writers(&since_copy(&ties, ran, |_, _| Contact::Unknown)).err();
         assert_eq!(writer.map(|it| it.key.service).unwrap_or_default(), expected, "{text}: {ran}");
+    }
+}
+
+#[test]
+fn sight_clears_a_stranger_and_overrules_a_tie() {
+    use Contact::{Direct, Never, Seen};
+    // The stack; who has run; the contact between `x` and each member; the silences, or the writer.
+    for (text, ran, contact, expected) in [
+        ("db /d, app >db, x", "db | | | | app", Never, Ok(1)),
+        ("db /d, app >db, x >app", "db | | | | app", Never, Ok(0)),
+        ("db /d, app >db, x", "db | | | | app", Seen, Err("db")),
+        ("wiki /d >x, backup >wiki, x", "wiki | | | | backup", Seen, Err("wiki")),
+        ("wiki /d &x, backup >wiki, x", "wiki | | | | backup", Direct, Err("wiki")),
+        ("db /d, app >db, x >db proxy", "db | | | | app", Never, Err("db")),
+        ("db /d, api >db, app >db, x", "db | | api | | app", Never, Err("api")),
+        ("db /d, app /f >db, worker /f >db, x", "db | | | worker | app", Never, Ok(1)),
+        ("app /d, worker /d &x, x", "| | | worker | app", Direct, Err("worker")),
+    ] {
+        let ties = stack(text);
+        let since = since_copy(&ties, ran, |_, other| if other == "x" { contact } else { Never });
+        let found = ties.rule_out_writers(&since).map(|silences| silences.len());
+        let expected = expected.map_err(str::to_owned);
+        assert_eq!(found.map_err(|it| it.key.service), expected, "{text}: {ran}");
     }
 }
 
@@ -114,7 +190,9 @@ fn a_proxy_is_known_by_the_name_of_its_image() {
     {
         assert!(is_proxy(image), "{image}");
     }
-    for image in ["traefik/whoami", "nginx/nginx-prometheus-exporter", "shop:nginx", "nginx-php"] {
+    for image in
+        ["traefik/whoami", "nginx-prometheus-exporter", "shop:nginx", "nginx-proxy-manager"]
+    {
         assert!(!is_proxy(image), "{image}");
     }
 }

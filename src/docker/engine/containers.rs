@@ -211,6 +211,13 @@ pub(super) fn is_of_a_service(labels: &BTreeMap<String, String>) -> bool {
     !is_one_off(labels) && !is_hook(labels)
 }
 
+impl Container {
+    /// Returns true for a container of `compose run`.
+    pub(crate) fn is_one_off(&self) -> bool {
+        is_one_off(&self.labels)
+    }
+}
+
 fn is_one_off(labels: &BTreeMap<String, String>) -> bool {
     labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"))
 }

@@ -296,6 +296,7 @@ impl From<Network> for types::NetworkInspected {
         types::NetworkInspected {
             id: raw.id,
             name: raw.name,
+            driver: raw.driver.clone(),
             has_shared_pools: raw.scope == "local"
                 && matches!(raw.ipam.driver.as_str(), "" | "default"),
             labels: raw.labels,

@@ -1,11 +1,13 @@
 //! Copies data whose writers have stopped. A child process does the work, so the run holds no worker.
 
 use std::collections::VecDeque;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use super::obstacles::MOVE_OR_LEAVE_OUT;
 use super::places::holder;
 use super::survey::Part;
 use super::users::Users;
@@ -38,6 +40,8 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
         stage: CopyStage::Unused,
         writers: [].into(),
         is_spare: false,
+        left_out: [].into(),
+        is_partial: false,
     }
 }
 
@@ -60,7 +64,13 @@ impl Copying {
         for copy in &copies {
             folders::make_place_for(&copy.path)
                 .and_then(|()| folders::inherit_nocow(&copy.place, &copy.path))
-                .map_err(|cause| failed(format!("{}: {cause}", copy.of)))?;
+                .map_err(|cause| {
+                    let mut problem = failed(format!("{}: {cause}", copy.of));
+                    if cause.kind() == io::ErrorKind::Unsupported {
+                        MOVE_OR_LEAVE_OUT.clone_into(&mut problem.resolution);
+                    }
+                    problem
+                })?;
             let deadline = DEADLINE_MIN + Duration::from_secs(copy.bytes / BYTES_PER_SECOND_MIN);
             let [fill, sync] = folders::copy_jobs(&copy.place, &copy.path, deadline);
             fills.push(fill);

@@ -13,7 +13,7 @@ use crate::decide::data::{DataTies, Keys, Member, Reach, Role, is_proxy};
 use crate::decide::plan::{Desired, ServiceKey, ties};
 use crate::decide::rollback::mentions;
 use crate::decide::waves::Condition;
-use crate::docker::engine::{Container, Engine, State};
+use crate::docker::engine::{Container, Engine, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::model::data::reaches;
 use crate::reconcile::model::{Model, hooks, hosts};
@@ -44,9 +44,12 @@ impl Members<'_> {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn ties(&self, places: &BTreeSet<PathBuf>) -> Result<DataTies, Problem> {
-        let mut others = self.engine.lasting_containers()?;
-        others.retain(|container| !self.keys.contains(&container.key()));
-        let joined = others.iter().flat_map(|it| &it.networks).map(|it| it.name.as_str()).collect();
+        let mut open_networks = BTreeSet::new();
+        for network in self.engine.networks()? {
+            // Other drivers, such as macvlan and overlay, have members beyond this engine.
+            let is_local = ["bridge", "host", "null"].contains(&network.driver.as_str());
+            open_networks.extend((!is_local).then_some(network.name));
+        }
         let (sharing, mut members) = (ties(self.desired), BTreeMap::new());
         for key in &self.keys {
             let parents =
@@ -61,7 +64,7 @@ impl Members<'_> {
                 member.depends_on =
                     needed.map(|(it, _)| ServiceKey::new(&key.project, it)).collect();
                 member.role = self.role(stack.model(), key, definition);
-                member.reach = reach(stack.model(), key, definition, &joined);
+                member.reach = reach(stack.model(), key, definition, &open_networks);
             }
             let routes =
                 if member.role == Role::Proxy { self.settings_of(key) } else { String::new() };
@@ -100,9 +103,7 @@ impl Members<'_> {
                 self.definitions(&container.key()).any(|it| !hooks::pre_start(it).is_empty());
             // Nothing is known of one that somebody has removed.
             if self.engine.inspect(&container.id)?.is_none_or(|seen| {
-                seen.has_process()
-                    || seen.started_at.max(seen.finished_at) > Some(since)
-                    || seen.state == State::Created && has_hook
+                has_run(&seen, since) || seen.state == State::Created && has_hook
             }) {
                 found.push(container);
             }
@@ -186,20 +187,25 @@ impl Members<'_> {
     }
 }
 
+/// Returns true if a container has run at any moment `since` a time.
+pub fn has_run(seen: &Inspected, since: DateTime<Utc>) -> bool {
+    seen.has_process() || seen.started_at.max(seen.finished_at) > Some(since)
+}
+
 /// Returns true if a container belongs to the release of a record.
 pub fn is_of_release(record: &Record, container: &Container) -> bool {
     record.service(&container.key()).is_some_and(|past| past.containers.contains(&container.id.0))
 }
 
-/// The way to a compose service from outside. Other containers have `joined` some networks.
+/// The way to a compose service from outside.
 fn reach(
     model: Model<'_>,
     key: &ServiceKey,
     definition: &Value,
-    joined: &BTreeSet<&str>,
+    open_networks: &BTreeSet<String>,
 ) -> Option<Reach> {
     let mode = definition["network_mode"].as_str().unwrap_or_default();
-    // These drivers give a container an address in the network of the host.
+    // The network may not exist yet.
     let is_in_lan = |name: &String| {
         let mut all =
             model.section("networks").filter(|(it, _)| model.real_name("networks", it) == *name);
@@ -220,11 +226,11 @@ fn reach(
     {
         Some(Reach::Network(mode.to_owned()))
     } else if labels.as_object().is_some_and(|all| all.keys().any(is_route)) {
-        Some(Reach::Proxy("the proxy that reads its labels".to_owned()))
+        Some(Reach::Labels)
     } else {
         networks
             .into_iter()
-            .find(|it| joined.contains(it.as_str()) || is_in_lan(it))
+            .find(|it| open_networks.contains(it) || is_in_lan(it))
             .map(Reach::Network)
     }
 }

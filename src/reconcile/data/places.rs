@@ -15,6 +15,7 @@ use crate::reconcile::model::build::{BuildContext, Section};
 use crate::reconcile::model::data::Data;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::stack::working_tree::{TreeStack, in_working_tree};
+use crate::state::DataRecord;
 use crate::sys::fs::{real, text_or_empty};
 use crate::sys::path::{is_yaml, normal};
 use crate::text::suggest::nearest;
@@ -44,10 +45,11 @@ pub fn folder_of(engine: &Engine, data: &Data) -> Result<PathBuf, Problem> {
     })
 }
 
-/// Lists the build contexts of the `stacks` in which copies would lie, each with their folder.
+/// Lists the build contexts of the `stacks` in which copies lie or would lie, each with their folder.
 pub fn contexts_with_copies(
     service: &Service,
     stacks: &[Stack],
+    record: &DataRecord,
     git: &Git<'_>,
 ) -> BTreeSet<(PathBuf, PathBuf)> {
     let mut found = BTreeSet::new();
@@ -57,7 +59,8 @@ pub fn contexts_with_copies(
     if sections.is_empty() {
         return found;
     }
-    for data in find(service, stacks, git).unwrap_or_default().into_keys() {
+    let copied = record.listed().map(|copy| Data::Path(copy.place.clone()));
+    for data in find(service, stacks, git).unwrap_or_default().into_keys().chain(copied) {
         for context in sections
             .iter()
             .flat_map(|it| it.more_contexts().map(|(_, more)| more).chain([it.context()]))
@@ -183,15 +186,8 @@ impl Searched<'_> {
 
     /// An entry for each volume and folder that is mounted.
     fn entries(&self) -> Vec<String> {
-        let prefix = format!("{}_", self.model.project());
-        let entry = |(data, _)| match data {
-            Data::Volume(name) => name.strip_prefix(&prefix).unwrap_or(&name).to_owned(),
-            Data::Path(path) => {
-                let inside = path.strip_prefix(&self.folder).map(|it| Path::new(".").join(it));
-                inside.unwrap_or(path).display().to_string()
-            }
-        };
-        self.mounts(|_, _| true).into_iter().map(entry).collect()
+        let mounts = self.mounts(|_, _| true);
+        mounts.iter().map(|(data, _)| entry_of(data, self.model, &self.folder)).collect()
     }
 
     /// Selects mounts by their target and source.
@@ -210,6 +206,20 @@ impl Searched<'_> {
             }
         }
         found
+    }
+}
+
+/// The entry of `snapshot` for some data of a stack with this project directory.
+pub fn entry_of(data: &Data, model: Model<'_>, folder: &Path) -> String {
+    match data {
+        Data::Volume(name) => {
+            let mut keys = model.section("volumes").map(|(key, _)| key);
+            keys.find(|key| model.real_name("volumes", key) == *name).unwrap_or(name).clone()
+        }
+        Data::Path(path) => {
+            let inside = path.strip_prefix(folder).or_else(|_| path.strip_prefix(real(folder)));
+            inside.map_or(path.clone(), |it| Path::new(".").join(it)).display().to_string()
+        }
     }
 }
 

@@ -1,48 +1,61 @@
-//! Checks, before anything stops, that the data of a service can be copied and put back. Changes
-//! nothing.
+//! Chooses, before anything stops, the data of a service that is copied. An obstacle to listed data blocks
+//! the change. Other data, which `snapshot: true` has found, is left out then. Changes nothing that lasts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-use std::{fmt, io};
 
+use super::obstacles::{LEAVE_OUT, Obstacles, Trial, check_users, denied};
 use super::users::Users;
-use super::{impossible, places};
-use crate::config::{Mode, Service};
+use super::{candidates, impossible, places, why_impossible};
+use crate::config::Service;
+use crate::decide::data::Keys;
 use crate::decide::plan::{Desired, ServiceKey};
-use crate::docker::engine::{Container, State};
-use crate::docker::own_container::require_exchange;
-use crate::git::tree;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::model::data::Data;
-use crate::reconcile::model::mounts::writable;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::containment::not_allowed;
 use crate::state::{CopyStage, DataRecord};
 use crate::sys::files::Files;
-use crate::sys::folders;
-use crate::sys::fs::{free_bytes, real};
-use crate::sys::path::follow_links;
-use crate::sys::temp::TempDir;
-use crate::sys::trust::temp_dir;
+use crate::sys::folders::{self, Limit};
+use crate::sys::fs::free_bytes;
 use crate::text::size::bytes;
 
-/// The resolution for data that renew cannot copy.
-const LEAVE_OUT: &str = "take it out of snapshot";
+/// The most files of a folder that `snapshot: true` takes. Counting a media library would hold up each plan.
+const FILES_MAX: usize = 50_000;
 
-/// The time limit of the trial of `cp`.
-const TRIAL_DEADLINE: Duration = Duration::from_secs(60);
+/// The data that `snapshot` asks for, by its folders. A folder within another is copied with that one.
+pub type Listed = BTreeMap<PathBuf, Wanted>;
 
-/// The listed data by its folders. A folder within another is copied with that one.
-pub type Listed = BTreeMap<PathBuf, (Data, BTreeSet<ServiceKey>)>;
+/// One volume or folder that `snapshot` asks for.
+#[derive(Clone)]
+pub struct Wanted {
+    pub data: Data,
+    /// The compose services that mount it.
+    pub declaring: Keys,
+    pub origin: Origin,
+}
+
+/// The reason why some data is wanted.
+#[derive(Clone, PartialEq)]
+pub enum Origin {
+    /// A list names it.
+    Named,
+    /// `snapshot: true` has found it.
+    Found,
+    /// The same, and this obstacle is known already.
+    Unfit(Problem),
+}
 
 /// The extent of a snapshot.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Survey {
     /// The data that exists.
     pub parts: Vec<Part>,
+    /// The data that `snapshot: true` leaves out, by its folders, each with the reason.
+    pub left_out: BTreeMap<PathBuf, String>,
     /// The paths of the spare snapshots that have to make room.
     pub in_the_way: BTreeSet<PathBuf>,
 }
@@ -68,6 +81,10 @@ pub struct Part {
     pub place: PathBuf,
     /// Its size.
     pub bytes: u64,
+    /// The part of that which a copy takes, since it gets no reflinks.
+    cost: u64,
+    /// The file system of its copy.
+    disk: u64,
 }
 
 impl Part {
@@ -84,187 +101,171 @@ pub struct Surveyor<'a> {
     /// The stacks as git declares them.
     pub stacks: &'a Stacks,
     pub desired: &'a Desired,
+    pub trial: Trial,
 }
 
 impl Surveyor<'_> {
-    /// Finds the listed data.
+    /// Finds the data that `snapshot` asks for.
     ///
     /// # Errors
     /// Fails for an entry that nothing mounts, or if the engine does not answer.
     pub fn listed(&self) -> Result<Listed, Problem> {
         let mut all = Vec::new();
         for (data, declaring) in places::find(self.service, &self.stacks.list, self.cx.git)? {
-            all.push((places::folder_of(self.cx.clients.engine()?, &data)?, (data, declaring)));
+            all.push(Wanted { data, declaring, origin: Origin::Named });
         }
-        all.sort();
-        all.dedup_by(|(inner, _), (outer, _)| inner.starts_with(outer));
-        Ok(all.into_iter().collect())
+        if self.service.copies_all_data() {
+            let wants = |key: &ServiceKey| {
+                self.service.for_compose_service(&key.service).wants_all_data_copied
+            };
+            all.extend(self.candidates()?.into_iter().filter(|it| it.declaring.iter().any(wants)));
+        }
+        let mut by_folder = Vec::new();
+        for wanted in all {
+            by_folder.push((places::folder_of(self.cx.clients.engine()?, &wanted.data)?, wanted));
+        }
+        by_folder.sort_by(|(one, _), (other, _)| one.cmp(other));
+        by_folder.dedup_by(|(inner, _), (outer, _)| inner.starts_with(outer));
+        Ok(by_folder.into_iter().collect())
+    }
+
+    /// Names the data that some compose services can write outside these `parts`.
+    ///
+    /// # Errors
+    /// Fails if the engine or git does not answer.
+    pub fn uncopied(&self, parts: &[Part]) -> Result<BTreeMap<String, Keys>, Problem> {
+        let mut found = BTreeMap::new();
+        for Wanted { data, declaring, .. } in self.candidates()? {
+            let folder = places::folder_of(self.cx.clients.engine()?, &data)?;
+            let exists = match &data {
+                Data::Volume(name) => self.cx.clients.engine()?.volume(name)?.is_some(),
+                Data::Path(_) => !folders::is_missing(&folder),
+            };
+            if exists && parts.iter().all(|part| !folder.starts_with(&part.place)) {
+                found.insert(candidates::name_of(&data, &declaring), declaring);
+            }
+        }
+        Ok(found)
+    }
+
+    fn candidates(&self) -> Result<Vec<Wanted>, Problem> {
+        let mut all = Vec::new();
+        for (data, declaring) in candidates::find(self.cx, &self.stacks.list)? {
+            let unfit = candidates::unfit(&data, &declaring).map(|why| impossible(why, LEAVE_OUT));
+            all.push(Wanted {
+                data,
+                declaring,
+                origin: unfit.map_or(Origin::Found, Origin::Unfit),
+            });
+        }
+        Ok(all)
     }
 
     /// Lists the obstacles that any later snapshot would meet, whatever the size of the data is then.
     pub fn lasting_obstacles(&self) -> Vec<Problem> {
-        match self.listed() {
-            Ok(listed) if listed.is_empty() => Vec::new(),
-            Ok(listed) => {
-                let of_data = listed.values().filter_map(|(data, _)| self.place(data).err());
-                of_data.chain(self.try_programs().err()).collect()
-            }
-            Err(problem) => vec![problem],
+        if self.service.snapshot.data.is_empty() {
+            return Vec::new();
         }
+        let mut listed = match self.listed() {
+            Ok(listed) => listed,
+            Err(problem) => return vec![problem],
+        };
+        listed.retain(|_, wanted| wanted.origin == Origin::Named);
+        let obstacles = self.obstacles();
+        let of_data = listed.values().filter_map(|wanted| obstacles.place(&wanted.data).err());
+        let of_programs = (!listed.is_empty()).then(|| obstacles.try_programs().err());
+        of_data.chain(of_programs.flatten()).collect()
     }
 
-    /// Surveys some `listed` data, of which the service has `earlier` copies. `is_own` tells the compose
-    /// services that the run may stop.
+    /// Surveys some `listed` data, of which the service has `earlier` copies. The run may stop its `own`
+    /// compose services.
     ///
     /// # Errors
-    /// Fails with the first obstacle.
+    /// Fails with the first obstacle to data that a list names.
     pub fn survey(
         &self,
         listed: &Listed,
         earlier: &DataRecord,
-        is_own: impl Fn(&ServiceKey) -> bool,
+        own: &Keys,
     ) -> Result<Survey, Problem> {
-        let mut parts = Vec::new();
-        for (data, declaring) in listed.values() {
-            if let Some(denied) = not_allowed(self.desired, declaring.iter().cloned()) {
-                return Err(impossible(&denied.message, denied.resolution.clone()));
-            }
-            if let Some(place) = self.place(data)? {
-                let bytes = folders::size(&place).map_err(|cause| denied(data, &cause))?;
-                parts.push(Part { of: data.to_string(), place, bytes });
+        let (mut survey, mut optional) = (Survey::default(), Vec::new());
+        for (folder, wanted) in listed {
+            match (self.measure(wanted, own), &wanted.origin) {
+                (part, Origin::Named) => survey.parts.extend(part?),
+                (Ok(part), _) => optional.extend(part),
+                (Err(problem), _) => survey.leave_out(folder, problem)?,
             }
         }
-        let in_the_way = self.check_space(&parts, earlier)?;
-        let places: Vec<&Path> = parts.iter().map(|part| part.place.as_path()).collect();
-        let users = Users::of(self.cx.clients.engine()?, &places, is_own)?;
-        check_users(self.service, &users)
-            .map_err(|(why, resolution)| impossible(why, resolution))?;
-        if !parts.is_empty() {
-            self.try_programs()?;
+        survey.in_the_way = self.check_space(&survey.parts, earlier)?;
+        if survey.parts.len() + optional.len() > 0
+            && let Err(problem) = self.obstacles().try_programs()
+        {
+            if !survey.parts.is_empty() {
+                return Err(problem);
+            }
+            for part in optional.drain(..) {
+                survey.leave_out(&part.place, problem.clone())?;
+            }
         }
-        Ok(Survey { parts, in_the_way })
+        optional.sort_by_key(|part| part.bytes);
+        for part in optional {
+            let with_it = [&survey.parts[..], std::slice::from_ref(&part)].concat();
+            match self.check_space(&with_it, earlier) {
+                Ok(in_the_way) => (survey.parts, survey.in_the_way) = (with_it, in_the_way),
+                Err(problem) => {
+                    let why = format!("with {}, {}", part.of, problem.message);
+                    survey.left_out.insert(part.place, why);
+                }
+            }
+        }
+        Ok(survey)
     }
 
-    /// Runs `cp` and `sync` as for a copy. Those of busybox and uutils lack options.
-    fn try_programs(&self) -> Result<(), Problem> {
-        let no_folder = |cause| {
-            impossible(
-                format!("cp cannot be tried: {cause}"),
-                "make the temporary directory writable",
-            )
-        };
-        let trial = TempDir::create_in(&temp_dir()).map_err(no_folder)?;
-        for job in folders::trial_jobs(trial.path(), TRIAL_DEADLINE).map_err(no_folder)? {
-            let complaint = match self.cx.clients.exec.run(&job) {
-                Ok(done) if done.ok() => continue,
-                Ok(done) => done.complaint().lines().next().unwrap_or_default().to_owned(),
-                Err(error) => error.to_string(),
-            };
-            let complaint = complaint.replace(&*trial.path().to_string_lossy(), "");
-            return Err(impossible(
-                format!("a trial of cp and sync failed: {complaint}"),
-                "install those of GNU coreutils",
-            ));
+    /// Checks and measures one volume or folder; `None` if it does not exist yet.
+    fn measure(&self, wanted: &Wanted, own: &Keys) -> Result<Option<Part>, Problem> {
+        let Wanted { data, declaring, origin } = wanted;
+        if let Origin::Unfit(obstacle) = origin {
+            return Err(obstacle.clone());
         }
-        Ok(())
+        if let Some(denied) = not_allowed(self.desired, declaring.iter().cloned()) {
+            return Err(impossible(&denied.message, denied.resolution.clone()));
+        }
+        let Some(place) = self.obstacles().place(data)? else { return Ok(None) };
+        let users = Users::of(self.cx.clients.engine()?, &[&place], |key| own.contains(key))?;
+        check_users(self.service, &users).map_err(|(why, resolution)| match origin {
+            Origin::Named => impossible(why, resolution),
+            Origin::Found | Origin::Unfit(_) => impossible(format!("{data}: {why}"), resolution),
+        })?;
+        let size = match origin {
+            Origin::Named => folders::size(&place).map_err(|cause| denied(data, &cause))?,
+            Origin::Found | Origin::Unfit(_) => self.size_within_limits(data, &place)?,
+        };
+        let beside = place.parent().unwrap_or(&place);
+        let facts =
+            folders::has_reflinks(beside).and_then(|has| Ok((has, beside.metadata()?.dev())));
+        let (has_reflinks, disk) =
+            facts.map_err(|cause| denied(&format!("the folder above {data}"), &cause))?;
+        let cost = has_reflinks.then(|| folders::size_without_reflinks(&place).ok()).flatten();
+        Ok(Some(Part {
+            of: data.to_string(),
+            place,
+            bytes: size,
+            cost: cost.unwrap_or(size),
+            disk,
+        }))
     }
 
-    /// Checks one volume or folder, and returns its path; `None` if it does not exist yet.
-    fn place(&self, data: &Data) -> Result<Option<PathBuf>, Problem> {
-        let folder = match data {
-            Data::Path(path) => path.clone(),
-            Data::Volume(name) => match self.cx.clients.engine()?.volume(name)? {
-                None => return Ok(None),
-                Some(volume) => volume.folder.ok_or_else(|| {
-                    impossible(
-                        format!("{data} has a driver or options, so it is no plain local volume"),
-                        LEAVE_OUT,
-                    )
-                })?,
-            },
-        };
-        let place = self.without_links(data, &folder)?;
-        require_exchange(&place).map_err(|it| impossible(&it.message, it.resolution.clone()))?;
-        self.check_untracked(data, &place)?;
-        self.check_holder(data, &place)?;
-        let obstacle = match place.metadata() {
-            Err(cause)
-                if cause.kind() == io::ErrorKind::NotFound && matches!(data, Data::Path(_)) =>
-            {
-                return Ok(None);
-            }
-            Err(cause) => return Err(denied(data, &cause)),
-            Ok(meta) if !meta.is_dir() => Some("is no folder".to_owned()),
-            Ok(_) if real(&self.cx.config.state_dir).starts_with(&place) => {
-                Some("holds the state of renew".to_owned())
-            }
-            Ok(_) => folders::mount_point_in(&place)
-                .map(|it| format!("has a mount point at {}", it.display())),
-        };
-        if let Some(why) = obstacle {
-            return Err(impossible(
-                format!("{data} {why}"),
-                "keep the data in a plain folder of its own, and name that",
-            ));
-        }
-        Ok(Some(place))
-    }
-
-    /// Follows the links on the way to a folder, unless a container could have made one.
-    fn without_links(&self, data: &Data, folder: &Path) -> Result<PathBuf, Problem> {
-        let mut links = Vec::new();
-        let place = follow_links(folder, |entry| {
-            entry.read_link().ok().inspect(|_| links.push(entry.to_path_buf()))
-        });
-        if !links.is_empty() {
-            let containers = self.cx.clients.engine()?.lasting_containers()?;
-            let mounts = containers.iter().flat_map(|container| &container.mounts);
-            let written = mounts.filter(|it| it.writable).map(|it| real(Path::new(&it.source)));
-            let declared = self.stacks.list.iter().flat_map(|stack| writable(stack.model()));
-            let written: BTreeSet<PathBuf> =
-                written.chain(declared).filter(|it| it.is_absolute()).collect();
-            if let Some(link) =
-                links.iter().find(|link| written.iter().any(|it| link.starts_with(it)))
-            {
-                let why = format!(
-                    "{data} is reached by the link {}, which a container can replace",
-                    link.display()
-                );
-                return Err(impossible(why, "mount the folder that it leads to"));
-            }
-        }
-        let place = place.filter(|place| place.to_str().is_some());
-        place.ok_or_else(|| {
-            impossible(format!("the links of {data} lead to no usable path"), LEAVE_OUT)
+    fn size_within_limits(&self, data: &Data, place: &Path) -> Result<u64, Problem> {
+        let limit = Limit { bytes: self.service.snapshot.max_bytes, entries: FILES_MAX };
+        let size = folders::size_within(place, limit).map_err(|cause| denied(data, &cause))?;
+        size.ok_or_else(|| {
+            let why = format!("{data} has more than {} or {FILES_MAX} files", bytes(limit.bytes));
+            impossible(why, LEAVE_OUT)
         })
     }
 
-    /// A restore would take files of the commit back too.
-    fn check_untracked(&self, data: &Data, place: &Path) -> Result<(), Problem> {
-        let top = real(self.cx.git.top());
-        let inside =
-            place.strip_prefix(&top).ok().or(top.starts_with(place).then_some(Path::new("")));
-        let Some(inside) = inside else { return Ok(()) };
-        let listing = tree::list(self.cx.git, &self.cx.target.tree)?;
-        // A folder comes before its content, so the last entry is none.
-        listing.within(inside).last().map_or(Ok(()), |file| {
-            Err(impossible(
-                format!("{data} has files that are in git, such as {}", file.path),
-                "remove them from git, or keep the data in a folder of its own and name that",
-            ))
-        })
-    }
-
-    /// A container that can write the folder of the copies may change them, as with `chown -R`.
-    fn check_holder(&self, data: &Data, place: &Path) -> Result<(), Problem> {
-        let holder = places::holder(place);
-        let mut mounts = self.stacks.list.iter().flat_map(|stack| writable(stack.model()));
-        mounts.find(|mount| holder.starts_with(mount)).map_or(Ok(()), |mount| {
-            Err(impossible(
-                format!("the copies of {data} would lie in {}, below the writable mount {}", holder.display(), mount.display()),
-                "name that whole folder in snapshot, mount it read-only, or move the data out of it",
-            ))
-        })
+    fn obstacles(&self) -> Obstacles<'_> {
+        Obstacles { cx: self.cx, stacks: self.stacks, trial: self.trial }
     }
 
     /// Checks the real copies against the limit, and each disk against its floor. Returns the spare
@@ -277,15 +278,7 @@ impl Surveyor<'_> {
         let mut by_disk: BTreeMap<u64, (&Path, u64)> = BTreeMap::new();
         for part in parts {
             let beside = part.place.parent().unwrap_or(&part.place);
-            let facts =
-                folders::has_reflinks(beside).and_then(|has| Ok((has, beside.metadata()?.dev())));
-            let (has_reflinks, disk) =
-                facts.map_err(|cause| denied(&format!("the folder above {}", part.of), &cause))?;
-            by_disk.entry(disk).or_insert((beside, 0)).1 += if has_reflinks {
-                folders::size_without_reflinks(&part.place).unwrap_or(part.bytes)
-            } else {
-                part.bytes
-            };
+            by_disk.entry(part.disk).or_insert((beside, 0)).1 += part.cost;
         }
         let (all, limit) =
             (by_disk.values().map(|(_, bytes)| bytes).sum(), self.service.snapshot.max_bytes);
@@ -326,35 +319,11 @@ impl Surveyor<'_> {
     }
 }
 
-/// Checks that renew can keep everybody from writing.
-///
-/// # Errors
-/// Returns the obstacle and its resolution.
-pub fn check_users(service: &Service, users: &Users) -> Result<(), (String, &'static str)> {
-    if let Some(other) = &users.foreign_writer {
-        let why =
-            format!("the container {} can write the data, and is not of this service", other.name);
-        return Err((why, "stop it, or let it mount the data read-only"));
+impl Survey {
+    /// Notes an obstacle to the data in a folder, and passes any other problem on.
+    fn leave_out(&mut self, folder: &Path, problem: Problem) -> Result<(), Problem> {
+        let why = why_impossible(&problem).map(str::to_owned).ok_or(problem)?;
+        self.left_out.insert(folder.to_path_buf(), why);
+        Ok(())
     }
-    for Container { compose_service: name, state, .. } in &users.own {
-        if service.for_compose_service(name).mode == Mode::Observe {
-            return Err((
-                format!("{name} mounts the data, and is only observed"),
-                "let renew act on it",
-            ));
-        }
-        if *state == State::Paused {
-            return Err((
-                format!("{name} mounts the data, and is paused"),
-                "`docker unpause` resumes it",
-            ));
-        }
-    }
-    Ok(())
-}
-
-fn denied(data: &dyn fmt::Display, cause: &io::Error) -> Problem {
-    let resolution =
-        "run renew as root on the engine's host; in a unit, data below /etc needs ReadWritePaths=";
-    impossible(format!("{data}: {cause}"), resolution)
 }

@@ -118,7 +118,8 @@ pub fn is_anonymous(volume: &str) -> bool {
     volume.len() == 64 && volume.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-fn written(mount: &ContainerMount) -> Option<Data> {
+/// The data that a mount of a container can write.
+pub fn written(mount: &ContainerMount) -> Option<Data> {
     mount.writable.then(|| mounted(mount)).flatten()
 }
 

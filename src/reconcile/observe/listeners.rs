@@ -64,6 +64,6 @@ pub fn siblings(clients: &Clients<'_>, of: &Inspected) -> Result<Vec<Container>,
 }
 
 /// The id of the container whose network this one has joined.
-fn provider_of(container: &Inspected) -> Option<&str> {
+pub fn provider_of(container: &Inspected) -> Option<&str> {
     container.network_mode.strip_prefix("container:")
 }

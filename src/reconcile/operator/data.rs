@@ -14,9 +14,10 @@ use crate::docker::engine::Engine;
 use crate::docker::own_container::require_exchange;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
-use crate::reconcile::data::survey::check_users;
+use crate::reconcile::data::obstacles::check_users;
 use crate::reconcile::data::users::Users;
 use crate::state::data::ChosenCopies;
+use crate::state::restore_target::release_for;
 use crate::state::{
     CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services, releases,
 };
@@ -106,12 +107,10 @@ pub(crate) fn restore(
         }
     };
     let copies = choices(&parts).ok_or_else(|| no_copy(name, wanted))?;
+    let release = release_for(&record, &Vec::from_iter(&parts), &releases::load(&state, name))
+        .map_err(|copy| not_mounted(name, copy))?;
     check_writers(clients, config, name, &record, &parts)?;
-    let mut all =
-        [Release::of(&record)].into_iter().chain(releases::load(&state, name).into_iter().rev());
-    let writer = all.find(|release| parts.iter().all(|copy| copy.is_written_by(release)));
-    let mut order =
-        RollbackOrder { copies, ..order_for(&writer.unwrap_or(Release::of(&record)), now) };
+    let mut order = RollbackOrder { copies, ..order_for(&release, now) };
     if order.release == record.release {
         order.hold.clone_from(&record.hold);
     }
@@ -129,6 +128,18 @@ fn no_copy(name: &str, wanted: Option<&str>) -> Problem {
     let what = wanted.map_or("set-aside data".to_owned(), |wanted| format!("copy {wanted:?}"));
     let message = format!("{name} has no {what} that is usable");
     Problem::setup(Cause::NoSnapshot, message, "`renew status` lists the copies")
+}
+
+fn not_mounted(name: &str, copy: &DataCopy) -> Problem {
+    let message = format!(
+        "nothing is restored: this is a copy of {}, which {name} no longer mounts",
+        copy.of
+    );
+    let resolution = format!(
+        "take what you need from {}, or first deploy a commit that mounts it",
+        copy.path.display()
+    );
+    Problem::setup(Cause::NoSnapshot, message, resolution)
 }
 
 /// Refuses at once what the run would refuse for as long as another container can write the data.

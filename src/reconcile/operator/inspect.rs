@@ -8,6 +8,8 @@ use crate::decide::plan::Changes;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
+use crate::reconcile::data::cover::{self, Cover};
+use crate::reconcile::data::obstacles::Trial;
 use crate::reconcile::data::survey::Surveyor;
 use crate::reconcile::model::privileges::all_asked_paths;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
@@ -44,6 +46,8 @@ pub struct ServiceFacts {
     pub exposures: Vec<String>,
     /// The obstacles that its next snapshot would meet.
     pub snapshot_obstacles: Vec<Problem>,
+    /// What that snapshot would copy.
+    pub(crate) covers: Vec<Cover>,
     /// The compose services that a verification cannot judge fully.
     pub(crate) gaps: BTreeMap<Gap, Vec<String>>,
     /// A warning for each compose service that gets a reference in place of a secret.
@@ -149,10 +153,21 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     });
     let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
     let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
-    let snapshot_obstacles =
-        Surveyor { cx, service, stacks: &stacks, desired: &desired }.lasting_obstacles();
+    let surveyor =
+        Surveyor { cx, service, stacks: &stacks, desired: &desired, trial: Trial::Everywhere };
+    let snapshot_obstacles = surveyor.lasting_obstacles();
+    let has_cover = service.takes_snapshots() && snapshot_obstacles.is_empty();
+    // An obstacle that may pass is the business of the plan.
+    let covers = has_cover.then(|| cover::of(&surveyor).ok()).flatten().unwrap_or_default();
     // The check of the engine reports if that does not answer.
     let gaps = coverage::gaps(cx.clients, service, &stacks.list).unwrap_or_default();
     let references = stacks.list.iter().flat_map(Stack::unresolved_references).collect();
-    Ok(ServiceFacts { stacks: facts.collect(), exposures, snapshot_obstacles, gaps, references })
+    Ok(ServiceFacts {
+        stacks: facts.collect(),
+        exposures,
+        snapshot_obstacles,
+        covers,
+        gaps,
+        references,
+    })
 }

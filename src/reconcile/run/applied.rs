@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::decide::data::{DataTies, Writer};
+use crate::decide::data::DataTies;
+use crate::decide::data::writers::Stays;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::lease::SlotOutlook;
@@ -40,7 +41,7 @@ pub struct Applied {
     /// addresses that the proxies know.
     pub vacated: Option<(DataTies, Vec<Container>)>,
     /// The reason why the data of a failed change stays.
-    pub other_writer: Option<Writer>,
+    pub data_stays: Option<Stays>,
     /// Files that are not as the target has them after the move.
     pub unmoved: Unmoved,
     /// Notices an outage of the engine between the apply and its verdicts.

@@ -2,4 +2,6 @@
 
 pub mod data_back;
 pub mod data_record;
+pub mod outlook;
+pub mod since_copy;
 pub mod snapshot_need;

@@ -99,7 +99,7 @@ impl SnapshotProspect {
                 copied.extend(users);
             }
         }
-        let is_wanted = !scope.service.snapshot.data.is_empty() && !scope.is_inner();
+        let is_wanted = scope.service.takes_snapshots() && !scope.is_inner();
         // A killed run may have created the container already, which the observed record then shows.
         let mut begun = observation.unproven.clone();
         begun.retain(|key| {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::admit::{Admission, Course, blocked, way_back};
 use super::change::overlap;
-use super::copies::snapshot_need;
+use super::copies::outlook;
 use super::finish::summary;
 use super::images::{builds, old_images, pull, skipped_updates};
 use super::opening::{self, Opening};
@@ -132,7 +132,7 @@ fn add_course(
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let first = report.notes.len();
-    report.notes.extend(snapshot_need::foresee(scope, plan));
+    report.notes.extend(outlook::foresee(scope, plan));
     overlap::choose(scope, plan, (&plan.actions, &plan.turns), report)?;
     report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));
     if scope.cx.config.services.len() > 1 {

@@ -157,10 +157,10 @@ impl Stage {
     ) -> Result<Stage, Problem> {
         soak::rule_out_outage(scope, record, applied, Ok(()))?;
         evidence::collect_from_failed(scope, &plan.observation, applied);
-        let Consequences { failure, withheld, open, other_writer } =
+        let Consequences { failure, withheld, open, data_stays } =
             failure::find(scope, plan, record, applied)?;
         applied.withheld.extend(withheld);
-        (applied.open, applied.other_writer) = (open, other_writer);
+        (applied.open, applied.data_stays) = (open, data_stays);
         if let Some(failure) = failure {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
         }

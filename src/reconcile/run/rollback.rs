@@ -15,6 +15,7 @@ use super::ties::demands_rollback;
 use super::verify::failure::Failure;
 use super::withheld::not_rolled_back;
 use crate::decide::backoff::CHANGE;
+use crate::decide::data::writers::Stays;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::data::moves;
@@ -106,7 +107,9 @@ fn order_data(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
     let is_done = |key: &ServiceKey| record.service(key).is_some_and(|past| past.completed);
     if !with_data.is_empty() {
         record.data.due.clone_from(&data.copies);
-    } else if culprits.keys().all(|key| demands_rollback(scope, key))
+        record.data.silences.clone_from(&data.silences);
+    } else if matches!(data.stays, None | Some(Stays::Writer(_)))
+        && culprits.keys().all(|key| demands_rollback(scope, key))
         && data.users.iter().all(|key| goes_back(key) || is_done(key))
     {
         record.data.last_resort.clone_from(&data.copies);

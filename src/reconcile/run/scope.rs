@@ -1,5 +1,6 @@
 //! The fixed inputs of a run, and the record that only the holder of the lock can store.
 
+use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
 
@@ -8,6 +9,7 @@ use chrono::{DateTime, Utc};
 use crate::config::Service;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
+use crate::reconcile::data::traffic::Traffic;
 use crate::state::{Record, ServiceLock, StateDir};
 use RunKind::*;
 
@@ -24,6 +26,8 @@ pub struct RunScope<'a> {
     pub lock: Option<&'a ServiceLock>,
     /// The kind of run.
     pub kind: RunKind,
+    /// What the run and those that it starts have seen since a snapshot. A preview takes none.
+    pub traffic: Option<&'a RefCell<Traffic>>,
 }
 
 /// The purpose of a run.
@@ -46,12 +50,12 @@ pub enum RunKind {
 impl<'a> RunScope<'a> {
     /// The scope of a run that may change the service.
     pub fn sync(cx: &'a Context<'a>, service: &'a Service, lock: &'a ServiceLock) -> Self {
-        RunScope { cx, service, configured: service, lock: Some(lock), kind: Sync }
+        RunScope { cx, service, configured: service, lock: Some(lock), kind: Sync, traffic: None }
     }
 
     /// The scope of a run that only plans.
     pub fn preview(cx: &'a Context<'a>, service: &'a Service) -> Self {
-        RunScope { cx, service, configured: service, lock: None, kind: Plan }
+        RunScope { cx, service, configured: service, lock: None, kind: Plan, traffic: None }
     }
 
     /// The same run under other settings.

@@ -35,6 +35,12 @@ pub enum Version {
 }
 
 impl OwedPorts {
+    /// Returns true if a container is seen to listen on one of them.
+    pub fn has_any(&self, container: &Inspected) -> bool {
+        let open = listening(container.id.as_str(), container.pid);
+        open.is_some_and(|open| !open.is_disjoint(&self.of(container)))
+    }
+
     /// The first port on which a container is seen not to listen, without an excuse.
     pub fn first_missing(
         &self,
@@ -43,7 +49,7 @@ impl OwedPorts {
     ) -> Result<Option<u16>, Problem> {
         let Some(before) = &self.before else { return Ok(None) };
         let Some(open) = listening(container.id.as_str(), container.pid) else { return Ok(None) };
-        let owed = &before.all() & &self.routes.ports(&container.exposed_ports);
+        let owed = self.of(container);
         let serves = !owed.is_disjoint(&open);
         let mut missing = &owed - &open;
         match &self.version {
@@ -58,6 +64,11 @@ impl OwedPorts {
             missing.retain(|port| before.own.contains(port));
         }
         Ok(missing.first().map(|(number, _)| *number))
+    }
+
+    fn of(&self, container: &Inspected) -> InnerPorts {
+        let before = self.before.as_ref().map(Listened::all).unwrap_or_default();
+        &before & &self.routes.ports(&container.exposed_ports)
     }
 }
 

@@ -17,6 +17,8 @@ pub(crate) fn snapshot(place: &std::path::Path, path: &std::path::Path) -> DataC
         stage: CopyStage::Kept,
         writers: [].into(),
         is_spare: false,
+        left_out: [].into(),
+        is_partial: false,
     }
 }
 

@@ -18,15 +18,19 @@ impl Socket {
 /// The sockets in the network of a container. `None` if renew cannot see its first process, which has
 /// this `pid`.
 pub(crate) fn sockets(container: &str, pid: i32) -> Option<Vec<Socket>> {
-    let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
-    read("cgroup").filter(|groups| groups.contains(container))?;
     let mut open = Vec::new();
     for protocol in [Protocol::Tcp, Protocol::Udp] {
-        let [ipv4, ipv6] = protocol.tables().map(|table| read(&format!("net/{table}")));
+        let [ipv4, ipv6] = protocol.tables().map(|name| table(container, pid, name));
         open.extend(entries(&(ipv4? + &ipv6.unwrap_or_default()), protocol));
     }
     open.retain(|entry| entry.port.address.is_none_or(|it| !it.to_canonical().is_loopback()));
     Some(open.into_iter().map(Socket).collect())
+}
+
+/// A file of `/proc/net` as the first process of a container sees it, unless that `pid` is another's.
+pub(super) fn table(container: &str, pid: i32, name: &str) -> Option<String> {
+    let bytes = fs::read(format!("/proc/{pid}/net/{name}")).ok()?;
+    is_in(pid.try_into().ok()?, container).then(|| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The ports of those [`sockets`].

@@ -50,7 +50,7 @@ fn a_takeover_mounts_the_data_of_a_users_clone_and_does_not_warn_of_it() {
     nas.sandbox.host_pull();
     nas.types("cd ROOT/SANDBOX/stacks/shop; docker compose up -d --wait; chown -R 4321 ROOT/SANDBOX ROOT/remote.git").expect(0);
     let told = nas.init("-v ROOT/SANDBOX:ROOT/SANDBOX", "").expect(0);
-    assert!(!told.stdout.contains("snapshot"), "{told}");
+    assert!(!told.stdout.contains("snapshot of"), "{told}");
     // An engine of the matrix has a root without accounts.
     let accounts = nas.types(
         "docker run --rm --mount type=bind,src=/etc/passwd,dst=/accounts,ro $IMAGE --version",
@@ -143,4 +143,23 @@ fn a_client_behind_a_vpn_keeps_its_private_file_and_owes_its_port() {
     nas.sync().expect(2);
     nas.renew("status").shows(&["listen", "8080"]);
     assert_eq!(nas.sandbox.shell_in("client", "busybox stat -c '%u %a' /start"), "1000 600");
+}
+
+#[test]
+fn all_data_goes_back_beside_a_neighbour_that_is_seen_to_be_silent() {
+    let Some(nas) = Nas::open() else { return };
+    let push = |tag: &str, script: &str| {
+        let stack = format!(
+            "name: SANDBOX\nx-renew: {{ snapshot: true }}\nvolumes: {{ rows: }}\nservices:\n  \
+             db: {{ image: 'IMAGES/db:1', volumes: ['rows:/data'] }}\n  tunnel: {{ image: 'IMAGES/db:1' }}\n  \
+             web: {{ image: 'IMAGES/web:{tag}', depends_on: [db], stop_signal: SIGKILL, command: [sh, -c, '{script}'] }}\n"
+        );
+        nas.sandbox.publish(&format!("web:{tag}"));
+        nas.sandbox.commit(&[("stacks/shop/compose.yaml", &stack)], "A version");
+    };
+    push("1", "sleep 9999");
+    nas.install();
+    nas.renew("doctor").shows(&[r#"copies ["rows"]"#]);
+    push("2", "exit 1");
+    nas.sync().expect(2).shows(&["set aside"]);
 }

@@ -47,10 +47,7 @@ pub struct Host {
 impl Host {
     /// A host on which renew has deployed the old version.
     pub fn open(cell: Cell) -> Host {
-        let mut sandbox = Sandbox::open().expect("a sandbox");
-        if let Some(binary) = std::env::var_os("RENEW") {
-            sandbox = sandbox.with_binary(binary.into());
-        }
+        let sandbox = Sandbox::open().expect("a sandbox");
         shell(&sandbox, "mkdir ledger; mkfifo ledger/starts; touch ledger/fails");
         sandbox.publish("side:1");
         sandbox.config(json!([{
@@ -97,6 +94,7 @@ impl Host {
                 self.stack["services"]["db"]["secrets"] = json!(["pw"]);
                 self.stack["secrets"] = json!({ "pw": { "file": "../../password" } });
             }
+            Change::AllData => self.set("snapshot", true),
             Change::GitTag | Change::MovedTag | Change::Variable | Change::File => {}
         }
         if self.cell.state == State::SharedFile {
@@ -118,8 +116,8 @@ impl Host {
         let major = if value == OLD { "1.0" } else { "2.0" };
         let db = &mut self.stack["services"][self.db];
         match self.cell.change {
-            Change::GitTag | Change::MovedTag => {
-                let tag = if self.cell.change == Change::GitTag { major } else { "latest" };
+            Change::GitTag | Change::MovedTag | Change::AllData => {
+                let tag = if self.cell.change == Change::MovedTag { "latest" } else { major };
                 self.sandbox.publish_version(&format!("db:{tag}"), major);
                 db["image"] = json!(format!("IMAGES/db:{tag}"));
             }

@@ -54,7 +54,18 @@ axis! {
 
 axis! {
     /// The difference between the old version and the new one.
-    Change { GitTag, MovedTag, Build, StatelessBuild, Variable, File, Secret, Sealed, }
+    Change {
+        GitTag,
+        /// The same with `snapshot: true` in place of a list.
+        AllData,
+        MovedTag,
+        Build,
+        StatelessBuild,
+        Variable,
+        File,
+        Secret,
+        Sealed,
+    }
 }
 
 axis! {
@@ -119,7 +130,7 @@ impl Change {
     }
 
     pub fn needs_snapshot(self) -> bool {
-        matches!(self, Change::GitTag | Change::MovedTag | Change::Build)
+        matches!(self, Change::GitTag | Change::AllData | Change::MovedTag | Change::Build)
     }
 
     /// Returns true if compose needs renew to get the value.
@@ -144,6 +155,9 @@ impl Cell {
             (TooNew, _) if change != Change::MovedTag => "only a moved tag has an age",
             (Job | NoSnapshot, _) if !change.needs_snapshot() => {
                 "only a new image on data needs a snapshot"
+            }
+            (State::Lease | Gate | NoSnapshot, _) if change == Change::AllData => {
+                "`snapshot: true` copies nothing in a fleet, and never blocks"
             }
             (Refused, _) if change == Change::StatelessBuild => "there is no data to guard",
             (SharedFile, _) if change != Change::File => "only a mounted file is shared",

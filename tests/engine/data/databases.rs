@@ -177,3 +177,29 @@ fn a_crashing_exporter_costs_a_shop_on_postgres_no_order() {
         assert!(found.lines().any(|note| note == word), "{word} is lost:\n{found}");
     }
 }
+
+#[test]
+fn postgres_goes_back_beside_a_cache_and_a_tunnel_that_no_file_ties_to_it() {
+    let Some(host) = host_with_snapshot_of("db") else { return };
+    let (sandbox, notes) = (&host.sandbox, Notes::publish(&host, Store::Postgres));
+    sandbox.amend_config(|config| config["services"][0]["snapshot"] = true.into());
+    sandbox.publish_program(Program::NotesOnPostgres, &["web:3", "web:4"]);
+    sandbox.publish("relay:1");
+    sandbox.write("gates/route", "exec busybox nc -ll -p 80 -e busybox nc web 8080");
+    let relay = |command| {
+        let mut relay = host.compose_service("relay:1", command);
+        relay["stop_signal"] = "SIGKILL".into();
+        relay
+    };
+    let stack = |version| {
+        let mut stack = notes.behind_db(notes.checked_web(version));
+        stack["web"]["command"] = command(&[MIGRATE, SERVE]);
+        stack["web"]["ports"] = json!([]);
+        stack["web"]["depends_on"]["cache"] = json!({ "condition": "service_started" });
+        stack["cache"] = relay("busybox httpd -f");
+        stack["tunnel"] = relay("sh /gates/route");
+        stack["tunnel"]["ports"] = json!([format!("{}:80", notes.address)]);
+        stack
+    };
+    fail_twice_and_fix(&host, &notes, stack, || {});
+}

@@ -6,7 +6,7 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::shop::{Rows, Shop, advice, client, db, migration, till, with, worker};
+use super::shop::{Rows, Shop, advice, db, migration, till, with, worker};
 use crate::chaos::{Call, Moment, Point, Route, Source, Traps, Victim};
 use crate::support::{Output, Random, label, text};
 
@@ -16,13 +16,20 @@ const LANES: usize = 3;
 /// The parts that a stack may have beside `web`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Part {
+    /// The customer's way to `web`: by the name of a proxy, by a tie, or without either. At most one is drawn.
     Proxy,
+    FrontEnd,
+    Tunnel,
+    /// A client of the owner of the rows.
+    Exporter,
+    /// Half of the pushes add a line to an env file, which recreates every container.
+    Variable,
+    StartFirst,
     /// Without it `web` owns the rows. The following parts need it.
     Database,
     DatabasePort,
     Migration,
     Worker,
-    Exporter,
     /// `web` owns further listed data.
     Uploads,
 }
@@ -59,21 +66,27 @@ struct History {
 
 impl History {
     fn draw(seed: u64) -> Option<History> {
-        use Part::{Database, DatabasePort, Exporter, Migration, Proxy, Uploads, Worker};
+        use Part::{
+            Database, DatabasePort, Exporter, FrontEnd, Migration, Proxy, StartFirst, Tunnel,
+            Uploads, Variable, Worker,
+        };
         let mut random = Random(seed);
+        let entrance = random.of(&[None, Some(Proxy), Some(FrontEnd), Some(Tunnel), Some(Tunnel)]);
         let chances = [
-            (Proxy, 3),
-            (Database, 8),
+            (Database, 7),
             (DatabasePort, 2),
             (Migration, 4),
             (Worker, 5),
-            (Exporter, 3),
+            (Exporter, 6),
             (Uploads, 3),
+            (Variable, 4),
+            (StartFirst, 2),
         ];
         let mut parts: BTreeSet<Part> = chances
             .into_iter()
             .filter(|(_, tenths)| random.below(10) < *tenths)
             .map(|(it, _)| it)
+            .chain(entrance)
             .collect();
         if !parts.contains(&Database) {
             parts.retain(|part| *part < Database);
@@ -83,9 +96,13 @@ impl History {
             "on_failure": random.of(&["auto", "auto", "auto", "keep"]),
             "heal": random.of(&["all", "crashed"]),
             "verify": { "timeout": "40s", "soak": "0s" },
+            "update_order": if parts.contains(&StartFirst) { "start_first" } else { "stop_first" },
+            "drain": "0s",
+            "env_file": "shop.env",
         });
         let log = format!("SEED={seed}: {parts:?} {settings}\n");
         let shop = Shop::open(settings)?;
+        shop.sandbox.write("shop.env", "");
         let traps = Traps::install(&shop.sandbox, None);
         shop.sandbox.amend_config(|config| config["docker"] = json!({ "host": traps.engine() }));
         let names = [(Database, "db"), (Worker, "worker"), (Exporter, "exporter")].into_iter();
@@ -115,11 +132,10 @@ impl History {
         let mut stack = json!({ "web": self.shop.web_with_data(&tags["web"]) });
         for part in &self.parts {
             match part {
-                Part::Proxy => {
-                    let ties =
-                        json!({ "environment": { "UPSTREAM": "web" }, "depends_on": ["web"] });
-                    stack["proxy"] = self.shop.in_front(with(till("nginx:1", &["listen"]), ties));
-                }
+                Part::Proxy => stack["entrance"] = self.shop.front_end("nginx:1", "web"),
+                Part::FrontEnd => stack["entrance"] = self.shop.front_end("front:1", "web"),
+                Part::Tunnel => stack["entrance"] = self.shop.tunnel("web"),
+                Part::Variable | Part::StartFirst => {}
                 Part::Database => {
                     (stack["db"], stack["web"]) = (db(&tags["db"]), self.shop.web(&tags["web"]))
                 }
@@ -132,13 +148,14 @@ impl History {
                 }
                 Part::Worker => stack["worker"] = worker(&image("worker")),
                 Part::Exporter => {
-                    stack["exporter"] =
-                        with(client(&image("exporter"), &[]), json!({ "depends_on": [] }))
+                    let owner = if self.parts.contains(&Part::Database) { "db" } else { "web" };
+                    let tie = json!({ "environment": { "UPSTREAM": owner } });
+                    stack["exporter"] = with(till(&image("exporter"), &[]), tie);
                 }
                 Part::Uploads => stack["web"]["volumes"] = json!(["./uploads:/uploads"]),
             }
         }
-        if self.parts.contains(&Part::Proxy) {
+        if !stack["entrance"].is_null() {
             stack["web"]["ports"] = json!([]);
         }
         stack
@@ -181,6 +198,10 @@ impl History {
                     }
                 }
                 tags.insert(self.random.of(&names), format!("{version}{end}"));
+                if self.parts.contains(&Part::Variable) && self.random.below(2) == 0 {
+                    writeln!(self.log, "== a new variable").expect("a string");
+                    self.shop.sandbox.write("shop.env", &format!("SINCE_{version}=1\n"));
+                }
                 self.push(tags);
                 "sync"
             }
@@ -245,9 +266,12 @@ impl History {
         assert!(lost.is_empty(), "in no copy: {lost:?}\n{log}");
         let running: BTreeSet<String> =
             self.running().into_iter().map(|[.., image]| image).collect();
-        let has_failed = |image: &str| !self.settled.contains(image) && !running.contains(image);
+        // The promise has one limit here: a worker without a port that was updated with what failed.
+        let is_excused = |image: &str| {
+            image.ends_with("-bad") || image.starts_with("worker:") && !self.settled.contains(image)
+        };
         for row in missing.difference(&self.missing).filter(|_| !self.is_restore_ordered) {
-            assert!(row.split(',').skip(1).any(has_failed), "{row} was set aside\n{log}");
+            assert!(row.split(',').skip(1).any(is_excused), "{row} was set aside\n{log}");
         }
         self.missing = missing;
         if !self.is_cut_off {

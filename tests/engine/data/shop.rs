@@ -121,8 +121,29 @@ impl Shop {
         with(self.in_front(web), json!({ "volumes": ["./data:/data"] }))
     }
 
+    /// Takes the customer's orders, and passes them on to an `upstream` that it depends on.
+    pub fn front_end(&self, image: &str, upstream: &str) -> Value {
+        let ties = json!({ "environment": { "UPSTREAM": upstream }, "depends_on": [upstream] });
+        self.in_front(with(till(image, &["listen"]), ties))
+    }
+
+    /// The same, with a route that no compose file shows.
+    pub fn tunnel(&self, upstream: &str) -> Value {
+        self.sandbox.write("route", &format!("export UPSTREAM={upstream}\n"));
+        let route = format!("{}/route:/route:ro", self.sandbox.root().display());
+        with(
+            self.in_front(till("tunnel:1", &[". /route", "listen"])),
+            json!({ "volumes": [route] }),
+        )
+    }
+
     /// Commits these compose services, and publishes their new images.
     pub fn push(&self, services: &Value) {
+        self.push_with(services, json!({}));
+    }
+
+    /// The same, with `more` keys at the top of the compose file.
+    pub fn push_with(&self, services: &Value, more: Value) {
         for service in services.as_object().expect("compose services").values() {
             let image = text(service, "/image").trim_start_matches("IMAGES/");
             if self.published.borrow_mut().insert(image.to_owned()) {
@@ -130,7 +151,7 @@ impl Shop {
             }
         }
         let parent = self.sandbox.author("rev-list --all --count");
-        let stack = json!({ "services": services, "x-commit": parent });
+        let stack = with(json!({ "services": services, "x-commit": parent }), more);
         self.sandbox.commit(
             &[("compose.yaml", &format!("{stack:#}")), ("object.sh", "#!/bin/sh\nexit 1\n")],
             "Change the shop",

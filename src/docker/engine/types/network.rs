@@ -37,6 +37,8 @@ pub struct NetworkInspected {
     pub id: String,
     /// Its name.
     pub name: String,
+    /// Its driver, such as `bridge`.
+    pub driver: String,
     /// True if its subnets come from the host's common address space, in which they cannot overlap.
     pub has_shared_pools: bool,
     /// All labels.

@@ -9,11 +9,12 @@ use crate::decide::plan::{Action, Reason, Step};
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::data::members::is_of_release;
-use crate::reconcile::data::survey::check_users;
+use crate::reconcile::data::obstacles::check_users;
 use crate::reconcile::data::users::Users;
 use crate::reconcile::observe::local_image::is_here;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::copies::data_back;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::{DataCopy, OrderStage, Record};
@@ -195,6 +196,11 @@ impl Clearing {
             members.ran(&record.data.held, taken)?.first().filter(|_| !record.is_rehearsal())
         {
             return refuse(format!("{} has run since the snapshot", client.compose_service), "");
+        }
+        if record.order.is_none()
+            && let Some(why) = data_back::late_reason(scope, plan, record, taken)?
+        {
+            return refuse(why.to_string(), "");
         }
         let mut actions = self.actions(plan, record);
         for action in actions.iter().filter(|it| it.makes() && self.removed.contains(&it.key())) {

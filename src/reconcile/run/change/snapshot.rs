@@ -11,15 +11,16 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::apply::vacate;
 use crate::reconcile::data::copy::{self, Copying};
 use crate::reconcile::data::members::is_of_release;
+use crate::reconcile::data::traffic::Traffic;
 use crate::reconcile::data::{delete_unused, impossible};
 use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::copies::snapshot_need::{
-    SnapshotPlan, due, restarts, running_job, without_snapshot,
+    SnapshotPlan, due, restarts, running_job, surveyor, without_snapshot,
 };
+use crate::reconcile::run::copies::{data_record, outlook};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::wait::{Halt, Resumable};
@@ -85,7 +86,9 @@ impl Snapshotting {
             }
             // A script or a wait for a lock may have taken long.
             plan.observe_again(scope, record)?;
-            let Some(snapshot) = SnapshotPlan::of(scope, plan, &actions)? else { return Ok(()) };
+            let snapshot = SnapshotPlan::of(scope, plan, &actions)?;
+            report.notes.extend(outlook::left_out(plan));
+            let Some(snapshot) = snapshot else { return Ok(()) };
             if let Some(job) = running_job(scope, plan, &actions) {
                 let why = format!("the job {} has just begun", job.name);
                 return Err(impossible(why, "the next run waits for it").into());
@@ -106,6 +109,11 @@ impl Snapshotting {
         }
         record.replace(taken)?;
         snapshot.enter(plan);
+        if let Some(traffic) = scope.traffic.filter(|_| !plan.snapshot.is_first_start) {
+            let mut traffic = traffic.borrow_mut();
+            *traffic = Traffic::of(snapshot.ties.owners(&snapshot.circle.places), *since);
+            traffic.keep_up(scope.cx.clients);
+        }
         Ok(())
     }
 }
@@ -141,8 +149,9 @@ fn entries(
     snapshot: &SnapshotPlan,
     record: &Record,
 ) -> Result<Vec<DataCopy>, Problem> {
-    let (SnapshotPlan { survey, ties, circle, .. }, members, now) =
-        (snapshot, plan.members(scope)?, scope.now());
+    let SnapshotPlan { survey, ties, circle, .. } = snapshot;
+    let members = plan.members(scope)?;
+    let now = scope.now();
     let mut users =
         plan.observation.containers.iter().filter(|it| circle.members.contains(&it.key()));
     // If a failed version has run on this data, the current release may not be able to read it.
@@ -150,12 +159,20 @@ fn entries(
         let is_unproven = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
         it.state == State::Restarting || is_unproven && it.state != State::Created
     });
-    let entry = |part| {
-        let copy = copy::plan(part, record.release, now);
-        let users = ties.circle(&ties.owners(&[copy.place.clone()].into())).members;
-        DataCopy { after_failure, writers: members.writers(&users, record), ..copy }
-    };
-    Ok(survey.parts.iter().map(entry).collect())
+    let uncopied = surveyor(scope, plan).uncopied(&survey.parts)?;
+    let mut copies = Vec::new();
+    for part in &survey.parts {
+        let tied = ties.circle(&ties.owners(&[part.place.clone()].into()));
+        let left_out = uncopied.iter().filter(|(_, users)| !users.is_disjoint(&tied.members));
+        copies.push(DataCopy {
+            after_failure,
+            writers: members.writers(&tied.members, record),
+            left_out: left_out.map(|(name, _)| name.clone()).collect(),
+            is_partial: snapshot.is_partial(&tied),
+            ..copy::plan(part, record.release, now)
+        });
+    }
+    Ok(copies)
 }
 
 /// Stops the clients and owners. The change is judged by how things were before that.

@@ -1,21 +1,24 @@
-//! Finds the data that may go back with a failed change, and who else could have written it. Changes
-//! nothing.
+//! Finds the data that may go back with a failed change, or the reason why it stays. Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::data::{Circle, Keys, Ran, Writer};
+use super::since_copy::{self, with_neighbourhood};
+use crate::decide::data::writers::{Contact, Ran, Silences, Stays, Way, Writer};
+use crate::decide::data::{Circle, Keys};
 use crate::decide::plan::ServiceKey;
+use crate::events;
 use crate::problem::Problem;
 use crate::reconcile::data::members::is_of_release;
+use crate::reconcile::data::traffic::may_listen;
 use crate::reconcile::data::users::Users;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::withheld::hindrance;
 use crate::state::data::ChosenCopies;
-use crate::state::{CopyStage, DataCopy, Record};
+use crate::state::{CopyStage, DataCopy, Record, pause};
 
 /// The snapshot that a failed change has run on.
 #[derive(Default)]
@@ -25,13 +28,17 @@ pub struct DataBack {
     /// The changed owners and clients of that data.
     pub users: Keys,
     /// The reason why it does not go back by itself.
-    pub other_writer: Option<Writer>,
+    pub stays: Option<Stays>,
+    /// Otherwise, the containers that must not talk to an owner until it has gone back.
+    pub silences: Silences,
 }
 
 /// A change, as far as it has been judged.
 pub struct Change<'a> {
     pub changed: &'a Keys,
     pub failed: &'a Keys,
+    /// Those of the failed that have worked, but for a port.
+    pub served: &'a Keys,
 }
 
 /// Finds the snapshot of this change whose data is connected to the compose services `tied` to its
@@ -43,24 +50,74 @@ pub fn find(
     change: &Change<'_>,
     tied: &Keys,
 ) -> Result<Option<DataBack>, Problem> {
-    let fresh: Vec<&DataCopy> = record.data.at(CopyStage::Fresh).collect();
+    let mut fresh: Vec<&DataCopy> = record.data.at(CopyStage::Fresh).collect();
     let Some(taken) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
     let members = plan.members(scope)?;
     let ties = members.ties(&fresh.iter().map(|copy| copy.place.clone()).collect())?;
     let circle = ties.circle(tied);
+    fresh.retain(|copy| circle.places.contains(&copy.place));
     let ran = ran(scope, plan, record, change, (&circle, taken))?;
     let places: Vec<&Path> = circle.places.iter().map(AsRef::as_ref).collect();
     let users = Users::of(members.engine, &places, |key| members.keys.contains(key))?;
     let is_possible = ran.keys().any(|key| change.changed.contains(key))
         && users.foreign_writer.is_none()
         && users.keys().iter().all(|key| hindrance(scope, record, key, None).is_none());
-    let copies: Option<ChosenCopies> =
-        fresh.iter().filter(|it| circle.places.contains(&it.place)).map(|it| it.choice()).collect();
-    Ok(copies.filter(|_| is_possible).map(|copies| DataBack {
+    let copies: Option<ChosenCopies> = fresh.iter().map(|copy| copy.choice()).collect();
+    let Some(copies) = copies.filter(|_| is_possible) else { return Ok(None) };
+
+    let verdict = if fresh.iter().any(|copy| copy.is_partial) {
+        Err(Stays::Partial)
+    } else if was_paused(scope, taken)? {
+        Err(Stays::Paused)
+    } else if let Some(key) = change.served.intersection(&circle.members).next() {
+        Err(Stays::Served(key.clone()))
+    } else {
+        let since = since_copy::observe(scope, plan, &circle, ran, taken)?;
+        ties.rule_out_writers(&since).map_err(Stays::Writer)
+    };
+    Ok(Some(DataBack {
         copies,
         users: &circle.members & change.changed,
-        other_writer: ties.other_writer(&ran),
+        stays: verdict.clone().err(),
+        silences: verdict.unwrap_or_default(),
     }))
+}
+
+/// Looks once more, right before the owners stop for a restore that renew has begun by itself. Finds a
+/// reason that has come up since the verdict on the snapshot that was `taken` then.
+pub fn late_reason(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    taken: DateTime<Utc>,
+) -> Result<Option<Stays>, Problem> {
+    if was_paused(scope, taken)? {
+        return Ok(Some(Stays::Paused));
+    }
+    let silences = &record.data.silences;
+    let owners: BTreeSet<&ServiceKey> = silences.iter().map(|(owner, _)| owner).collect();
+    if owners.is_empty() {
+        return Ok(None);
+    }
+    with_neighbourhood(scope, plan, taken, |host| {
+        for container in owners.into_iter().flat_map(|key| plan.observation.containers_of(key)) {
+            for neighbour in host.around(container)? {
+                let pair = (container.key(), neighbour.name);
+                if neighbour.contact != Contact::Never && silences.contains(&pair) {
+                    let way = Way::Neighbour(pair.1, neighbour.contact);
+                    return Ok(Some(Stays::Writer(Writer { key: pair.0, way })));
+                }
+            }
+        }
+        Ok(None)
+    })
+}
+
+/// Returns true if a pause of the service has begun `since` a time. It may be over again.
+fn was_paused(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
+    let state = &scope.cx.state;
+    Ok(pause::active(state, scope.name(), scope.now())?.is_some()
+        || events::has_pause(state, scope.name(), since)?)
 }
 
 /// Finds the members of a circle that have run since its snapshot was `taken`, and in which version.
@@ -68,20 +125,28 @@ fn ran(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
-    Change { changed, failed }: &Change<'_>,
+    Change { changed, failed, .. }: &Change<'_>,
     (circle, taken): (&Circle, DateTime<Utc>),
 ) -> Result<BTreeMap<ServiceKey, Ran>, Problem> {
-    let mut ran = BTreeMap::new();
-    for container in plan.members(scope)?.ran(&circle.members, taken)? {
+    let (members, mut ran) = (plan.members(scope)?, BTreeMap::new());
+    for container in members.ran(&circle.members, taken)? {
         let key = container.key();
+        let has_same_image =
+            record.service(&key).is_some_and(|past| past.image_id == container.image_id.0);
         let how = if !changed.contains(&key) {
             Ran::Unchanged
         } else if is_of_release(record, container) || ran.get(&key) == Some(&Ran::Old) {
             Ran::Old
         } else if failed.contains(&key) {
             Ran::Failed
+        } else if has_same_image {
+            Ran::Unchanged
+        } else if ran.get(&key) == Some(&Ran::Server)
+            || members.engine.inspect(&container.id)?.is_none_or(|seen| may_listen(&seen))
+        {
+            Ran::Server
         } else {
-            Ran::Good
+            Ran::Worker
         };
         ran.insert(key, how);
     }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use super::data_back::{self, Change};
 use super::snapshot_need::names;
+use crate::decide::data::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::own_container::require_exchange;
 use crate::events::Event;
@@ -69,10 +70,10 @@ pub fn review(
             scope,
             plan,
             record,
-            &Change { changed: &changed, failed: &changed },
+            &Change { changed: &changed, failed: &changed, served: &Keys::new() },
             &changed,
         )?;
-        Ok::<_, Problem>(back.is_some_and(|back| back.other_writer.is_some()))
+        Ok::<_, Problem>(back.is_some_and(|back| back.stays.is_some()))
     };
     let stage = if record.attempts.is_empty() && record.order.is_none() {
         CopyStage::Unused
@@ -109,7 +110,9 @@ pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Rec
     new.data.advance(CopyStage::Fresh, CopyStage::Kept);
     new.data.held.clear();
     new.data.last_resort.clear();
-    new.data.contexts = contexts_with_copies(scope.service, &plan.target.stacks.list, scope.cx.git);
+    new.data.silences.retain(|_| !new.data.due.is_empty());
+    let stacks = &plan.target.stacks.list;
+    new.data.contexts = contexts_with_copies(scope.service, stacks, &new.data, scope.cx.git);
 }
 
 /// Lets the data go back after all if `on_failure` demands a rollback, whose old version has failed
@@ -211,6 +214,10 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
         report.set_aside =
             data.at(CopyStage::SetAside(until)).map(|copy| copy.describe(name)).collect();
         report.notes.extend(report.set_aside.clone());
+        let left_out = DataCopy::left_out_of(data.at(CopyStage::SetAside(until)));
+        report
+            .notes
+            .extend(left_out.map(|names| format!("not in the copy, and so not back: {names}")));
     } else if let Some(error) =
         report.error.as_mut().filter(|_| has_failed || !applied.tried.is_empty())
         && let Some(copy) = snapshot_before_failure(record)
@@ -226,8 +233,11 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
                 copy.id()
             ),
         };
+        let left_out = DataCopy::left_out_of(data.copies.iter().filter(|it| it.is_beside(copy)));
+        let offer =
+            offer + &left_out.map(|names| format!(", which lacks {names}")).unwrap_or_default();
         let why =
-            applied.other_writer.as_ref().map(|it| format!(", because {it}")).unwrap_or_default();
+            applied.data_stays.as_ref().map(|it| format!(", because {it}")).unwrap_or_default();
         report.notes.push(format!("the data stays as it is{why}; {offer}"));
         error.resolution = format!("{}; {offer}", error.resolution);
     }

@@ -1,16 +1,19 @@
 //! Plans the snapshot of a change: which new images need one, who stops for it, and what keeps it from
 //! being taken. Changes no container.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use chrono::TimeDelta;
 
-use crate::decide::data::{Circle, CopyFor, DataTies, Keys, Ran, Role};
+use super::since_copy::in_demand;
+use crate::decide::data::{Circle, CopyFor, DataTies, Keys, Parts, Role};
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::data::impossible;
-use crate::reconcile::data::survey::{Listed, Survey, Surveyor};
+use crate::reconcile::data::obstacles::Trial;
+use crate::reconcile::data::survey::{Listed, Origin, Survey, Surveyor};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
@@ -28,7 +31,7 @@ pub struct SnapshotPlan {
     pub survey: Survey,
     pub ties: DataTies,
     pub circle: Circle,
-    /// The compose services that the run replaces, signals or removes.
+    /// The compose services that the run removes, or gives another image.
     pub changed: Keys,
     /// The containers that stop for it, in that order.
     pub stopping: Vec<Container>,
@@ -36,13 +39,16 @@ pub struct SnapshotPlan {
     pub held: Keys,
 }
 
-fn surveyor<'a>(scope: RunScope<'a>, plan: &'a Plan) -> Surveyor<'a> {
+pub fn surveyor<'a>(scope: RunScope<'a>, plan: &'a Plan) -> Surveyor<'a> {
     let RunScope { cx, service, .. } = scope;
-    Surveyor { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired }
+    // What `snapshot: true` takes must not fail later, which would block the change.
+    let is_final = service.copies_all_data() && !scope.is_preview();
+    let trial = if is_final { Trial::Everywhere } else { Trial::InDoubt };
+    Surveyor { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, trial }
 }
 
 /// The listed data and the ties to it, found once in a run.
-fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, DataTies), Problem> {
+pub fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, DataTies), Problem> {
     let found = plan.snapshot.data.get_or_init(|| {
         let listed = surveyor(scope, plan).listed()?;
         let ties = plan.members(scope)?.ties(&listed.keys().cloned().collect())?;
@@ -61,7 +67,8 @@ pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
     due
 }
 
-fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
+/// The compose services to which `actions` give another image, if snapshots concern them.
+pub fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
     let wanted = actions.iter().filter(|action| {
         plan.snapshot.is_wanted
             && action.makes()
@@ -87,9 +94,44 @@ fn changes_image(plan: &Plan, action: &Action) -> bool {
         })
 }
 
-fn changed(actions: &[Action]) -> Keys {
+/// The compose services that `actions` replace, signal or remove.
+fn acted_on(actions: &[Action]) -> Keys {
     let acting = actions.iter().filter(|it| it.step != Step::Nothing && !it.starts_again());
     acting.map(Action::key).collect()
+}
+
+/// Surveys the data that the `due` compose services are tied to, once in a run.
+fn survey(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<Survey, Problem> {
+    let ((listed, ties), own) = (data(scope, plan)?, plan.members(scope)?.keys);
+    let places = ties.circle(due).places;
+    let mut listed = listed.clone();
+    listed.retain(|place, _| places.contains(place));
+    // If the move of a database's folder is refused, the folder that git names is not its data.
+    for owner in plan.actions.iter().filter(|action| action.reason == Reason::Refused) {
+        let why = format!("the change of {} is refused ({})", owner.compose_service, owner.detail);
+        let obstacle = impossible(why, "settle that first");
+        for (place, wanted) in &mut listed {
+            if !ties.owners(&[place.clone()].into()).contains(&owner.key()) {
+                continue;
+            }
+            if wanted.origin == Origin::Named {
+                return Err(obstacle);
+            }
+            wanted.origin = Origin::Unfit(obstacle.clone());
+        }
+    }
+    let earlier = &plan.observation.record.data;
+    let mut surveys = plan.snapshot.surveys.borrow_mut();
+    surveys
+        .entry(places)
+        .or_insert_with(|| surveyor(scope, plan).survey(&listed, earlier, &own))
+        .clone()
+}
+
+/// The part of a circle in which anything is copied. Nobody stops for the rest.
+fn copied_circle(ties: &DataTies, survey: &Survey) -> Circle {
+    let places: BTreeSet<PathBuf> = survey.parts.iter().map(|part| part.place.clone()).collect();
+    ties.circle(&ties.owners(&places))
 }
 
 impl SnapshotPlan {
@@ -106,27 +148,12 @@ impl SnapshotPlan {
         if due.is_empty() {
             return Ok(None);
         }
-        let ((listed, ties), own) = (data(scope, plan)?, plan.members(scope)?.keys);
-        let (circle, changed) = (ties.circle(&due), changed(actions));
-        let owners = ties.owners(&circle.places);
-        if let Some(owner) = plan
-            .actions
-            .iter()
-            .find(|it| it.reason == Reason::Refused && owners.contains(&it.key()))
-        {
-            // If the move of a database's folder is refused, the folder that git names is not its data.
-            let why =
-                format!("the change of {} is refused ({})", owner.compose_service, owner.detail);
-            return Err(impossible(why, "settle that first"));
-        }
-        let mut surveys = plan.snapshot.surveys.borrow_mut();
-        let survey = surveys.entry(circle.places.clone()).or_insert_with(|| {
-            let mut listed = listed.clone();
-            listed.retain(|place, _| circle.places.contains(place));
-            surveyor(scope, plan)
-                .survey(&listed, &plan.observation.record.data, |key| own.contains(key))
-        });
-        let survey = survey.clone()?;
+        let ((_, ties), survey) = (data(scope, plan)?, survey(scope, plan, &due)?);
+        let circle = if survey.left_out.is_empty() {
+            ties.circle(&due)
+        } else {
+            copied_circle(ties, &survey)
+        };
         if survey.parts.iter().all(|part| plan.snapshot.is_first_start && part.is_empty()) {
             return Ok(None);
         }
@@ -139,11 +166,40 @@ impl SnapshotPlan {
                 "check the other hosts; the next run asks again",
             ));
         }
+        let changing = actions.iter().filter(|action| {
+            action.step == Step::Remove || action.makes() && changes_image(plan, action)
+        });
+        let changed = changing.map(Action::key).collect();
+        let (ties, held) = (ties.clone(), Keys::new());
+        let mut snapshot = SnapshotPlan { survey, ties, circle, changed, stopping, held };
+        snapshot.held = snapshot.to_hold(scope, plan, actions)?;
+        Ok(Some(snapshot))
+    }
+
+    /// Chooses the clients that stay down, so that the data could go back by itself.
+    fn to_hold(
+        &self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        actions: &[Action],
+    ) -> Result<Keys, Problem> {
+        let SnapshotPlan { ties, circle, .. } = self;
+        let mut running: Keys = plan.observation.containers.iter().map(Container::key).collect();
+        running.retain(|key| plan.is_running(key));
+        let (acted_on, changed) = (acted_on(actions), self.changed.clone());
+        let mut parts = Parts { acted_on, changed, running, in_demand: Keys::new() };
+        parts.in_demand = in_demand(scope, plan, (ties, circle), &ties.held(circle, &parts))?;
         // A client that has crashed is held too, or healing would start it during the change.
         let starting = actions.iter().filter(|it| it.starts_again()).map(Action::key);
-        let running: Keys = stopping.iter().map(Container::key).chain(starting).collect();
-        let held = &ties.held(&circle, &changed) & &running;
-        Ok(Some(SnapshotPlan { survey, ties: ties.clone(), circle, changed, stopping, held }))
+        let returning: Keys = self.stopping.iter().map(Container::key).chain(starting).collect();
+        let mut held = &ties.held(circle, &parts) & &returning;
+        held.retain(|key| !self.is_partial(&ties.circle(&[key.clone()].into())));
+        Ok(held)
+    }
+
+    /// Returns true if `snapshot: true` leaves out some data of a circle, so that none goes back by itself.
+    pub fn is_partial(&self, circle: &Circle) -> bool {
+        circle.places.iter().any(|place| self.survey.left_out.contains_key(place))
     }
 
     /// Makes the stops and starts of settled compose services actions of the plan.
@@ -168,44 +224,6 @@ impl SnapshotPlan {
         let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
         format!("{}; {names} will stop for it", self.survey)
     }
-
-    /// Says what a failure would mean for the data, and names those of whom renew cannot know.
-    fn outlook(&self, plan: &Plan) -> Vec<String> {
-        let mut notes = vec![format!("a snapshot is taken first: {}", self.describe())];
-        if !self.held.is_empty() {
-            notes.push(format!(
-                "held, and started again once the change is judged: {}",
-                names(&self.held)
-            ));
-        }
-        let writer = |of_changed| {
-            let mut ran = BTreeMap::new();
-            for key in self.circle.members.difference(&self.held) {
-                let unchanged = plan.is_running(key).then_some(Ran::Unchanged);
-                let how = if self.changed.contains(key) { Some(of_changed) } else { unchanged };
-                ran.extend(how.map(|how| (key.clone(), how)));
-            }
-            self.ties.other_writer(&ran).filter(|_| !plan.snapshot.is_first_start)
-        };
-        if let Some(writer) = writer(Ran::Failed) {
-            notes.push(format!("if the change fails, the data stays: {writer}"));
-        } else if let Some(writer) = writer(Ran::Good).filter(|_| self.changed.len() > 1) {
-            notes.push(format!("if only a part of the change fails, the data may stay: {writer}"));
-        }
-        let mut beside: Keys = plan.observation.containers.iter().map(Container::key).collect();
-        beside = &beside - &self.ties.with_sidecars(&self.circle.members);
-        let has_known_routes = |key: &ServiceKey| {
-            self.ties.has_role(key, Role::Proxy) && !self.ties.calls(key).is_empty()
-        };
-        beside.retain(|key| plan.is_running(key) && !has_known_routes(key));
-        if !beside.is_empty() {
-            notes.push(format!(
-                "these run on beside the copied data: {}; one that writes to it needs depends_on, or its writes may go back",
-                names(&beside)
-            ));
-        }
-        notes
-    }
 }
 
 /// The names of some compose services, for a message.
@@ -224,8 +242,17 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked 
 pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Option<Container> {
     let due = Some(due(scope, plan, actions)).filter(|due| !due.is_empty())?;
     let (_, ties) = data(scope, plan).ok()?;
-    let mut stopping = plan.to_stop(scope, ties, &ties.circle(&due).members).into_iter();
-    stopping.find(|it| ties.has_role(&it.key(), Role::Job) && !changed(actions).contains(&it.key()))
+    let find_in = |circle: Circle| {
+        let mut stopping = plan.to_stop(scope, ties, &circle.members).into_iter();
+        stopping.find(|it| {
+            ties.has_role(&it.key(), Role::Job) && !acted_on(actions).contains(&it.key())
+        })
+    };
+    let job = find_in(ties.circle(&due))?;
+    match survey(scope, plan, &due) {
+        Ok(survey) if !survey.left_out.is_empty() => find_in(copied_circle(ties, &survey)),
+        _ => Some(job),
+    }
 }
 
 /// Defers the changes of a plan while a job runs on their data. After an hour that is an error.
@@ -282,38 +309,4 @@ pub fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
 pub fn without_snapshot(obstacle: Problem) -> Problem {
     let message = format!("the first start goes ahead, although {}", obstacle.message);
     obstacle.with_message(message)
-}
-
-/// Enters the snapshot into the plan of a preview. Returns notes on it, on listed data that it leaves
-/// out, and on the obstacles that a later one would meet.
-pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
-    let (mut notes, mut copied) = (Vec::new(), Circle::default());
-    match SnapshotPlan::of(scope, plan, &plan.actions) {
-        Ok(Some(snapshot)) => {
-            notes = snapshot.outlook(plan);
-            snapshot.enter(plan);
-            copied = snapshot.circle;
-        }
-        Err(obstacle) => return vec![without_snapshot(obstacle).to_string()],
-        // The row of a blocked change has its obstacle.
-        Ok(None) if plan.snapshot.surveys.borrow().values().any(Result::is_err) => {}
-        Ok(None) => {
-            notes.extend(surveyor(scope, plan).lasting_obstacles().iter().map(Problem::to_string))
-        }
-    }
-    let untied = &(&new_images(scope, plan, &plan.actions) - &due(scope, plan, &plan.actions))
-        - &copied.members;
-    let all =
-        if untied.is_empty() && copied.places.is_empty() { None } else { data(scope, plan).ok() };
-    let left =
-        all.iter().flat_map(|(listed, _)| listed).filter(|(it, _)| !copied.places.contains(*it));
-    let left: Vec<String> = left.map(|(_, (data, _))| data.to_string()).collect();
-    if !left.is_empty() && !plan.snapshot.is_first_start {
-        let advice = match scope.service.starts_first() {
-            true => "with start_first, only a new image of its owner copies it",
-            false => "a compose service that uses it needs depends_on on its owner",
-        };
-        notes.push(format!("not copied for this change: {}; {advice}", left.join(", ")));
-    }
-    notes
 }

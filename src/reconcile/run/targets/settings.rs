@@ -50,8 +50,11 @@ pub fn warnings(scope: RunScope<'_>, stacks: &Stacks) -> Vec<Problem> {
 pub fn note(scope: RunScope<'_>, record: &Record) -> Option<String> {
     let StackSettings { latest, released } = &record.settings;
     let declared = (latest != released).then(|| scope.configured.with_settings(latest))?;
+    let all =
+        (scope.service.copies_all_data() && !declared.copies_all_data()).then_some("all data");
+    let mut entries = scope.service.snapshot.data.iter().map(String::as_str);
     let dropped =
-        scope.service.snapshot.data.iter().find(|it| !declared.snapshot.data.contains(it))?;
+        entries.find(|entry| !declared.snapshot.data.iter().any(|it| it == entry)).or(all)?;
     Some(format!(
         "x-renew drops the snapshot of {dropped}; that counts only for changes after this commit"
     ))

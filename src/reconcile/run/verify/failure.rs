@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::value::choice::OnFailure;
-use crate::decide::data::{Keys, Writer};
+use crate::decide::data::Keys;
+use crate::decide::data::writers::Stays;
 use crate::decide::failure::{self, Fault, Ruling, Verdicts};
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::rollback::{ChangedServices, tied_to};
@@ -47,7 +48,7 @@ pub struct Consequences {
     /// The compose services whose change the next run judges.
     pub open: BTreeSet<ServiceKey>,
     /// The reason why the data of a failed change stays.
-    pub other_writer: Option<Writer>,
+    pub data_stays: Option<Stays>,
 }
 
 /// Finds the changes of this run that have to be rolled back. Healing is never rolled back.
@@ -67,18 +68,41 @@ pub fn find(
         (run.changed.keys().cloned().collect(), run.faults.keys().cloned().collect());
     let mut blamed = &faulty & &changed;
     blamed.retain(|key| !scope.service.for_compose_service(&key.service).is_exempt_from_snapshots);
-    let change = Change { changed: &changed, failed: &faulty };
+    let served = served(scope, plan, applied, &failed)?;
+    let change = Change { changed: &changed, failed: &faulty, served: &served };
     let data = data_back::find(scope, plan, record, &change, &tied_to(&blamed, &run.changed))?;
     let data = data.unwrap_or_default();
-    if data.other_writer.is_none() {
+    if data.stays.is_none() {
         run.restorable.clone_from(&data.users);
     }
     let Ruling { culprits, companions, with_data, withheld, open } = failure::find(&run);
     failed.retain(|key, _| culprits.contains(key));
-    let other_writer = data.other_writer.clone();
+    let data_stays = data.stays.clone();
     let failure =
         (!failed.is_empty()).then_some(Failure { culprits: failed, companions, with_data, data });
-    Ok(Consequences { failure, withheld, open, other_writer })
+    Ok(Consequences { failure, withheld, open, data_stays })
+}
+
+/// Selects the `failed` compose services that lack a port, and have shown in another way that they work.
+fn served(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    failed: &BTreeMap<ServiceKey, Problem>,
+) -> Result<Keys, Problem> {
+    let mut served = Keys::new();
+    for (key, _) in failed.iter().filter(|(_, problem)| problem.cause == Cause::NotListening) {
+        for container in plan.observation.containers_of(key) {
+            let seen = scope.cx.clients.engine()?.inspect(&container.id)?;
+            let works = seen.is_none_or(|seen| {
+                seen.is_healthy()
+                    || seen.has_passed_probe
+                    || applied.outset.ports_of(key).has_any(&seen)
+            });
+            served.extend((works || applied.verified.contains(key)).then(|| key.clone()));
+        }
+    }
+    Ok(served)
 }
 
 /// The compose services without a verdict. That includes a change whose containers somebody else has

@@ -1,0 +1,243 @@
+//! Decides if anybody but a failed change may have written to data since its copy. The promise: renew
+//! restores data by itself only if it can show that no working container served users.
+//!
+//! So the question is asked the other way round. Each owner and client that ran and did not fail is taken
+//! to have served, and each container beside it to have called it, until there is a reason to think
+//! otherwise. There are two such reasons. The better one is sight: the kernel lists those with whom a
+//! container has exchanged packets. Where that list has a gap, the ties in the compose file are left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use super::{DataTies, Keys, Reach, Role, closure};
+use crate::decide::plan::ServiceKey;
+
+/// What has run since a copy.
+#[derive(Debug, Default)]
+pub(crate) struct SinceCopy {
+    /// The members of its circle that have run, and in which version.
+    pub ran: BTreeMap<ServiceKey, Ran>,
+    /// The members that have not run.
+    pub down: Keys,
+    /// The containers that could reach each member that has not failed.
+    pub neighbours: BTreeMap<ServiceKey, Vec<Neighbour>>,
+    /// The other compose services of the service that have run.
+    pub beside: Keys,
+}
+
+/// The version in which a compose service has run since a copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ran {
+    /// It has kept its image.
+    Unchanged,
+    /// It was to change, and its old version ran.
+    Old,
+    /// Its new image has not failed, and is not known to be without a port.
+    Server,
+    /// Its new image has not failed, and listens on no port.
+    Worker,
+    /// Its new version ran and failed.
+    Failed,
+}
+
+/// A container that has run where it could reach a compose service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Neighbour {
+    /// The name of the container.
+    pub name: String,
+    /// Its compose service, if that is one of this service.
+    pub key: Option<ServiceKey>,
+    pub contact: Contact,
+}
+
+/// What is known of the traffic between two containers, from the least harmful on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Contact {
+    /// They have exchanged no packet.
+    Never,
+    Unknown,
+    /// They have exchanged some, in either direction.
+    Seen,
+    /// They share a network namespace or a Unix socket, where nothing can be seen.
+    Direct,
+}
+
+/// Owners, each with the name of a container that is no writer only as long as the two do not talk.
+pub(crate) type Silences = BTreeSet<(ServiceKey, String)>;
+
+/// A compose service through which others could write since a copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Writer {
+    pub key: ServiceKey,
+    pub way: Way,
+}
+
+/// The way in which writes may have come through a compose service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Way {
+    /// It may have written by itself.
+    Itself,
+    Reach(Reach),
+    /// This compose service calls it.
+    Caller(String),
+    /// A container of this name ran beside it.
+    Neighbour(String, Contact),
+}
+
+impl fmt::Display for Writer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = &self.key.service;
+        match &self.way {
+            Way::Itself => write!(f, "{name} runs beside the change, and can write"),
+            Way::Reach(Reach::Port) => {
+                write!(f, "others can write through the published port of {name}")
+            }
+            Way::Reach(Reach::HostNetwork) => {
+                write!(f, "others can write to {name} in the host's network")
+            }
+            Way::Reach(Reach::Network(network)) => {
+                write!(f, "others can write to {name} in the network {network}")
+            }
+            Way::Reach(Reach::Labels) => {
+                write!(f, "others can write to {name} through the proxy that reads its labels")
+            }
+            Way::Caller(other) | Way::Neighbour(other, Contact::Direct) => {
+                write!(f, "others can write to {name} through {other}")
+            }
+            Way::Neighbour(other, Contact::Seen) => write!(f, "{other} has talked to {name}"),
+            Way::Neighbour(other, Contact::Unknown | Contact::Never) => {
+                write!(f, "{other} runs in a network of {name}, and may have called it")
+            }
+        }
+    }
+}
+
+/// A reason why data does not go back by itself.
+#[derive(Debug, Clone)]
+pub(crate) enum Stays {
+    /// `snapshot: true` has left out a part of it.
+    Partial,
+    /// A person may have repaired it.
+    Paused,
+    /// This compose service has failed only by a port.
+    Served(ServiceKey),
+    Writer(Writer),
+}
+
+impl fmt::Display for Stays {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Stays::Partial => f.write_str("the snapshot has only a part of it"),
+            Stays::Paused => f.write_str("the service was paused during the change"),
+            Stays::Served(key) => {
+                write!(f, "{} lacks only a port, and may have served on another", key.service)
+            }
+            Stays::Writer(writer) => writer.fmt(f),
+        }
+    }
+}
+
+impl DataTies {
+    /// Shows that only a failed change could write. Returns the silences on which that rests.
+    ///
+    /// # Errors
+    /// Fails with the first way for other writes.
+    pub fn rule_out_writers(&self, since: &SinceCopy) -> Result<Silences, Writer> {
+        let mut silences = Silences::new();
+        for (key, how) in &since.ran {
+            let writer = |way| Writer { key: key.clone(), way };
+            if let Some(way) = self.declared_way(key, *how, since) {
+                return Err(writer(way));
+            }
+            for neighbour in since.neighbours.get(key).into_iter().flatten() {
+                if !self.must_be_cleared(key, *how, neighbour, since) {
+                    continue;
+                }
+                let is_excused =
+                    neighbour.key.as_ref().is_some_and(|it| self.is_excused(it, since));
+                match neighbour.contact {
+                    Contact::Never | Contact::Unknown if is_excused => {}
+                    // A client talks to its database and its cache, so only its ties tell who calls it.
+                    Contact::Seen if is_excused && !self.is_owner(key) => {}
+                    Contact::Never if self.is_owner(key) => {
+                        silences.insert((key.clone(), neighbour.name.clone()));
+                    }
+                    contact => return Err(writer(Way::Neighbour(neighbour.name.clone(), contact))),
+                }
+            }
+        }
+        Ok(silences)
+    }
+
+    /// Finds a way for writes through a member that the compose file shows.
+    fn declared_way(&self, key: &ServiceKey, how: Ran, since: &SinceCopy) -> Option<Way> {
+        let way_in = || self.reach(key).map(Way::Reach).or_else(|| self.caller(key, how, since));
+        let works = |other: &ServiceKey| since.works(other);
+        let writes_by_itself = match how {
+            Ran::Failed => return None,
+            Ran::Worker => return self.reach(key).map(Way::Reach),
+            Ran::Server => return way_in(),
+            _ if self.owners_of(key).iter().any(works) => true,
+            // All that it has written went through what failed.
+            _ if !self.is_owner(key) => return None,
+            Ran::Old => true,
+            Ran::Unchanged => self.has_role(key, Role::Job),
+        };
+        way_in().or(writes_by_itself.then_some(Way::Itself))
+    }
+
+    /// Finds a compose service that works and calls a member. For an unchanged member, the other members
+    /// are left out: each of them is asked about by itself.
+    fn caller(&self, key: &ServiceKey, how: Ran, since: &SinceCopy) -> Option<Way> {
+        let mut members = Keys::from_iter(since.ran.keys().cloned());
+        members.retain(|other| {
+            how == Ran::Server && since.works(other) && !self.has_role(other, Role::Job)
+        });
+        let mut callers = since.beside.iter().chain(&members);
+        let caller = callers.find(|other| self.calls(other).contains(key))?;
+        Some(Way::Caller(caller.service.clone()))
+    }
+
+    /// Returns true if a `neighbour` of a member counts as a writer until it is cleared.
+    fn must_be_cleared(
+        &self,
+        key: &ServiceKey,
+        how: Ran,
+        neighbour: &Neighbour,
+        since: &SinceCopy,
+    ) -> bool {
+        let of_neighbour = neighbour.key.as_ref().and_then(|other| since.ran.get(other));
+        if matches!(of_neighbour, Some(Ran::Failed | Ran::Server | Ran::Worker)) {
+            return false;
+        }
+        match how {
+            Ran::Failed => false,
+            Ran::Server => true,
+            // It may listen on the loopback address or on a socket.
+            Ran::Worker => neighbour.contact == Contact::Direct && of_neighbour.is_none(),
+            Ran::Unchanged | Ran::Old => self.is_owner(key),
+        }
+    }
+
+    /// Returns true if the ties of a compose service say that it brings no writes: it calls no member that
+    /// works, and either calls one that does not, or is there for the members to call.
+    fn is_excused(&self, key: &ServiceKey, since: &SinceCopy) -> bool {
+        let is_member = |key: &ServiceKey| since.ran.contains_key(key) || since.down.contains(key);
+        let mut called = closure(self.calls(key), |next| match is_member(next) {
+            true => Keys::new(),
+            false => self.calls(next),
+        });
+        called.retain(|other| other != key && is_member(other));
+        let mut members = since.ran.keys().chain(&since.down);
+        let serves_members =
+            members.any(|member| member != key && self.needs(member).contains(key));
+        !called.iter().any(|member| since.works(member)) && (serves_members || !called.is_empty())
+    }
+}
+
+impl SinceCopy {
+    /// Returns true if a member has run, and has not failed.
+    fn works(&self, key: &ServiceKey) -> bool {
+        self.ran.get(key).is_some_and(|how| *how != Ran::Failed)
+    }
+}

@@ -1,0 +1,48 @@
+//! Says which data of each stack a snapshot would copy now, for `renew doctor`. Changes nothing that lasts.
+
+use super::places::entry_of;
+use super::survey::{Listed, Surveyor};
+use crate::decide::data::Keys;
+use crate::decide::plan::ServiceKey;
+use crate::problem::Problem;
+use crate::state::DataRecord;
+
+/// The data of one stack.
+pub struct Cover {
+    pub project: String,
+    /// What is copied, as entries for `snapshot`.
+    pub copied: Vec<String>,
+    /// The reasons for which `snapshot: true` leaves other data out.
+    pub left_out: Vec<String>,
+    /// The data that a list does not name.
+    pub unlisted: Vec<String>,
+}
+
+/// Surveys each stack that has writable data, as if all its images were to change.
+///
+/// # Errors
+/// Fails with an obstacle to listed data, or if the engine does not answer.
+pub fn of(surveyor: &Surveyor<'_>) -> Result<Vec<Cover>, Problem> {
+    let own: Keys = surveyor.desired.services().map(|(key, _)| key).collect();
+    let (listed, mut all) = (surveyor.listed()?, Vec::new());
+    for stack in &surveyor.stacks.list {
+        let model = stack.model();
+        let keys: Keys =
+            model.services().map(|(it, _)| ServiceKey::new(model.project(), it)).collect();
+        let mut of_stack: Listed = listed.clone();
+        of_stack.retain(|_, wanted| !wanted.declaring.is_disjoint(&keys));
+        let survey = surveyor.survey(&of_stack, &DataRecord::default(), &own)?;
+        let mut uncopied = surveyor.uncopied(&survey.parts)?;
+        uncopied.retain(|_, users| survey.left_out.is_empty() && !users.is_disjoint(&keys));
+        of_stack.retain(|folder, _| !survey.left_out.contains_key(folder));
+        let folder = stack.folder(surveyor.cx.git.top());
+        all.push(Cover {
+            project: model.project().to_owned(),
+            copied: of_stack.values().map(|it| entry_of(&it.data, model, &folder)).collect(),
+            left_out: survey.left_out.into_values().collect(),
+            unlisted: uncopied.into_keys().collect(),
+        });
+    }
+    all.retain(|it| it.copied.len() + it.left_out.len() + it.unlisted.len() > 0);
+    Ok(all)
+}

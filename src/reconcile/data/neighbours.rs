@@ -1,0 +1,147 @@
+//! Finds the containers of the host that could reach an owner or a client since a copy. Changes nothing.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::net::IpAddr;
+use std::path::Path;
+
+use super::members::has_run;
+use super::traffic::Traffic;
+use crate::decide::data::Keys;
+use crate::decide::data::writers::{Contact, Neighbour};
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, ContainerId, Engine, Inspected};
+use crate::problem::Problem;
+use crate::reconcile::model::data::{Data, mounted_by, written};
+use crate::reconcile::observe::listeners::provider_of;
+use crate::sys::ports::peers::socket_paths;
+
+/// The containers of the host, as far as a run knows of them.
+pub struct Neighbourhood<'a> {
+    engine: &'a Engine,
+    traffic: &'a Traffic,
+    /// The compose services of the service.
+    own: &'a Keys,
+    containers: BTreeMap<ContainerId, Container>,
+    /// The answers of the engine so far; `None` for a container that is gone.
+    inspected: RefCell<BTreeMap<ContainerId, Option<Inspected>>>,
+}
+
+impl<'a> Neighbourhood<'a> {
+    /// Lists those that exist, and those that the `traffic` has seen.
+    ///
+    /// # Errors
+    /// Fails, as each method does, if the engine does not answer.
+    pub fn of(engine: &'a Engine, traffic: &'a Traffic, own: &'a Keys) -> Result<Self, Problem> {
+        let mut containers = traffic.running.clone();
+        containers.extend(engine.lasting_containers()?.into_iter().map(|it| (it.id.clone(), it)));
+        // renew only asks `health.local_url`.
+        containers.retain(|_, container| !container.is_renew());
+        Ok(Neighbourhood { engine, traffic, own, containers, inspected: RefCell::default() })
+    }
+
+    /// The compose services of the service that have run since the copy, apart from some `members`.
+    pub fn beside(&self, members: &Keys) -> Result<Keys, Problem> {
+        let mut found = Keys::new();
+        for container in self.containers.values() {
+            if let Some(key) = self.key_of(container).filter(|key| !members.contains(key))
+                && self.has_run(container)?
+            {
+                found.insert(key);
+            }
+        }
+        Ok(found)
+    }
+
+    /// The containers of other compose services that have run where they could reach this one.
+    pub fn around(&self, container: &Container) -> Result<Vec<Neighbour>, Problem> {
+        let (seen, mut found) = (self.inspect(container)?, Vec::new());
+        let provider = self.provider(container)?;
+        let sockets = seen.as_ref().map(folders_with_sockets).unwrap_or_default();
+        for other in self.containers.values() {
+            let key = self.key_of(other);
+            if key.as_ref().is_some_and(|key| container.belongs_to(key)) {
+                continue;
+            }
+            let of_other = self.provider(other)?;
+            let mounts = if sockets.is_empty() { Vec::new() } else { mounted_by(other) };
+            let shares_socket = mounts.iter().any(|it| sockets.iter().any(|own| it.overlaps(own)));
+            let contact = if of_other.id == provider.id || shares_socket {
+                Contact::Direct
+            } else if let Some(addresses) = addresses_beside(of_other, provider) {
+                self.contact(seen.as_ref(), of_other, &addresses)?
+            } else {
+                continue;
+            };
+            if self.has_run(other)? {
+                found.push(Neighbour { name: other.name.clone(), key, contact });
+            }
+        }
+        Ok(found)
+    }
+
+    /// The contact between a `watched` container and the network namespace of a `provider`.
+    fn contact(
+        &self,
+        watched: Option<&Inspected>,
+        provider: &Container,
+        addresses: &[IpAddr],
+    ) -> Result<Contact, Problem> {
+        let (Some(watched), Some(other)) = (watched, self.inspect(provider)?) else {
+            return Ok(Contact::Unknown);
+        };
+        let contact = self.traffic.contact(watched, &other, addresses);
+        // Behind a VPN container, the address does not tell who has talked.
+        for sidecar in self.containers.values().filter(|it| it.id != provider.id) {
+            if contact == Contact::Seen && self.provider(sidecar)?.id == provider.id {
+                return Ok(Contact::Unknown);
+            }
+        }
+        Ok(contact)
+    }
+
+    /// A container of `compose run` is nobody's: it may do anything.
+    fn key_of(&self, container: &Container) -> Option<ServiceKey> {
+        Some(container.key()).filter(|key| self.own.contains(key) && !container.is_one_off())
+    }
+
+    fn has_run(&self, container: &Container) -> Result<bool, Problem> {
+        Ok(self.traffic.running.contains_key(&container.id)
+            || self.inspect(container)?.is_none_or(|seen| has_run(&seen, self.traffic.since)))
+    }
+
+    /// The container whose network namespace a container has, which is mostly itself.
+    fn provider<'c>(&'c self, container: &'c Container) -> Result<&'c Container, Problem> {
+        let seen = if container.networks.is_empty() { self.inspect(container)? } else { None };
+        let id = seen.as_ref().and_then(provider_of).map(|id| ContainerId(id.to_owned()));
+        Ok(id.and_then(|id| self.containers.get(&id)).unwrap_or(container))
+    }
+
+    fn inspect(&self, container: &Container) -> Result<Option<Inspected>, Problem> {
+        Ok(match self.inspected.borrow_mut().entry(container.id.clone()) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(unknown) => unknown.insert(self.engine.inspect(&container.id)?).clone(),
+        })
+    }
+}
+
+/// The addresses of a container in the networks that it shares with an `other`; `None` if there are no such.
+fn addresses_beside(container: &Container, other: &Container) -> Option<Vec<IpAddr>> {
+    let mut shared = container.networks.clone();
+    shared.retain(|network| {
+        network.name != "none" && other.networks.iter().any(|it| it.name == network.name)
+    });
+    (!shared.is_empty()).then(|| shared.into_iter().flat_map(|it| it.addresses).collect())
+}
+
+/// The mounts in which a container has a Unix socket.
+fn folders_with_sockets(container: &Inspected) -> Vec<Data> {
+    // `/var/run` is a link to `/run` in nearly every image.
+    let plain = |path: &Path| Path::new("/").join(path.strip_prefix("/var").unwrap_or(path));
+    let paths = socket_paths(container.id.as_str(), container.pid).unwrap_or_default();
+    let mounts = container.mounts.iter().filter(|mount| {
+        paths.iter().any(|path| plain(path).starts_with(plain(Path::new(&mount.destination))))
+    });
+    mounts.filter_map(written).collect()
+}

@@ -1,0 +1,218 @@
+//! Finds what keeps one volume or folder from being copied and put back. Changes nothing that lasts.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fmt, io};
+
+use super::users::Users;
+use super::{impossible, places};
+use crate::config::{Mode, Service};
+use crate::docker::engine::{Container, State};
+use crate::docker::own_container::require_exchange;
+use crate::git::tree;
+use crate::problem::Problem;
+use crate::reconcile::context::Context;
+use crate::reconcile::model::data::Data;
+use crate::reconcile::model::mounts::writable;
+use crate::reconcile::stack::Stacks;
+use crate::sys::folders;
+use crate::sys::fs::real;
+use crate::sys::path::follow_links;
+use crate::sys::temp::TempDir;
+use crate::sys::trust::temp_dir;
+
+/// The resolution for data that renew cannot copy.
+pub const LEAVE_OUT: &str = "take it out of snapshot";
+/// The resolution for data on a file system that cannot exchange two folders.
+pub const MOVE_OR_LEAVE_OUT: &str =
+    "move the data to ext4, XFS or btrfs, or take it out of snapshot";
+
+/// The time limit of the trial of `cp`.
+const TRIAL_DEADLINE: Duration = Duration::from_secs(60);
+
+/// The file systems on which two empty folders are made and exchanged, to see if that works.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Trial {
+    Everywhere,
+    /// Those that are not known to be good. A plan should write nothing, and a copy has its own trial.
+    InDoubt,
+}
+
+/// The checks of the data of one service.
+pub struct Obstacles<'a> {
+    pub cx: &'a Context<'a>,
+    /// Its stacks as git declares them.
+    pub stacks: &'a Stacks,
+    pub trial: Trial,
+}
+
+impl Obstacles<'_> {
+    /// Runs `cp` and `sync` as for a copy. Those of busybox and uutils lack options.
+    pub fn try_programs(&self) -> Result<(), Problem> {
+        let no_folder = |cause| {
+            impossible(
+                format!("cp cannot be tried: {cause}"),
+                "make the temporary directory writable",
+            )
+        };
+        let trial = TempDir::create_in(&temp_dir()).map_err(no_folder)?;
+        for job in folders::trial_jobs(trial.path(), TRIAL_DEADLINE).map_err(no_folder)? {
+            let complaint = match self.cx.clients.exec.run(&job) {
+                Ok(done) if done.ok() => continue,
+                Ok(done) => done.complaint().lines().next().unwrap_or_default().to_owned(),
+                Err(error) => error.to_string(),
+            };
+            let complaint = complaint.replace(&*trial.path().to_string_lossy(), "");
+            return Err(impossible(
+                format!("a trial of cp and sync failed: {complaint}"),
+                "install those of GNU coreutils",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks one volume or folder, and returns its path; `None` if it does not exist yet.
+    pub fn place(&self, data: &Data) -> Result<Option<PathBuf>, Problem> {
+        let folder = match data {
+            Data::Path(path) => path.clone(),
+            Data::Volume(name) => match self.cx.clients.engine()?.volume(name)? {
+                None => return Ok(None),
+                Some(volume) => volume.folder.ok_or_else(|| {
+                    impossible(
+                        format!("{data} has a driver or options, so it is no plain local volume"),
+                        LEAVE_OUT,
+                    )
+                })?,
+            },
+        };
+        let place = self.without_links(data, &folder)?;
+        require_exchange(&place).map_err(|it| impossible(&it.message, it.resolution.clone()))?;
+        self.check_untracked(data, &place)?;
+        self.check_holder(data, &place)?;
+        let obstacle = match place.metadata() {
+            Err(cause)
+                if cause.kind() == io::ErrorKind::NotFound && matches!(data, Data::Path(_)) =>
+            {
+                return Ok(None);
+            }
+            Err(cause) => return Err(denied(data, &cause)),
+            Ok(meta) if !meta.is_dir() => Some("is no folder".to_owned()),
+            Ok(_) if real(&self.cx.config.state_dir).starts_with(&place) => {
+                Some("holds the state of renew".to_owned())
+            }
+            Ok(_) => folders::mount_point_in(&place)
+                .map(|it| format!("has a mount point at {}", it.display())),
+        };
+        if let Some(why) = obstacle {
+            return Err(impossible(
+                format!("{data} {why}"),
+                "keep the data in a plain folder of its own, and name that",
+            ));
+        }
+        self.check_exchange(data, &place)?;
+        Ok(Some(place))
+    }
+
+    fn check_exchange(&self, data: &Data, place: &Path) -> Result<(), Problem> {
+        let beside = place.parent().unwrap_or(place);
+        if self.trial == Trial::InDoubt && folders::is_known_to_exchange(beside) {
+            return Ok(());
+        }
+        folders::try_exchange(beside).map_err(|cause| match cause.kind() {
+            io::ErrorKind::Unsupported => impossible(format!("{data}: {cause}"), MOVE_OR_LEAVE_OUT),
+            _ => denied(&format!("the folder above {data}"), &cause),
+        })
+    }
+
+    /// Follows the links on the way to a folder, unless a container could have made one.
+    fn without_links(&self, data: &Data, folder: &Path) -> Result<PathBuf, Problem> {
+        let mut links = Vec::new();
+        let place = follow_links(folder, |entry| {
+            entry.read_link().ok().inspect(|_| links.push(entry.to_path_buf()))
+        });
+        if !links.is_empty() {
+            let containers = self.cx.clients.engine()?.lasting_containers()?;
+            let mounts = containers.iter().flat_map(|container| &container.mounts);
+            let written = mounts.filter(|it| it.writable).map(|it| real(Path::new(&it.source)));
+            let declared = self.stacks.list.iter().flat_map(|stack| writable(stack.model()));
+            let written: BTreeSet<PathBuf> =
+                written.chain(declared).filter(|it| it.is_absolute()).collect();
+            if let Some(link) =
+                links.iter().find(|link| written.iter().any(|it| link.starts_with(it)))
+            {
+                let why = format!(
+                    "{data} is reached by the link {}, which a container can replace",
+                    link.display()
+                );
+                return Err(impossible(why, "mount the folder that it leads to"));
+            }
+        }
+        let place = place.filter(|place| place.to_str().is_some());
+        place.ok_or_else(|| {
+            impossible(format!("the links of {data} lead to no usable path"), LEAVE_OUT)
+        })
+    }
+
+    /// A restore would take files of the commit back too.
+    fn check_untracked(&self, data: &Data, place: &Path) -> Result<(), Problem> {
+        let top = real(self.cx.git.top());
+        let inside =
+            place.strip_prefix(&top).ok().or(top.starts_with(place).then_some(Path::new("")));
+        let Some(inside) = inside else { return Ok(()) };
+        let listing = tree::list(self.cx.git, &self.cx.target.tree)?;
+        // A folder comes before its content, so the last entry is none.
+        listing.within(inside).last().map_or(Ok(()), |file| {
+            Err(impossible(
+                format!("{data} has files that are in git, such as {}", file.path),
+                "remove them from git, or keep the data in a folder of its own and name that",
+            ))
+        })
+    }
+
+    /// A container that can write the folder of the copies may change them, as with `chown -R`.
+    fn check_holder(&self, data: &Data, place: &Path) -> Result<(), Problem> {
+        let holder = places::holder(place);
+        let mut mounts = self.stacks.list.iter().flat_map(|stack| writable(stack.model()));
+        mounts.find(|mount| holder.starts_with(mount)).map_or(Ok(()), |mount| {
+            Err(impossible(
+                format!("the copies of {data} would lie in {}, below the writable mount {}", holder.display(), mount.display()),
+                "name that whole folder in snapshot, mount it read-only, or move the data out of it",
+            ))
+        })
+    }
+}
+
+/// Checks that renew can keep everybody from writing.
+///
+/// # Errors
+/// Returns the obstacle and its resolution.
+pub fn check_users(service: &Service, users: &Users) -> Result<(), (String, &'static str)> {
+    if let Some(other) = &users.foreign_writer {
+        let why =
+            format!("the container {} can write the data, and is not of this service", other.name);
+        return Err((why, "stop it, or let it mount the data read-only"));
+    }
+    for Container { compose_service: name, state, .. } in &users.own {
+        if service.for_compose_service(name).mode == Mode::Observe {
+            return Err((
+                format!("{name} mounts the data, and is only observed"),
+                "let renew act on it",
+            ));
+        }
+        if *state == State::Paused {
+            return Err((
+                format!("{name} mounts the data, and is paused"),
+                "`docker unpause` resumes it",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The obstacle of data that renew may not read or write.
+pub fn denied(data: &dyn fmt::Display, cause: &io::Error) -> Problem {
+    let resolution =
+        "run renew as root on the engine's host; in a unit, data below /etc needs ReadWritePaths=";
+    impossible(format!("{data}: {cause}"), resolution)
+}

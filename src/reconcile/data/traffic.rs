@@ -1,0 +1,129 @@
+//! Sees who talks to the owners of copied data. Makes no connection and changes nothing.
+//!
+//! An owner starts again after its copy, in a new network namespace. From then on the kernel lists each
+//! address with which it has exchanged a packet. The kernel also forgets, so a run reads that table
+//! throughout. The knowledge is never stored: after a kill there is a gap, and so no sight.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use crate::decide::data::Keys;
+use crate::decide::data::writers::Contact;
+use crate::docker::engine::{Container, ContainerId, Inspected};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::sys::ports::inside::listening;
+use crate::sys::ports::{InnerPorts, Protocol, peers};
+
+/// The time between two looks of a run that waits.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// The longest time without a look in which no entry can have come and gone. The kernel keeps one for 60 s.
+const GAP_MAX: Duration = Duration::from_secs(50);
+/// The first port that the kernel hands out to clients (ip(7), `ip_local_port_range`).
+const EPHEMERAL_PORTS: u16 = 32768;
+
+/// What a run has seen since a copy.
+#[derive(Default)]
+pub struct Traffic {
+    /// The time of the copy.
+    pub since: DateTime<Utc>,
+    /// The compose services whose tables are read.
+    watched: Keys,
+    /// The monotonic time of the last look.
+    looked_at: Option<Duration>,
+    /// The containers of the host that were seen running. Some may be gone again.
+    pub running: BTreeMap<ContainerId, Container>,
+    tables: BTreeMap<ContainerId, Table>,
+}
+
+/// The peers of one container.
+struct Table {
+    addresses: BTreeSet<IpAddr>,
+    /// The monotonic time at which it was last read.
+    read_at: Duration,
+    has_gap: bool,
+}
+
+impl Traffic {
+    /// Begins to watch some compose services, without a look yet.
+    pub fn of(watched: Keys, since: DateTime<Utc>) -> Traffic {
+        Traffic { since, watched, ..Traffic::default() }
+    }
+
+    /// Looks if that is due. A look that fails leaves a gap.
+    pub fn keep_up(&mut self, clients: &Clients<'_>) {
+        let is_due = self.looked_at.is_none_or(|at| clients.clock.monotonic() - at >= INTERVAL);
+        if is_due
+            && !self.watched.is_empty()
+            && let Err(problem) = self.look(clients)
+        {
+            log::debug!("cannot see who talks to the data: {problem}");
+        }
+    }
+
+    /// Notes the containers that run, and reads the tables.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn look(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+        self.looked_at = Some(clients.clock.monotonic());
+        let engine = clients.engine()?;
+        for container in engine.running_containers()? {
+            if self.watched.contains(&container.key())
+                && let Some(seen) = engine.inspect(&container.id)?
+            {
+                self.read_table(clients, &seen);
+            }
+            self.running.insert(container.id.clone(), container);
+        }
+        Ok(())
+    }
+
+    fn read_table(&mut self, clients: &Clients<'_>, seen: &Inspected) {
+        let Some(addresses) = peers::addresses(seen.id.as_str(), seen.pid) else { return };
+        let now = clients.clock.monotonic();
+        let table = self.tables.entry(seen.id.clone()).or_insert_with(|| {
+            let age = seen.started_at.and_then(|at| (clients.clock.now() - at).to_std().ok());
+            let has_gap = age.is_none_or(|age| age > GAP_MAX);
+            Table { addresses: BTreeSet::new(), read_at: now, has_gap }
+        });
+        // A datagram needs no answer, and only an answer leaves an entry.
+        let open = listening(seen.id.as_str(), seen.pid).map(without_clients).unwrap_or_default();
+        let takes_datagrams = open.iter().any(|(_, protocol)| *protocol == Protocol::Udp);
+        table.has_gap |= takes_datagrams || now - table.read_at > GAP_MAX;
+        table.addresses.extend(addresses);
+        table.read_at = now;
+    }
+
+    /// The contact, up to the last look, between a `watched` container and an `other` one that has these
+    /// `addresses` in their common networks.
+    pub fn contact(&self, watched: &Inspected, other: &Inspected, addresses: &[IpAddr]) -> Contact {
+        // A restart empties the table of the one, and may give the other a new address.
+        let has_one_life = |it: &Inspected| it.has_process() && it.finished_at <= Some(self.since);
+        let Some(table) = self.tables.get(&watched.id).filter(|_| has_one_life(other)) else {
+            return Contact::Unknown;
+        };
+        if addresses.iter().any(|address| table.addresses.contains(address)) {
+            return Contact::Seen;
+        }
+        let is_current = Some(table.read_at) >= self.looked_at;
+        let is_whole = is_current && !table.has_gap && has_one_life(watched);
+        let has_only_ipv4 = !addresses.is_empty() && addresses.iter().all(IpAddr::is_ipv4);
+        if is_whole && has_only_ipv4 { Contact::Never } else { Contact::Unknown }
+    }
+}
+
+/// Returns false only if a container is seen to wait for nobody on any port.
+pub fn may_listen(container: &Inspected) -> bool {
+    let open = listening(container.id.as_str(), container.pid);
+    !container.has_succeeded() && open.is_none_or(|open| !without_clients(open).is_empty())
+}
+
+/// Leaves out the UDP sockets from which a program asks others.
+fn without_clients(mut open: InnerPorts) -> InnerPorts {
+    open.retain(|(number, protocol)| *protocol == Protocol::Tcp || *number < EPHEMERAL_PORTS);
+    open
+}

@@ -1,0 +1,155 @@
+//! Says beforehand what a snapshot has and lacks, and what a failure would mean for the data. Changes no
+//! container.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::since_copy;
+use super::snapshot_need::{
+    SnapshotPlan, data, due, names, new_images, surveyor, without_snapshot,
+};
+use crate::decide::data::writers::{Contact, Ran, Silences, Writer};
+use crate::decide::data::{Circle, Keys, Role};
+use crate::problem::Problem;
+use crate::reconcile::data::survey::Origin;
+use crate::reconcile::data::traffic::may_listen;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+
+/// Enters the snapshot into the plan of a preview. Returns notes on it, on data that it leaves out, and on
+/// the obstacles that a later one would meet.
+pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
+    let (mut notes, mut copied) = (Vec::new(), Circle::default());
+    match SnapshotPlan::of(scope, plan, &plan.actions) {
+        Ok(Some(snapshot)) => {
+            notes.push(format!("a snapshot is taken first: {}", snapshot.describe()));
+            notes
+                .extend(describe(scope, plan, &snapshot).unwrap_or_else(|it| vec![it.to_string()]));
+            snapshot.enter(plan);
+            copied = snapshot.circle;
+        }
+        Err(obstacle) => return vec![without_snapshot(obstacle).to_string()],
+        // The row of a blocked change has its obstacle.
+        Ok(None) if plan.snapshot.surveys.borrow().values().any(Result::is_err) => {}
+        Ok(None) => {
+            notes.extend(surveyor(scope, plan).lasting_obstacles().iter().map(Problem::to_string))
+        }
+    }
+    notes.extend(left_out(plan));
+    notes.extend(untied(scope, plan, &copied));
+    notes
+}
+
+/// Says what `snapshot: true` has left out in this run, and why.
+pub fn left_out(plan: &Plan) -> Option<String> {
+    let surveys = plan.snapshot.surveys.borrow();
+    let reasons = surveys.values().flatten().flat_map(|survey| survey.left_out.values());
+    let reasons = Vec::from_iter(reasons.map(String::as_str).collect::<BTreeSet<_>>());
+    (!reasons.is_empty()).then(|| format!("left out of the snapshot: {}", reasons.join("; ")))
+}
+
+/// Names the listed data that is not `copied`, since no new image has a tie to it.
+fn untied(scope: RunScope<'_>, plan: &Plan, copied: &Circle) -> Option<String> {
+    let untied = &(&new_images(scope, plan, &plan.actions) - &due(scope, plan, &plan.actions))
+        - &copied.members;
+    if untied.is_empty() && copied.places.is_empty() || plan.snapshot.is_first_start {
+        return None;
+    }
+    let (listed, _) = data(scope, plan).ok()?;
+    let mut left = Vec::new();
+    for (place, wanted) in listed.iter().filter(|(_, wanted)| wanted.origin == Origin::Named) {
+        left.extend((!copied.places.contains(place)).then(|| wanted.data.to_string()));
+    }
+    let advice = match scope.service.starts_first() {
+        true => "with start_first, only a new image of its owner copies it",
+        false => "a compose service that uses it needs depends_on on its owner",
+    };
+    (!left.is_empty()).then(|| format!("not copied for this change: {}; {advice}", left.join(", ")))
+}
+
+/// Says who is held, what a failure would mean for the data, and what would not go back with it.
+fn describe(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    snapshot: &SnapshotPlan,
+) -> Result<Vec<String>, Problem> {
+    let SnapshotPlan { circle, held, changed, .. } = snapshot;
+    let mut notes = Vec::new();
+    if !held.is_empty() {
+        notes.push(format!("held, and started again once the change is judged: {}", names(held)));
+    }
+    if plan.snapshot.is_first_start {
+        return Ok(notes);
+    }
+    if snapshot.is_partial(circle) {
+        notes.push(
+            "if the change fails, the data stays: the snapshot has only a part of it".to_owned(),
+        );
+        return Ok(notes);
+    }
+    let mut uncopied = surveyor(scope, plan).uncopied(&snapshot.survey.parts)?;
+    uncopied.retain(|_, users| !users.is_disjoint(&circle.members));
+    if !uncopied.is_empty() {
+        let names = Vec::from_iter(uncopied.into_keys()).join(", ");
+        notes.push(format!("not in the snapshot, and so not back after a failure: {names}"));
+    }
+    let changed = changed & &circle.members;
+    let silences = match if_failing(scope, plan, snapshot, &changed)? {
+        Ok(silences) => silences,
+        Err(writer) => {
+            notes.push(format!("if the change fails, the data stays: {writer}"));
+            return Ok(notes);
+        }
+    };
+    for key in changed.iter().filter(|_| changed.len() > 1) {
+        if let Err(writer) = if_failing(scope, plan, snapshot, &[key.clone()].into())? {
+            notes.push(format!("if only a part of the change fails, the data may stay: {writer}"));
+            break;
+        }
+    }
+    if !silences.is_empty() {
+        let owners: Keys = silences.iter().map(|(owner, _)| owner.clone()).collect();
+        let others: BTreeSet<&str> = silences.iter().map(|(_, other)| other.as_str()).collect();
+        notes.push(format!(
+            "if the change fails, the data goes back only if renew sees that these have not talked to {}: {}",
+            names(&owners),
+            Vec::from_iter(others).join(", ")
+        ));
+    }
+    Ok(notes)
+}
+
+/// Judges the case that some compose services have `failed`, and no neighbour has talked to an owner.
+fn if_failing(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    snapshot: &SnapshotPlan,
+    failed: &Keys,
+) -> Result<Result<Silences, Writer>, Problem> {
+    let mut ran = BTreeMap::new();
+    for key in snapshot.circle.members.difference(&snapshot.held) {
+        let how = if failed.contains(key) {
+            Ran::Failed
+        } else if snapshot.changed.contains(key) {
+            let mut listens = !snapshot.ties.has_role(key, Role::Job);
+            if let Some(present) = plan.observation.containers_of(key).next() {
+                let seen = scope.cx.clients.engine()?.inspect(&present.id)?;
+                listens &= seen.is_none_or(|seen| may_listen(&seen));
+            }
+            if listens { Ran::Server } else { Ran::Worker }
+        } else if plan.is_running(key) {
+            Ran::Unchanged
+        } else {
+            continue;
+        };
+        ran.insert(key.clone(), how);
+    }
+    let mut since = since_copy::observe(scope, plan, &snapshot.circle, ran, scope.now())?;
+    for neighbours in since.neighbours.values_mut() {
+        // The held clients still run now.
+        neighbours.retain(|it| it.key.as_ref().is_none_or(|key| !since.down.contains(key)));
+        for neighbour in neighbours.iter_mut().filter(|it| it.contact != Contact::Direct) {
+            neighbour.contact = Contact::Never;
+        }
+    }
+    Ok(snapshot.ties.rule_out_writers(&since))
+}

@@ -1,0 +1,171 @@
+//! Who may have served since a copy: behind front ends and tunnels, and beside an owner.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::shop::{Shop, client, db, till, with, worker};
+use super::store::{copies, sync};
+use crate::fixtures::shell;
+use crate::support::{Running, needs, wait_for};
+
+/// The application without a published port. It migrates `db`, and needs `cache`.
+fn app(tag: &str) -> Value {
+    let mut app = client(&format!("web:{tag}"), &["check", "upgrade", "listen"]);
+    app["depends_on"]["cache"] = json!({ "condition": "service_started" });
+    app
+}
+
+/// Starts a sync to a version of `web` that crashes once [`let_crash`] says so, and waits for its start.
+fn begin_doomed_change(shop: &Shop, mut stack: Value) -> Running {
+    let waits = "echo >/signs/begun; until [ -e /signs/crash ]; do sleep 0.2; done";
+    let signs =
+        json!({ "volumes": [format!("{}:/signs", shop.sandbox.root().join("signs").display())] });
+    shell(&shop.sandbox, "rm -f signs/*");
+    let image = format!("web:doomed{}", shop.sandbox.author("rev-list --all --count").trim());
+    stack["web"] = with(client(&image, &[waits, "crash"]), signs);
+    shop.push(&stack);
+    let sync = shop.sandbox.start_renew(["sync", "--json"]);
+    wait_for("the new version", 240, || fs::metadata(shop.sandbox.root().join("signs/begun")).ok());
+    sync
+}
+
+fn let_crash(shop: &Shop) {
+    shop.sandbox.write("signs/crash", "");
+}
+
+#[test]
+fn orders_through_a_front_end_stay_and_the_site_is_not_held() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    let stack = |api: &str, side: &str| {
+        let (api, side) = (client(api, &["listen"]), client(side, &[]));
+        json!({ "db": db("1"), "api": api, "side": side, "front": shop.front_end("front:1", "api") })
+    };
+    shop.deploy(&stack("api:1", "side:1"), "changed");
+    shop.deploy(&stack("api:2", "side:2-bad"), "rolled_back").shows(&["api through front"]);
+    shop.assert_data_stayed();
+
+    shop.push(&stack("api:1", "side:3"));
+    let plan = shop.renew("plan").shows(&["the data stays"]);
+    assert!(!plan.stdout.contains("held"), "{plan}");
+}
+
+#[test]
+fn orders_through_a_tunnel_stay_if_only_a_backup_tool_fails() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    let stack = |backup| json!({ "db": db("1"), "tunnel": shop.tunnel("db"), "backup": client(backup, &[]) });
+    shop.deploy(&stack("backup:1"), "changed");
+    shop.deploy(&stack("backup:2-bad"), "rolled_back").shows(&["-tunnel-1 has talked to db"]);
+    shop.assert_data_stayed();
+}
+
+#[test]
+fn an_application_with_cache_tunnel_and_a_worker_on_its_image_goes_back() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    let stack = |tag: &str| {
+        // The steps end before the worker could find out that its image is bad.
+        let mut worker = worker(&format!("web:{tag}"));
+        worker["command"] = json!(["till", "write", ": >/ready", "pause 100000"]);
+        let cache = till("cache:1", &["listen"]);
+        json!({ "db": db("1"), "cache": cache, "web": app(tag), "worker": worker, "tunnel": shop.tunnel("web") })
+    };
+    shop.deploy(&stack("1"), "changed");
+    shop.order_through("tunnel:1,web:1,db:1");
+    shop.push(&stack("2-bad"));
+    shop.renew("plan").shows(&["have not talked to db", "-tunnel-1"]);
+    shop.with_customer(|| sync(&shop.sandbox, 2, "rolled_back"));
+    shop.assert_set_aside_only("web:2-bad");
+    shop.order_through("tunnel:1,web:1,db:1");
+}
+
+#[test]
+fn a_client_that_a_tunnel_talks_to_is_not_held() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    let stack = |side| {
+        let api = client("api:1", &["listen"]);
+        json!({ "db": db("1"), "api": api, "side": client(side, &[]), "tunnel": shop.tunnel("api") })
+    };
+    shop.deploy(&stack("side:1"), "changed");
+    shop.order_through("tunnel:1,api:1,db:1");
+    shop.push(&stack("side:2"));
+    let plan = shop.renew("plan").shows(&["the data stays"]);
+    assert!(!plan.stdout.contains("held"), "{plan}");
+}
+
+#[test]
+fn a_worker_that_only_gets_a_new_variable_counts_as_unchanged() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    shop.sandbox.write("shop.env", "A=1\n");
+    shop.configure(json!({ "env_file": shop.sandbox.root().join("shop.env") }));
+    let stack = |tag| json!({ "db": db("1"), "web": shop.web(tag), "worker": worker("worker:1") });
+    shop.deploy(&stack("1"), "changed");
+    shop.sandbox.write("shop.env", "A=1\nB=2\n");
+    shop.push(&stack("2-bad"));
+    shop.renew("plan").shows(&["the data stays: worker"]);
+    shop.with_customer(|| shop.renew("sync --json")).expect(2).shows(&["the data stays as it is"]);
+    shop.assert_data_stayed();
+}
+
+#[test]
+fn an_image_with_the_name_of_a_proxy_goes_back_with_its_database() {
+    let Some(shop) = Shop::open(json!({ "snapshot": ["./data", "./own"] })) else { return };
+    let stack = |image: &str| {
+        let manager = shop.in_front(client(image, &["check", "upgrade", "listen"]));
+        json!({ "db": db("1"), "manager": with(manager, json!({ "volumes": ["./own:/own"] })) })
+    };
+    shop.deploy(&stack("nginx:1"), "changed");
+    shop.deploy(&stack("nginx:2-bad"), "rolled_back");
+    assert_eq!(copies(&shop.sandbox, "set_aside").len(), 2);
+    shop.order_through("nginx:1,db:1");
+}
+
+#[test]
+fn a_version_that_serves_and_lacks_a_second_port_keeps_its_data() {
+    let verify = json!({ "verify": { "ports": true, "timeout": "5s", "soak": "0s" } });
+    let Some(shop) = Shop::open(verify) else { return };
+    let stack = |tag: &str, steps: &[&str]| {
+        let more = json!({ "volumes": ["./data:/data"], "expose": [81], "healthcheck": { "disable": true } });
+        json!({ "web": with(shop.in_front(till(&format!("web:{tag}"), steps)), more) })
+    };
+    shop.deploy(&stack("1", &["listen", "httpd -p 81"]), "changed");
+    shop.push(&stack("2", &["listen"]));
+    sync(&shop.sandbox, 2, "rolled_back").shows(&["not_listening", "lacks only a port"]);
+    shop.assert_data_stayed();
+    shop.deploy(&stack("3", &[]), "rolled_back");
+    shop.assert_set_aside_only("web:3");
+}
+
+#[test]
+fn data_stays_after_a_pause_a_stranger_or_a_gap_in_the_sight() {
+    let Some(shop) = Shop::open(json!({})).filter(|_| needs::root()) else { return };
+    let signs = format!("{}:/signs", shop.sandbox.root().join("signs").display());
+    let web = with(client("web:1", &["listen"]), json!({ "volumes": [signs] }));
+    let stack = json!({ "db": db("1"), "web": web, "tunnel": shop.tunnel("web") });
+    shop.deploy(&stack, "changed");
+
+    let sync = begin_doomed_change(&shop, stack.clone());
+    shop.renew("pause app").expect(0);
+    shop.renew("resume app").expect(0);
+    let_crash(&shop);
+    sync.finish().expect(2).shows(&["was paused"]);
+    shop.assert_data_stayed();
+
+    let image = shop.sandbox.fill("IMAGES/web:1");
+    let network = shop.sandbox.fill("SANDBOX_default");
+    let stranger = shop.sandbox.docker(["run", "-d", "--network", &network, &image, "till"]);
+    let sync = begin_doomed_change(&shop, stack.clone());
+    shop.sandbox.docker(["exec", &stranger, "sh", "-c", "wget -qO- http://db/cgi-bin/till?1"]);
+    let_crash(&shop);
+    sync.finish().expect(2).shows(&["has talked to db"]);
+    shop.assert_data_stayed();
+    shop.sandbox.docker(["rm", "-f", &stranger]);
+
+    begin_doomed_change(&shop, stack.clone()).kill_alone();
+    let_crash(&shop);
+    shop.renew("sync --json").expect(2).shows(&["the data stays"]);
+    shop.assert_data_stayed();
+
+    let sync = begin_doomed_change(&shop, stack);
+    let_crash(&shop);
+    sync.finish().expect(2).shows(&["set aside"]);
+}
