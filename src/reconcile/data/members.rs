@@ -15,7 +15,7 @@ use crate::decide::rollback::mentions;
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Engine, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::model::data::reaches;
+use crate::reconcile::model::data::{Data, is_anonymous, reaches, written_by};
 use crate::reconcile::model::{Model, hooks, hosts};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stacks, declared};
@@ -155,7 +155,11 @@ impl Members<'_> {
     ) -> Result<BTreeSet<PathBuf>, Problem> {
         let mut found = BTreeSet::new();
         let mounts = declared(&self.stacks.list, key).map(|(stack, it)| reaches(stack.model(), it));
-        for data in mounts.iter().flatten() {
+        // A list of containers has no path for an anonymous volume.
+        let mut anonymous =
+            Vec::from_iter(self.observation.containers_of(key).flat_map(written_by));
+        anonymous.retain(|data| matches!(data, Data::Volume(name) if is_anonymous(name)));
+        for data in mounts.iter().flatten().chain(&anonymous) {
             let source = folder_of(self.engine, data)?;
             found.extend(
                 places.iter().filter(|it| source.starts_with(it) || it.starts_with(&source)),

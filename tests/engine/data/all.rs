@@ -134,3 +134,15 @@ fn nextcloud_is_not_stopped_for_a_snapshot_that_would_have_nothing() {
     shop.configure(json!({ "snapshot": null, "update_order": "start_first" }));
     shop.renew("validate").expect(0).shows(&["true does nothing", "start_first"]);
 }
+
+#[test]
+fn files_do_not_go_back_without_a_database_on_an_anonymous_volume() {
+    let Some(shop) = open() else { return };
+    let stack = |tag| {
+        let web = mounting(shop.web(tag), &["./uploads:/uploads"]);
+        json!({ "db": mounting(db("1"), &["/data"]), "web": web })
+    };
+    shop.deploy(&stack("1"), "changed");
+    shop.deploy(&stack("2-bad"), "failed").shows(&["only a part", "an anonymous volume of db"]);
+    assert_eq!(copied(&shop, "set_aside"), "");
+}
