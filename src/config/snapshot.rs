@@ -28,7 +28,16 @@ pub(super) enum Wanted {
 impl Wanted {
     /// Reads the value, if there is one. In quotes, `"true"` is the name of a volume.
     pub(super) fn read(reader: &mut Reader) -> Option<Wanted> {
-        match reader.find("snapshot")?.node.value {
+        let found = reader.find("snapshot")?;
+        for item in found.items() {
+            let text = item.node.text().unwrap_or_default().trim();
+            if ["true", "false", "yes", "no", "on", "off"].contains(&text.to_lowercase().as_str()) {
+                let message = format!("{text:?} is taken as the name of a volume");
+                let problem = ValueError::new(message, "write true or false, without quotes");
+                reader.sink.warning(item.node.offset, item.path, problem);
+            }
+        }
+        match found.node.value {
             Value::Bool(true) => Some(Wanted::All),
             Value::Bool(false) => Some(Wanted::Listed(Vec::new())),
             _ => reader.set("snapshot", parse_entry).map(Wanted::Listed),

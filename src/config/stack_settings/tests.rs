@@ -141,3 +141,14 @@ fn a_stack_has_true_for_itself_and_cannot_drop_it_for_its_own_change() {
         assert_eq!(wants, [true, false]);
     }
 }
+
+#[test]
+fn a_word_that_only_looks_like_true_gets_a_warning() {
+    for (value, n_warnings) in
+        [(json!("true"), 1), (json!("yes"), 1), (json!(true), 0), (json!("db"), 0)]
+    {
+        let mut host = service(&json!({}), json!({}));
+        let (_, warnings) = block(json!({ "snapshot": value })).apply_to(&mut host);
+        assert_eq!(warnings.len(), n_warnings, "{value}");
+    }
+}
