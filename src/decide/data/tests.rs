@@ -148,6 +148,7 @@ fn without_sight_data_stays_unless_the_ties_clear_everybody() {
         // Neighbours.
         ("wiki /d, backup >wiki, tunnel", "wiki | | | | backup", "wiki"),
         ("db /d, app >db >cache, cache, tunnel >app", "db | | | | app", ""),
+        ("db /d, api >db >gate, gate port, x >db", "db | | api | | x", "api"),
         ("db /d, app >db, cache", "db | | | | app", "db"),
         ("db /d, app >db, stranger >app", "db | | | | app", "db"),
         ("db /d, app >db, front >app, tunnel >front", "db | | | | app", ""),

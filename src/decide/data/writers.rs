@@ -143,12 +143,15 @@ impl DataTies {
     /// # Errors
     /// Fails with the first way for other writes.
     pub fn rule_out_writers(&self, since: &SinceCopy) -> Result<Silences, Writer> {
+        // These come first, because a person can find them in the compose file.
+        for (key, how) in &since.ran {
+            if let Some(way) = self.declared_way(key, *how, since) {
+                return Err(Writer { key: key.clone(), way });
+            }
+        }
         let mut silences = Silences::new();
         for (key, how) in &since.ran {
             let writer = |way| Writer { key: key.clone(), way };
-            if let Some(way) = self.declared_way(key, *how, since) {
-                return Err(writer(way));
-            }
             for neighbour in since.neighbours.get(key).into_iter().flatten() {
                 if !self.must_be_cleared(key, *how, neighbour, since) {
                     continue;
@@ -157,8 +160,6 @@ impl DataTies {
                     neighbour.key.as_ref().is_some_and(|it| self.is_excused(it, since));
                 match neighbour.contact {
                     Contact::Never | Contact::Unknown if is_excused => {}
-                    // A client talks to its database and its cache, so only its ties tell who calls it.
-                    Contact::Seen if is_excused && !self.is_owner(key) => {}
                     Contact::Never if self.is_owner(key) => {
                         silences.insert((key.clone(), neighbour.name.clone()));
                     }
@@ -220,7 +221,8 @@ impl DataTies {
     }
 
     /// Returns true if the ties of a compose service say that it brings no writes: it calls no member that
-    /// works, and either calls one that does not, or is there for the members to call.
+    /// works, and either calls one that does not, or is there for the members to call. One that others can
+    /// reach may be a proxy for which a member merely waits.
     fn is_excused(&self, key: &ServiceKey, since: &SinceCopy) -> bool {
         let is_member = |key: &ServiceKey| since.ran.contains_key(key) || since.down.contains(key);
         let mut called = closure(self.calls(key), |next| match is_member(next) {
@@ -229,8 +231,8 @@ impl DataTies {
         });
         called.retain(|other| other != key && is_member(other));
         let mut members = since.ran.keys().chain(&since.down);
-        let serves_members =
-            members.any(|member| member != key && self.needs(member).contains(key));
+        let serves_members = self.reach(key).is_none()
+            && members.any(|member| member != key && self.needs(member).contains(key));
         !called.iter().any(|member| since.works(member)) && (serves_members || !called.is_empty())
     }
 }

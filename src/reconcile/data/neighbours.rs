@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use super::members::has_run;
-use super::traffic::Traffic;
+use super::traffic::{Traffic, keep_networks};
 use crate::decide::data::Keys;
 use crate::decide::data::writers::{Contact, Neighbour};
 use crate::decide::plan::ServiceKey;
@@ -35,7 +35,10 @@ impl<'a> Neighbourhood<'a> {
     /// Fails, as each method does, if the engine does not answer.
     pub fn of(engine: &'a Engine, traffic: &'a Traffic, own: &'a Keys) -> Result<Self, Problem> {
         let mut containers = traffic.running.clone();
-        containers.extend(engine.lasting_containers()?.into_iter().map(|it| (it.id.clone(), it)));
+        for mut container in engine.lasting_containers()? {
+            keep_networks(containers.get(&container.id), &mut container);
+            containers.insert(container.id.clone(), container);
+        }
         // renew only asks `health.local_url`.
         containers.retain(|_, container| !container.is_renew());
         Ok(Neighbourhood { engine, traffic, own, containers, inspected: RefCell::default() })

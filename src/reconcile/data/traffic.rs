@@ -71,12 +71,13 @@ impl Traffic {
     pub fn look(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
         self.looked_at = Some(clients.clock.monotonic());
         let engine = clients.engine()?;
-        for container in engine.running_containers()? {
+        for mut container in engine.running_containers()? {
             if self.watched.contains(&container.key())
                 && let Some(seen) = engine.inspect(&container.id)?
             {
                 self.read_table(clients, &seen);
             }
+            keep_networks(self.running.get(&container.id), &mut container);
             self.running.insert(container.id.clone(), container);
         }
         Ok(())
@@ -113,6 +114,15 @@ impl Traffic {
         let is_whole = is_current && !table.has_gap && has_one_life(watched);
         let has_only_ipv4 = !addresses.is_empty() && addresses.iter().all(IpAddr::is_ipv4);
         if is_whole && has_only_ipv4 { Contact::Never } else { Contact::Unknown }
+    }
+}
+
+/// Gives a container the networks that it has left since an `earlier` look. It was a neighbour there.
+pub fn keep_networks(earlier: Option<&Container>, container: &mut Container) {
+    for network in earlier.into_iter().flat_map(|it| &it.networks) {
+        if container.networks.iter().all(|now| now.name != network.name) {
+            container.networks.push(network.clone());
+        }
     }
 }
 
