@@ -96,7 +96,7 @@ impl History {
             "on_failure": random.of(&["auto", "auto", "auto", "keep"]),
             "heal": random.of(&["all", "crashed"]),
             "verify": { "timeout": "40s", "soak": "0s" },
-            "update_order": if parts.contains(&StartFirst) { "start_first" } else { "stop_first" },
+            "update_order": if parts.contains(&StartFirst) { "start_first" } else { "together" },
             "drain": "0s",
             "env_file": "shop.env",
         });
