@@ -40,7 +40,7 @@ pub(crate) struct DataPart {
     /// Data that was set aside has the writes from `taken` to this time.
     until: Option<DateTime<Utc>>,
     /// The other writable mounts of the same containers, which do not go back with it.
-    left_out: BTreeSet<String>,
+    left_out: Vec<String>,
 }
 
 impl From<&DataCopy> for DataPart {
@@ -48,7 +48,17 @@ impl From<&DataCopy> for DataPart {
         let (DataCopy { of, path, bytes, release, taken, left_out, .. }, until) =
             (copy.clone(), copy.set_aside_at());
         let kind = if until.is_some() { "set_aside" } else { "snapshot" };
-        DataPart { id: copy.id(), of, path, kind, bytes, release, taken, until, left_out }
+        DataPart {
+            id: copy.id(),
+            of,
+            path,
+            kind,
+            bytes,
+            release,
+            taken,
+            until,
+            left_out: Vec::from_iter(left_out),
+        }
     }
 }
 
