@@ -10,7 +10,7 @@ use super::redact;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem, free_space};
 use crate::sys;
-use crate::sys::exec::{Done, ExecError, Exit, Job};
+use crate::sys::exec::{Done, ExecError, Exit, Job, Output};
 
 /// Settings of every git process: no hooks, no background work, no helpers that a tree could
 /// supply, and a timeout for stalled connections (git-config(1)).
@@ -112,6 +112,30 @@ impl Git<'_> {
         args: &[S],
         stdin: Option<Vec<u8>>,
     ) -> Result<Done, Problem> {
+        let done = self.execute(args, &Job { stdin, ..self.job(args)? })?;
+        match done.exit {
+            Exit::Code(_) => Ok(done),
+            Exit::Signal(_) => Err(self.failed(args, &done)),
+        }
+    }
+
+    /// Returns the end of the object that a command prints, however large that is. A failure does not
+    /// quote git, whose complaint is mixed with the content.
+    pub(super) fn tail_of(&self, args: &[&str]) -> Result<String, Problem> {
+        let done = self.execute(args, &Job { output: Output::Together, ..self.job(args)? })?;
+        match done.exit {
+            Exit::Code(0) => Ok(done.complaint()),
+            Exit::Code(_) => Err(self.damaged(&verb(args), "an object cannot be read")),
+            Exit::Signal(_) => Err(self.failed(args, &Done { stderr: Vec::new(), ..done })),
+        }
+    }
+
+    fn execute<S: AsRef<OsStr>>(&self, args: &[S], job: &Job) -> Result<Done, Problem> {
+        self.exec.run(job).map_err(|error| exec_problem(&error, &verb(args)))
+    }
+
+    /// Describes the process for a command.
+    fn job<S: AsRef<OsStr>>(&self, args: &[S]) -> Result<Job, Problem> {
         let mut job = self.environment(Job::new("git", self.deadline));
         job = job.arg("-C").arg(&self.top);
         let verb = verb(args);
@@ -142,17 +166,12 @@ impl Git<'_> {
         if !alternates.is_empty() {
             job = job.env("GIT_ALTERNATE_OBJECT_DIRECTORIES", alternates);
         }
-        job.stdin = stdin;
         job.redirect.clone_from(&self.redirect);
         if CHANGING.contains(&verb.as_str()) {
             job.record.clone_from(&self.record);
         }
         job.identity = self.identity;
-        let done = self.exec.run(&job).map_err(|error| exec_problem(&error, &verb))?;
-        match done.exit {
-            Exit::Code(_) => Ok(done),
-            Exit::Signal(_) => Err(self.failed(args, &done)),
-        }
+        Ok(job)
     }
 
     /// Runs git and treats a non-zero exit as an error.

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry};
 use crate::problem::Problem;
-use crate::sys::exec::Exit;
 use crate::sys::fs::PATH_BYTES_MAX;
 
 /// The mode and content of a path in a commit or in the index.
@@ -102,14 +101,9 @@ impl Git<'_> {
         Ok(whole)
     }
 
-    /// Returns true if a file has a match of an extended regular expression. renew does not load it.
-    pub(crate) fn has_match(&self, entry: TreeEntry<'_>, pattern: &str) -> Result<bool, Problem> {
-        let done =
-            self.run(&["grep", "--quiet", "--no-textconv", "-E", "-e", pattern, entry.oid])?;
-        match done.exit {
-            Exit::Code(code @ (0 | 1)) => Ok(code == 0),
-            _ => Err(self.damaged("grep", &done.complaint())),
-        }
+    /// The last 64 KiB of a file, as text. Neither renew nor git holds a large file whole.
+    pub(crate) fn ending(&self, entry: TreeEntry<'_>) -> Result<String, Problem> {
+        self.tail_of(&["-c", "core.bigFileThreshold=8m", "cat-file", "blob", entry.oid])
     }
 
     /// The content of one path of a commit, if it has that path.

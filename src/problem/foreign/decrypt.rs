@@ -19,9 +19,6 @@ pub(crate) fn expects_other_format(output: &str) -> bool {
 /// The beginning of a value as sops stores it.
 const CIPHERTEXT: &str = "ENC[AES256_GCM,";
 
-/// An extended regular expression for the checksum that a whole file of sops has, in each of its formats.
-pub(crate) const MAC_PATTERN: &str = r#"(^|sops_|[ "])mac"? *[:=] *"?ENC\[AES256_GCM,"#;
-
 /// Returns true for a value as sops stores it.
 pub fn is_encrypted(value: &str) -> bool {
     value.starts_with(CIPHERTEXT)
@@ -61,12 +58,15 @@ pub(crate) fn is_metadata(name: &str) -> bool {
     name.starts_with("sops_")
 }
 
+/// Returns true if a text has the checksum of a whole file of sops. Each format has that near its end.
+pub(crate) fn has_mac(text: &str) -> bool {
+    text.lines().any(|line| line.split_once(CIPHERTEXT).is_some_and(|(key, _)| key.contains("mac")))
+}
+
 /// The ending of a name under which sops reads a text, if that is a whole file of sops.
 pub(crate) fn sops_ending(text: &str) -> Option<&'static str> {
-    let has_mac =
-        text.lines().any(|line| line.contains("mac") && ciphertexts(line).next().is_some());
     match sops_format(text) {
-        _ if !has_mac => None,
+        _ if !has_mac(text) => None,
         Some(SopsFormat::Dotenv) => Some("env"),
         Some(SopsFormat::Document) => Some(if text.starts_with('{') { "json" } else { "yaml" }),
         None => text.lines().any(|line| line == "[sops]").then_some("ini"),

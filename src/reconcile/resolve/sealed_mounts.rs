@@ -11,7 +11,7 @@ use super::env_file::BYTES_MAX;
 use super::recipe::in_commit;
 use crate::config::Service;
 use crate::git::EntryKind;
-use crate::problem::foreign::decrypt::{MAC_PATTERN, sops_ending};
+use crate::problem::foreign::decrypt::{has_mac, sops_ending};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
@@ -21,9 +21,6 @@ use crate::sys::files::Files;
 use crate::sys::fs::{replace, text_or_empty};
 use crate::sys::sha256::sha256;
 use crate::sys::temp::TempDir;
-
-/// The largest bind that is searched for the marks of sops. Git needs that much memory for it.
-const SEARCHED_BIND_MAX: u64 = 32 << 20;
 
 /// The sealed files of one resolved stack.
 pub struct SealedMounts<'a> {
@@ -93,7 +90,7 @@ impl SealedMounts<'_> {
             .provide(git, &Vec::from_iter(found.iter().map(|(_, file, _)| git.top().join(file))))?;
         let mut sealed = Vec::new();
         for (name, file, usage) in found {
-            if resolved.decrypted.contains(&file) || self.is_sealed(&file, usage.delivery)? {
+            if resolved.decrypted.contains(&file) || self.is_sealed(&file)? {
                 sealed.push((name, file, usage));
             }
         }
@@ -101,13 +98,12 @@ impl SealedMounts<'_> {
     }
 
     /// Returns true for a file of sops. Fails for one that is to be opened, and too large for the export.
-    fn is_sealed(&self, file: &str, delivery: Delivery) -> Result<bool, Problem> {
+    fn is_sealed(&self, file: &str) -> Result<bool, Problem> {
         let export = self.resolver.export()?;
         let Some(large) = export.entry(file).filter(|entry| entry.size > BYTES_MAX) else {
             return Ok(sops_ending(&text_or_empty(&export.root().join(file), BYTES_MAX)).is_some());
         };
-        let is_searched = delivery != Delivery::Bind || large.size <= SEARCHED_BIND_MAX;
-        let is_sealed = is_searched && self.resolver.git.has_match(large, MAC_PATTERN)?;
+        let is_sealed = has_mac(&self.resolver.git.ending(large)?);
         if is_sealed && self.service.decrypt_files {
             return Err(Problem::setup(
                 Cause::EncryptedValue,

@@ -216,6 +216,11 @@ fn a_large_sealed_file_is_refused_and_a_large_plain_one_is_not() {
         sandbox.commit(&[("pw.env", &encrypt(&sandbox, &plain[..size], &script))], "Seal");
         sandbox.renew(["sync", "--json"]).expect(1).shows(&["pw.env", "1 MiB"]);
     }
+    let script = "sops --encrypt --input-type binary --output-type binary --age $to plain.env";
+    let bind = encrypt(&sandbox, &plain.repeat(12), script);
+    sandbox.commit(&[("pw.env", "PW=1"), ("key.env", &bind)], "Seal a large bind");
+    sandbox.renew(["sync", "--json"]).expect(1).shows(&["key.env", "1 MiB"]);
+    sandbox.commit(&[("pw.env", &bind), ("key.env", &plain)], "Seal a secret without the setting");
     configure(&sandbox, Tool::Sops, json!({}));
     sandbox.renew(["sync", "--json"]).expect(3).shows(&["encrypted_value"]);
     sandbox.only_changed(&before, &[]);
