@@ -1,13 +1,18 @@
 //! Who may have served since a copy: behind front ends and tunnels, and beside an owner.
 
 use std::fs;
+use std::process::Command;
+use std::sync::Once;
 
 use serde_json::{Value, json};
 
 use super::shop::{Shop, client, db, till, with, worker};
 use super::store::{copies, sync};
 use crate::fixtures::shell;
-use crate::support::{Running, needs, wait_for};
+use crate::support::{Front, Running, Turn, needs, run, wait_for};
+
+/// Writes a row into `db`.
+const CALL: &str = "wget -qO- http://db/cgi-bin/till?1";
 
 /// The application without a published port. It migrates `db`, and needs `cache`.
 fn app(tag: &str) -> Value {
@@ -32,6 +37,21 @@ fn begin_doomed_change(shop: &Shop, mut stack: Value) -> Running {
 
 fn let_crash(shop: &Shop) {
     shop.sandbox.write("signs/crash", "");
+}
+
+/// Deploys an application whose data goes back unless a stranger interferes, and returns its stack.
+fn deploy_behind_tunnel(shop: &Shop, db: Value) -> Value {
+    let signs = format!("{}:/signs", shop.sandbox.root().join("signs").display());
+    let web = with(client("web:1", &["listen"]), json!({ "volumes": [signs] }));
+    let stack = json!({ "db": db, "web": web, "tunnel": shop.tunnel("web") });
+    shop.deploy(&stack, "changed");
+    stack
+}
+
+/// Starts a container of no stack with these `options` of `docker run`, and returns its id.
+fn start_stranger(shop: &Shop, options: &str) -> String {
+    shop.sandbox
+        .docker(shop.sandbox.fill(&format!("run -d {options} IMAGES/web:1 till")).split(' '))
 }
 
 #[test]
@@ -138,10 +158,7 @@ fn a_version_that_serves_and_lacks_a_second_port_keeps_its_data() {
 #[test]
 fn data_stays_after_a_pause_a_stranger_or_a_gap_in_the_sight() {
     let Some(shop) = Shop::open(json!({})).filter(|_| needs::root()) else { return };
-    let signs = format!("{}:/signs", shop.sandbox.root().join("signs").display());
-    let web = with(client("web:1", &["listen"]), json!({ "volumes": [signs] }));
-    let stack = json!({ "db": db("1"), "web": web, "tunnel": shop.tunnel("web") });
-    shop.deploy(&stack, "changed");
+    let stack = deploy_behind_tunnel(&shop, db("1"));
 
     let sync = begin_doomed_change(&shop, stack.clone());
     shop.renew("pause app").expect(0);
@@ -150,11 +167,9 @@ fn data_stays_after_a_pause_a_stranger_or_a_gap_in_the_sight() {
     sync.finish().expect(2).shows(&["was paused"]);
     shop.assert_data_stayed();
 
-    let image = shop.sandbox.fill("IMAGES/web:1");
-    let network = shop.sandbox.fill("SANDBOX_default");
-    let stranger = shop.sandbox.docker(["run", "-d", "--network", &network, &image, "till"]);
+    let stranger = start_stranger(&shop, "--network=SANDBOX_default");
     let sync = begin_doomed_change(&shop, stack.clone());
-    shop.sandbox.docker(["exec", &stranger, "sh", "-c", "wget -qO- http://db/cgi-bin/till?1"]);
+    shop.sandbox.docker(["exec", &stranger, "sh", "-c", CALL]);
     let_crash(&shop);
     sync.finish().expect(2).shows(&["has talked to db"]);
     shop.assert_data_stayed();
@@ -168,4 +183,58 @@ fn data_stays_after_a_pause_a_stranger_or_a_gap_in_the_sight() {
     let sync = begin_doomed_change(&shop, stack);
     let_crash(&shop);
     sync.finish().expect(2).shows(&["set aside"]);
+}
+
+#[test]
+fn data_stays_if_a_stranger_calls_between_the_verdict_and_the_restore() {
+    let Some(shop) = Shop::open(json!({})).filter(|_| needs::root()) else { return };
+    let stack = deploy_behind_tunnel(&shop, db("1"));
+    let stranger = start_stranger(&shop, "--network=SANDBOX_default");
+
+    let (record, call) = (shop.sandbox.state().join("services/app.json"), Once::new());
+    let (socket, engine) = (shop.sandbox.root().join("front.sock"), shop.sandbox.engine_socket());
+    let front = Front::unix(&socket, engine.as_ref(), move |_, _| {
+        if fs::read_to_string(&record).is_ok_and(|text| text.contains("\"due\"")) {
+            let mut exec = Command::new("docker");
+            exec.args(["exec", &stranger, "sh", "-c", CALL]);
+            call.call_once(|| drop(run(exec).expect(0)));
+        }
+        Turn::Pass
+    });
+    let host = format!("unix://{}", front.address);
+    shop.sandbox.amend_config(|config| config["docker"] = json!({ "host": host }));
+
+    let sync = begin_doomed_change(&shop, stack);
+    let_crash(&shop);
+    sync.finish().expect(2).shows(&["has talked to db"]);
+    shop.assert_data_stayed();
+}
+
+#[test]
+fn data_stays_beside_a_stranger_that_has_left_the_network_or_has_the_socket() {
+    let Some(shop) = Shop::open(json!({})).filter(|_| needs::root()) else { return };
+    let sockets = format!("{}:/sockets", shop.sandbox.root().join("sockets").display());
+    let db = till("db:1", &["ln -s /sockets/db /dev/log", "busybox syslogd", "listen"]);
+    let stack =
+        deploy_behind_tunnel(&shop, with(db, json!({ "volumes": ["./data:/data", sockets] })));
+
+    let stranger = start_stranger(&shop, "--network=SANDBOX_default");
+    let sync = begin_doomed_change(&shop, stack.clone());
+    shop.sandbox.docker(["exec", &stranger, "sh", "-c", CALL]);
+    shop.sandbox.docker([
+        "network",
+        "disconnect",
+        &shop.sandbox.fill("SANDBOX_default"),
+        &stranger,
+    ]);
+    let_crash(&shop);
+    sync.finish().expect(2).shows(&["the data stays"]);
+    shop.assert_data_stayed();
+    shop.sandbox.docker(["rm", "-f", &stranger]);
+
+    start_stranger(&shop, &format!("--network=none --name=SANDBOX-client --volume={sockets}"));
+    let sync = begin_doomed_change(&shop, stack);
+    let_crash(&shop);
+    sync.finish().expect(2).shows(&["others can write to db through", "-client"]);
+    shop.assert_data_stayed();
 }
