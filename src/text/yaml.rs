@@ -24,8 +24,7 @@ impl Yaml {
     /// Reads one document.
     pub fn read(text: &str) -> Yaml {
         let (mut yaml, mut open) = (Yaml::default(), Vec::<(usize, &str)>::new());
-        let mut lines =
-            text.trim_start_matches('\u{feff}').lines().map(code_of).zip(1..).peekable();
+        let mut lines = lines(text).map(code_of).zip(1..).peekable();
         while let Some((line, number)) = lines.next() {
             yaml.line = number;
             let mut rest = line.trim_start();
@@ -142,6 +141,11 @@ impl Yaml {
     }
 }
 
+/// The lines of a YAML file. A carriage return ends one, also without a line feed.
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'))
+}
+
 /// The characters outside of quotes, with their offsets. Only a word can begin with a quote.
 fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
     let (mut quote, mut before) = (None, ' ');
@@ -189,6 +193,7 @@ mod tests {
              web: &web\n    command: |\n      image: no\n\n      it's\n    image: \"r:5/w#1\"\n  db:\n",
             "\u{feff}'name': 'shop'\r\ninclude: [a.yml, {path: [b.yml]}]\r\nservices:\r\n  \
              web: {command: 'a, image: no}', image: r:5/w#1}\r\n  db: {}\r\n",
+            "name: shop\rinclude: [a.yml, {path: b.yml}]\rservices:\r  web:\r    image: r:5/w#1\r  db:\r",
             "{\"name\":\"shop\", \"include\": [\"a.yml\", {\"path\": \"b.yml\"}], # [\n\
              \"services\": {\n\"web\": {\"image\": \"r:5/w#1\"},\n\"db\": {}}}",
         ] {

@@ -3,7 +3,7 @@
 
 use crate::config::stack_settings::KEY;
 use crate::state::settings::SettingsPlaces;
-use crate::text::yaml::{Scalar, Yaml};
+use crate::text::yaml::{Scalar, Yaml, lines};
 
 /// Searches files, given by name and text. `is_own` tells those of the stack from the ones that they
 /// include or extend.
@@ -13,7 +13,7 @@ pub fn find(
 ) -> Option<SettingsPlaces> {
     let mut places = SettingsPlaces::default();
     for (file, text) in files {
-        let misspelt = (1..).zip(text.lines()).filter(|(_, line)| is_misspelt(line));
+        let misspelt = (1..).zip(lines(&text)).filter(|(_, line)| is_misspelt(line));
         places.dropped.extend(misspelt.map(|(number, _)| (file.clone(), number)));
         if !text.to_ascii_lowercase().contains(KEY) {
             continue;
@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn a_slip_in_the_name_is_found() {
-        let text = "x-renw:\n  heal: none\nx-rneew: {}\nx-redis: {}\nx-env:\n  x-renw: 1\n";
+        let text =
+            "\u{feff}x-renw:\r\n  heal: none\rx-rneew: {}\nx-redis: {}\nx-env:\n  x-renw: 1\n";
         let places = find([("own".to_owned(), text.to_owned())].into_iter(), |_| true).unwrap();
         assert_eq!(Vec::from_iter(places.dropped.iter().map(|(_, line)| *line)), [1, 3]);
     }
