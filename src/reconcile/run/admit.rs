@@ -22,6 +22,7 @@ use super::images::pull::{self, Pulling};
 use super::images::{builds, skipped_updates};
 use super::plan::Plan;
 use super::scope::RunScope;
+use super::targets::predecessors;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::wait::{LockWait, Resumable};
 use crate::state::Record;
@@ -116,6 +117,18 @@ impl Admission {
             }
             *self = Admission { n_passed: self.n_passed + 1, ..Admission::default() };
         }
+        veto_new_names(scope, plan, record);
         Ok(Course::Ahead)
+    }
+}
+
+/// Lets a veto on stops hold for the new name of a compose service too, or both versions would run.
+fn veto_new_names(scope: RunScope<'_>, plan: &mut Plan, record: &Record) {
+    let Some((source, problem)) = plan.vetoes.on_stops() else { return };
+    let problem = problem.clone();
+    for (old, new) in predecessors::renames(scope, &plan.target.stacks, record) {
+        if plan.is_running(&old) {
+            plan.vetoes.add(source, Extent::ComposeService(new), problem.clone());
+        }
     }
 }

@@ -27,7 +27,8 @@ const SAMPLE: &str = "Settled:Secret:BesideDaemon Window:MovedTag:Pull Approval:
     Window:Sealed:LostState Window:Build:Left Gate:File:LostState Backup:Variable:RenamedService \
     SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder \
     Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
-    Window:MovedTag:RenamedService Refused:GitTag:Removed Job:AllData:Removed";
+    Window:MovedTag:RenamedService Refused:GitTag:Removed Job:AllData:Removed \
+    Script:StatelessBuild:RenamedService";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;
