@@ -21,6 +21,8 @@ const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(1);
 pub(crate) const KILLED: i64 = 137;
 /// The exit code after TERM.
 pub(crate) const TERMINATED: i64 = 143;
+/// The exit code that the engine gives a container whose end it did not see, as after a power cut.
+pub(crate) const ORPHANED: i64 = 255;
 
 /// The exit times of containers that were stopped on purpose, by id. They go into the record, because
 /// the engine keeps only 256 events and loses them when it restarts.

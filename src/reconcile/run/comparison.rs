@@ -70,6 +70,7 @@ impl<'a> Comparison<'a> {
         let mut goal = planned.or_else(|| Some(attempt?.goal.clone()))?;
         // A person may have started only the image of the target. Its failure is that of the target.
         if attempt.is_some_and(|attempt| attempt.by_hand) {
+            goal.image.clone_from(&declared.image);
             goal.definition_sha256.clone_from(&declared.definition);
             goal.env_sha256.clone_from(&declared.env);
         }

@@ -105,8 +105,8 @@ fn adopt_changes_by_hand(
     observation: &Observation,
     record: &mut Record,
 ) -> Result<bool, Problem> {
-    let started = started_by_hand::find(target, observation);
-    for key in started.iter().map(|change| &change.key) {
+    let started = started_by_hand::find(scope.cx.clients, target, observation)?;
+    for &key in &started {
         let attempt = started_by_hand::attempt(target, observation, key, &target.unmoved(scope)?);
         let of_project = record.attempts.entry(key.project.clone()).or_default();
         of_project.extend(attempt.map(|attempt| (key.service.clone(), attempt)));

@@ -6,7 +6,7 @@ use super::asking::{
     CHOOSY, asked, closed_window, configure, events, has_waiting_image, push, running, tagged, web,
 };
 use crate::fixtures::shell;
-use crate::support::Sandbox;
+use crate::support::{Sandbox, wait_for};
 
 #[test]
 fn a_moved_tag_waits_alone_and_can_be_declined() {
@@ -100,6 +100,81 @@ fn a_hotfix_works_beside_a_major_that_a_neighbour_has_checked_out() {
     sandbox.settled();
     sandbox.renew(["rollback", "app"]).expect(0);
     assert!(sandbox.has_env("db", "MAJOR=1"));
+}
+
+#[test]
+fn a_hotfix_beside_a_waiting_major_is_dropped_with_its_edit() {
+    let stack = |db: &str| {
+        web("1", &format!("    environment: [LEVEL=info]\n  db: {{image: 'IMAGES/web:{db}'}}\n"))
+    };
+    let Some(sandbox) = running(json!({"approval": "major"}), &stack("1")) else { return };
+    push(&sandbox, &stack("2"));
+    asked(&sandbox);
+    hotfix(&sandbox, "debug");
+    asked(&sandbox);
+    assert!(sandbox.has_env("web", "LEVEL=info"));
+    assert_edit_is_put_aside(&sandbox);
+}
+
+#[test]
+fn a_hotfix_of_what_waits_stays_while_it_runs_and_is_rolled_back_if_it_crashes() {
+    for restart in ["'no'", "always"] {
+        let stack = |tag| {
+            web(tag, &format!("{CHOOSY}    restart: {restart}\n    environment: [LEVEL=info]\n"))
+        };
+        let Some(sandbox) = running(json!({"approval": "major"}), &stack("1")) else { return };
+        push(&sandbox, &stack("2"));
+        asked(&sandbox);
+        hotfix(&sandbox, "debug");
+        asked(&sandbox);
+        assert!(sandbox.has_env("web", "LEVEL=debug"));
+
+        hotfix(&sandbox, "bad");
+        wait_for("its crashes", 120, || {
+            let web = sandbox.container("web");
+            (web["State"]["Status"] == "exited" || web["RestartCount"].as_u64() > Some(4))
+                .then_some(())
+        });
+        sandbox.renew(["sync"]).expect(2).shows(&["rolled_back", "started by hand"]);
+        sandbox.runs(&["web"]);
+        assert!(sandbox.has_env("web", "LEVEL=info"));
+        assert_edit_is_put_aside(&sandbox);
+        sandbox.renew(["retry", "app"]).expect(0);
+        asked(&sandbox);
+        assert!(sandbox.version("web").starts_with("web:1 "));
+    }
+}
+
+#[test]
+fn an_edit_that_was_started_with_a_waiting_image_does_not_pass_for_git() {
+    let stack = web("latest", "    environment: [LEVEL=info]\n");
+    let Some(sandbox) = running(json!({"approval": "major"}), &stack) else { return };
+    sandbox.publish_version("web:latest", "2.0");
+    asked(&sandbox);
+    shell(&sandbox, "sed -i s/=info/=debug/ SANDBOX/compose.yaml");
+    sandbox.compose(["up", "-d", "--pull", "always"]);
+    let started = sandbox.version("web");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.has_env("web", "LEVEL=info"));
+    assert_eq!(sandbox.version("web"), started);
+    sandbox.settled();
+}
+
+/// Gives `web` another `LEVEL` as the manual says, and resumes without a push.
+fn hotfix(sandbox: &Sandbox, level: &str) {
+    sandbox.renew(["pause", "app"]).expect(0);
+    shell(sandbox, &format!("sed -i 's/LEVEL=[a-z]*/LEVEL={level}/' SANDBOX/compose.yaml"));
+    sandbox.renew(["compose", "app", "--", "up", "-d", "web"]).expect(0);
+    sandbox.renew(["resume", "app"]).expect(0);
+}
+
+/// Fails unless `status` lists the edit, and compose by hand keeps to the release.
+#[track_caller]
+fn assert_edit_is_put_aside(sandbox: &Sandbox) {
+    let status = sandbox.renew(["status", "--json"]).json();
+    assert_eq!(status["put_aside"][0]["edited"], json!(["compose.yaml"]), "{status}");
+    let declared = sandbox.compose(["config"]);
+    assert!(declared.contains("LEVEL: info") && !declared.contains("web:2"), "{declared}");
 }
 
 #[test]

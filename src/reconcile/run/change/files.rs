@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::ServiceKey;
+use crate::decide::data::Keys;
+use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
@@ -24,6 +25,7 @@ pub fn move_for(
     plan: &mut Plan,
     record: &LockedRecord<'_>,
 ) -> Result<Unmoved, Problem> {
+    let hotfixed = losing_hotfix(plan);
     let Plan { target, vetoes, moving, stack_files, .. } = plan;
     // A takeover is stored while the files that its containers were made from are still there.
     if record.memory().is_takeover()
@@ -45,12 +47,19 @@ pub fn move_for(
     }
     shared_files::tell_others(scope, record);
     let back = move_back(scope, target, record, moving, stack_files)
-        .and_then(|()| move_stacks_back(scope, target, record, stack_files));
+        .and_then(|()| move_stacks_back(scope, target, record, stack_files, &hotfixed));
     match forward.and(back).err() {
         Some(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
         problem => vetoes.add(Source::Move, Extent::Changes, problem),
     }
     target.unmoved(scope)
+}
+
+/// The compose services whose containers were made by hand, and now get git's definition again.
+fn losing_hotfix(plan: &Plan) -> Keys {
+    let replacing =
+        plan.actions.iter().filter(|it| it.makes() && it.gist == Gist::RecreatedOutside);
+    replacing.filter(|it| plan.vetoes.about(it).is_none()).map(Action::key).collect()
 }
 
 /// Restores the files that rolled-back compose services mount. If no compose service follows git,
@@ -109,12 +118,13 @@ fn move_back(
 }
 
 /// Restores the files that define a stack if they are at the target too early: after a failed change, a
-/// kill, or `git pull` by hand.
+/// kill, or `git pull` by hand. An edit goes too if it may be the hotfix that one of the `hotfixed` loses.
 fn move_stacks_back(
     scope: RunScope<'_>,
     target: &Target,
     record: &Record,
     kept: &KeptFiles,
+    hotfixed: &Keys,
 ) -> Result<(), Problem> {
     for StackFiles { commit, paths, declares, .. } in kept.staying() {
         let unmoved = target.unmoved(scope)?;
@@ -127,7 +137,9 @@ fn move_stacks_back(
             is_known
                 || record.service(&declared.key).is_some_and(|past| past.image == declared.image)
         });
-        if declares_release && paths.iter().any(|path| !unmoved.touches(path)) {
+        let is_at_target = paths.iter().any(|path| !unmoved.touches(path));
+        let may_be_edited = declares.iter().flatten().any(|it| hotfixed.contains(&it.key));
+        if declares_release && (is_at_target || may_be_edited) {
             scope.cx.worktree.move_back(scope.service, paths, commit, refuse_redirected_mounts)?;
         }
     }

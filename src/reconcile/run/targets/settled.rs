@@ -67,7 +67,7 @@ fn has_work(
         || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
         || !observation.record.images.private.is_empty()
         || !tags::moves(scope, target, observation, &[])?.is_empty()
-        || !started_by_hand::find(target, observation).is_empty()
+        || !started_by_hand::find(scope.cx.clients, target, observation)?.is_empty()
         // A host that keeps a slot needs the newest commit: an older one would look like a revert.
         || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
         || moving != Moving::Nothing && target.unmoved(scope)?.0.iter().any(|path| moving.includes(path)))

@@ -3,22 +3,53 @@
 //! It may have migrated its data by now, so going back unasked would do more harm than good. It gets the
 //! attempt that renew would have stored for it. To the rest of the run it is then a change that was cut
 //! off before its verdict: it is verified, and becomes a release or is rolled back.
+//!
+//! A hotfix of a compose service that waits is left alone while it runs. One that crashes is treated like
+//! a waiting version, since nothing else would replace it.
 
 use super::Target;
 use crate::decide::plan::{
     Action, ContainerFact, ContainerState, Definition, Gist, ImagePair, Reason, ServiceKey, Step,
 };
-use crate::reconcile::observe::Observation;
+use crate::docker::engine::Container;
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::condition::{KILLED, ORPHANED, TERMINATED};
+use crate::reconcile::observe::{Observation, crash_loop};
 use crate::reconcile::record::declared_record;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::declared;
 use crate::state::pending::PendingChange;
 use crate::state::{Attempt, Record};
+use crate::sys::sha256::sha256;
 
-/// Lists the pending changes that have been made. A quarantine or a hold undoes such a change instead.
-pub fn find<'o>(target: &Target, observation: &'o Observation) -> Vec<&'o PendingChange> {
-    let pending = observation.record.pending.changes.iter();
-    pending.filter(|change| is_made(target, observation, change)).collect()
+/// The label that sets the recorded definition of a container that somebody made apart from all in git.
+const MADE_BY_HAND: &str = "renew.made-by-hand";
+
+/// Lists the compose services whose pending change has been made, or whose hotfix crashes. A quarantine or
+/// a hold undoes such a change instead.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn find<'o>(
+    clients: &Clients<'_>,
+    target: &Target,
+    observation: &'o Observation,
+) -> Result<Vec<&'o ServiceKey>, Problem> {
+    let mut found = Vec::new();
+    for change in &observation.record.pending.changes {
+        let key = &change.key;
+        let is_new = !target.restores(key)
+            && observation.record.attempt(key).is_none()
+            && observation.ids_of(key).is_disjoint(&change.left_by_rollback);
+        if is_new
+            && (is_made(target, observation, change)
+                || has_crashing_hotfix(clients, target, observation, key)?)
+        {
+            found.push(key);
+        }
+    }
+    Ok(found)
 }
 
 fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -> bool {
@@ -34,11 +65,26 @@ fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -
         (has_other_image || is_redefined) && !past.containers.contains(&container.id)
     };
     let mut containers = observation.facts_of(key).peekable();
-    !target.restores(key)
-        && observation.record.attempt(key).is_none()
-        && observation.ids_of(key).is_disjoint(&change.left_by_rollback)
-        && containers.peek().is_some()
+    containers.peek().is_some()
         && containers.all(|it| it.state != ContainerState::Absent && is_new_version(it))
+}
+
+fn has_crashing_hotfix(
+    clients: &Clients<'_>,
+    target: &Target,
+    observation: &Observation,
+    key: &ServiceKey,
+) -> Result<bool, Problem> {
+    let is_hotfix = observation.facts_of(key).all(|it| it.definition == Definition::Foreign);
+    if !is_hotfix || target.follows_git(key) || observation.record.service(key).is_none() {
+        return Ok(false);
+    }
+    let has_crashed = observation.facts_of(key).any(|it| match it.state {
+        ContainerState::Exited(code) => ![0, KILLED, TERMINATED, ORPHANED].contains(&code),
+        _ => false,
+    });
+    let containers: Vec<Container> = observation.containers_of(key).cloned().collect();
+    Ok(has_crashed || !crash_loop::looping(clients, &containers)?.is_empty())
 }
 
 /// The attempt that has led to the present containers of a compose service.
@@ -60,7 +106,8 @@ pub fn attempt(
     };
     // No commit has this definition, so it counts as drift once the image is judged.
     if definition == Definition::Foreign {
-        goal.definition_sha256.clear();
+        goal.definition["service"]["labels"][MADE_BY_HAND] = "true".into();
+        goal.definition_sha256 = sha256(&goal.definition.to_string());
     }
     // The engine lists an id once the reference names another image.
     if !container.image_ref.starts_with("sha256:") {
