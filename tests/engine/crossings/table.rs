@@ -180,6 +180,11 @@ impl Cell {
             }
             (Refused, Event::RenamedService) => "the data guard compares mounts under one name",
             (Paused, Event::Pull) if change == Change::MovedTag => "no run sees that pull",
+            (Paused, Event::RenamedFolder)
+                if matches!(change, Change::GitTag | Change::AllData | Change::Variable) =>
+            {
+                "the new folder has no older compose file, and no run warns of that"
+            }
             _ => return None,
         })
     }
