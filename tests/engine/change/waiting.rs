@@ -1,5 +1,8 @@
 //! Tags, files and commands by hand while a change waits. `crossings` has the combinations.
 
+use std::thread::sleep;
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::asking::{
@@ -130,12 +133,12 @@ fn a_hotfix_of_what_waits_stays_while_it_runs_and_is_rolled_back_if_it_crashes()
         assert!(sandbox.has_env("web", "LEVEL=debug"));
 
         hotfix(&sandbox, "bad");
-        wait_for("its crashes", 120, || {
-            let web = sandbox.container("web");
-            (web["State"]["Status"] == "exited" || web["RestartCount"].as_u64() > Some(4))
-                .then_some(())
+        // renew excuses a crash loop in the first two minutes of an engine.
+        let synced = wait_for("a sync to see its crashes", 300, || {
+            sleep(Duration::from_secs(2));
+            Some(sandbox.renew(["sync"])).filter(|synced| synced.code != 0)
         });
-        sandbox.renew(["sync"]).expect(2).shows(&["rolled_back", "started by hand"]);
+        synced.expect(2).shows(&["rolled_back", "started by hand"]);
         sandbox.runs(&["web"]);
         assert!(sandbox.has_env("web", "LEVEL=info"));
         assert_edit_is_put_aside(&sandbox);
