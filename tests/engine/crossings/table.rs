@@ -180,6 +180,9 @@ impl Cell {
             }
             (Refused, Event::RenamedService) => "the data guard compares mounts under one name",
             (Paused, Event::Pull) if change == Change::MovedTag => "no run sees that pull",
+            (Paused, Event::RenewUp) if change == Change::Secret => {
+                "a value outside git that changes during a pause may be the person's hotfix"
+            }
             (Paused, Event::RenamedFolder)
                 if matches!(change, Change::GitTag | Change::AllData | Change::Variable) =>
             {
