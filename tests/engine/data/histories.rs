@@ -34,6 +34,24 @@ enum Part {
     Uploads,
 }
 
+/// A first failure in which something else may have served. Chance alone draws each about once in
+/// a hundred histories.
+#[derive(Debug, Clone, Copy)]
+struct Opening {
+    needs: &'static [Part],
+    /// The new tags of the push.
+    tags: &'static [(&'static str, &'static str)],
+}
+
+const OPENINGS: [Opening; 3] = [
+    Opening {
+        needs: &[Part::FrontEnd, Part::Database, Part::Exporter],
+        tags: &[("web", "2"), ("exporter", "2-bad")],
+    },
+    Opening { needs: &[Part::Tunnel, Part::Exporter], tags: &[("exporter", "2-bad")] },
+    Opening { needs: &[Part::Variable, Part::Database, Part::Worker], tags: &[("web", "2-bad")] },
+];
+
 #[derive(Debug, Clone, Copy)]
 enum Step {
     /// A new image, whose tag has this end.
@@ -50,6 +68,7 @@ struct History {
     shop: Shop,
     random: Random,
     parts: BTreeSet<Part>,
+    opening: Option<Opening>,
     commits: Vec<Tags>,
     /// The rows that were out of the data after the last step.
     missing: Rows,
@@ -72,6 +91,9 @@ impl History {
         };
         let mut random = Random(seed);
         let entrance = random.of(&[None, Some(Proxy), Some(FrontEnd), Some(Tunnel), Some(Tunnel)]);
+        let opening = OPENINGS.get(random.below(2 * OPENINGS.len())).copied();
+        let needs = opening.map_or(&[][..], |it| it.needs);
+        let entrance = entrance.filter(|_| needs.iter().all(|part| *part > Tunnel));
         let chances = [
             (Database, 7),
             (DatabasePort, 2),
@@ -87,6 +109,7 @@ impl History {
             .filter(|(_, tenths)| random.below(10) < *tenths)
             .map(|(it, _)| it)
             .chain(entrance)
+            .chain(needs.iter().copied())
             .collect();
         if !parts.contains(&Database) {
             parts.retain(|part| *part < Database);
@@ -116,6 +139,7 @@ impl History {
             shop,
             random,
             parts,
+            opening,
             commits,
             missing,
             discarded,
@@ -167,6 +191,23 @@ impl History {
         self.commits.push(tags);
     }
 
+    fn add_variable(&mut self) {
+        if self.parts.contains(&Part::Variable) {
+            writeln!(self.log, "== a new variable").expect("a string");
+            self.shop.sandbox.write("shop.env", &format!("SINCE_{}=1\n", self.commits.len()));
+        }
+    }
+
+    fn open(&mut self, opening: Opening) {
+        let mut tags = self.commits[0].clone();
+        tags.extend(opening.tags.iter().map(|(name, tag)| (*name, (*tag).to_owned())));
+        if opening.needs.contains(&Part::Variable) {
+            self.add_variable();
+        }
+        self.push(tags);
+        self.run("sync", None);
+    }
+
     fn step(&mut self) {
         use Step::{Command, Push, Revert};
         let (status, mut tags) = (self.shop.status(), self.commits[self.commits.len() - 1].clone());
@@ -198,9 +239,8 @@ impl History {
                     }
                 }
                 tags.insert(self.random.of(&names), format!("{version}{end}"));
-                if self.parts.contains(&Part::Variable) && self.random.below(2) == 0 {
-                    writeln!(self.log, "== a new variable").expect("a string");
-                    self.shop.sandbox.write("shop.env", &format!("SINCE_{version}=1\n"));
+                if self.random.below(2) == 0 {
+                    self.add_variable();
                 }
                 self.push(tags);
                 "sync"
@@ -308,6 +348,9 @@ impl History {
     fn live(mut self) {
         self.push(self.commits[0].clone());
         self.run("sync", None).expect(0);
+        if let Some(opening) = self.opening {
+            self.open(opening);
+        }
         (0..STEPS).for_each(|_| self.step());
         self.push(self.commits[0].keys().map(|name| (*name, "99".to_owned())).collect());
         self.run("resume app", None);
