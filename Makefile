@@ -116,9 +116,10 @@ current: $(if $(TESTS),setup,setup-rest)
 demo:
 	scripts/demo
 
-# Measures time and memory against their budgets.
+# Measures time and memory against their budgets. SECTIONS="hook start" selects some, and ENGINE=current
+# measures on the engine of `make current`.
 bench: setup-rest
-	cargo bench $(CARGO_FLAGS)
+	$(if $(ENGINE),scripts/matrix --bench $(ENGINE),cargo bench $(CARGO_FLAGS)) -- $(SECTIONS)
 
 # A static binary that runs on any Linux of this architecture.
 release:

@@ -35,8 +35,6 @@ mod push;
 mod round;
 #[path = "renew_bench/schedules.rs"]
 mod schedules;
-#[path = "renew_bench/server.rs"]
-mod server;
 #[path = "renew_bench/settled.rs"]
 mod settled;
 #[path = "renew_bench/snapshot.rs"]

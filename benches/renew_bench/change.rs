@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::host::by_hand;
 use crate::memory;
-use crate::server::Server;
+use crate::support::GitServer;
 use crate::support::{Sandbox, free_address};
 use crate::table::{Table, middle};
 
@@ -62,7 +62,7 @@ fn compare(
     push: &dyn Fn(&str, &str),
 ) {
     let address = SocketAddr::from(free_address());
-    let _server = Server::start(sandbox);
+    let _server = GitServer::start(sandbox);
     let deploy = |version: usize, change: &dyn Fn()| {
         push(&version.to_string(), &address.to_string());
         let client = thread::spawn(move || until_answered(address, version));

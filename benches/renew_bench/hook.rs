@@ -1,5 +1,6 @@
 //! Commits that reach the daemon of a host with many stacks through `/hook`, and a removed container,
-//! each in turn with the manual commands.
+//! each in turn with the manual commands. A stack mounts a folder, and its new image is on the host
+//! already, so that no pull hides renew's own time.
 
 use std::cell::Cell;
 use std::net::{SocketAddr, SocketAddrV4};
@@ -18,6 +19,8 @@ const ROUNDS: usize = 7;
 const ANSWERING: usize = 10;
 /// Longer than the time for which renew trusts no timestamp of a file.
 const REST: Duration = Duration::from_secs(3);
+
+const MORE: &str = "    network_mode: bridge\n    volumes: ['./conf:/conf:ro']\n";
 
 pub fn measure(table: &mut Table) {
     let Some(served) = Served::open(40) else { return };
@@ -112,7 +115,8 @@ impl Served {
         let (sandbox, version) = (&self.host.sandbox, self.version.get() + 1);
         self.version.set(version);
         sandbox.publish(&format!("web:{version}"));
-        let text = STACK.replace("VERSION", &version.to_string()) + "    network_mode: bridge\n";
+        sandbox.docker(["pull", &sandbox.fill(&format!("IMAGES/web:{version}"))]);
+        let text = STACK.replace("VERSION", &version.to_string()) + MORE;
         let bumped = &self.answering[..count];
         let files: Vec<_> = bumped
             .iter()

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::server::Server;
+use crate::support::GitServer;
 use crate::support::Sandbox;
 use crate::{cpu, memory};
 
 pub struct Host {
-    pub server: Server,
+    pub server: GitServer,
     pub sandbox: Sandbox,
 }
 
@@ -30,7 +30,7 @@ impl Host {
         let files: Vec<(&str, &str)> = paths.iter().map(|path| (&**path, &*text)).collect();
         sandbox.commit(&files, "The stacks");
         sandbox.host_pull();
-        Some(Host { server: Server::start(&sandbox), sandbox })
+        Some(Host { server: GitServer::start(&sandbox), sandbox })
     }
 
     /// Configures the first so many stacks, with these defaults.

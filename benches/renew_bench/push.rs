@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::server::Server;
+use crate::support::GitServer;
 use crate::support::{Running, Sandbox, text};
 use crate::table::{Figure, Table, middle};
 use crate::{idle, memory};
@@ -22,7 +22,7 @@ pub fn measure(table: &mut Table) {
         sandbox.draft(&format!("files/{n}"), &format!("line of file {n}\n").repeat(100));
     }
     sandbox.commit(&[("compose.yaml", &stack(0))], "Many files");
-    let _server = Server::start(&sandbox);
+    let _server = GitServer::start(&sandbox);
     sandbox.renew(["sync"]).expect(0);
 
     sandbox.amend_config(|config| config["defaults"]["schedule"] = "@yearly".into());

@@ -8,7 +8,7 @@ use std::process::Stdio;
 use crate::cpu::mean;
 use crate::host::{by_hand, fetch_time};
 use crate::memory;
-use crate::server::Server;
+use crate::support::GitServer;
 use crate::table::{Figure, Table, middle};
 
 /// The kernel counts in hundredths of a second: a sample is the mean of so many runs.
@@ -31,7 +31,7 @@ pub fn measure(table: &mut Table) {
     let Some(sandbox) = memory::sandbox() else { return };
     sandbox.publish("web:1");
     sandbox.commit(&[("compose.yaml", STACK)], "A stack");
-    let _server = Server::start(&sandbox);
+    let server = GitServer::start(&sandbox);
     for expected in ["changed", "ok"] {
         let report = sandbox.renew(["sync", "--json"]).expect(0).json();
         assert_eq!(report["services"][0]["result"], expected, "{report}");
@@ -64,6 +64,15 @@ pub fn measure(table: &mut Table) {
     };
     let nothing = || Some(Figure::Bytes(0));
     table.figure("  bytes written to disk by a settled sync", written(&quiet), nothing());
+    sandbox.add_pull_requests_and_tags(3000);
+    let link = server.link(&sandbox);
+    sync();
+    let bytes = Figure::Count(link.take_bytes() as u64);
+    table.figure(
+        "  bytes of a poll, beside 3000 pull requests and tags",
+        bytes,
+        Some(Figure::Count(2000)),
+    );
     let broken = STACK.replace("web:1\n  worker", "no-such\n  worker");
     sandbox.commit(&[("compose.yaml", &broken)], "An image that nobody has");
     // The second failure in a row stores a backoff.

@@ -26,7 +26,12 @@ pub fn measure(table: &mut Table) {
             let Some((time, cpu)) = ours else { return };
             table.time(format!("  {name}"), time);
             let less = time.saturating_sub(SOAK);
-            table.ratio("    less one soak, times by hand", less, their_time, Some(1.3));
+            table.ratio(
+                "    less one soak, times by hand",
+                less,
+                their_time,
+                Some(if stacks > 1 { 1.0 } else { 1.3 }),
+            );
             table.time("    CPU", cpu);
             table.ratio("    CPU, times by hand", cpu, their_cpu, None);
         }

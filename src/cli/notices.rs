@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::{load, logging};
 use crate::config::{Config, ConfigFile};
-use crate::events::{self, EventName, Novelty};
+use crate::events::{self, Audience, EventLine, EventName, Novelty};
 use crate::notices::{Outbox, is_behind, is_wanted, keeps_state};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
@@ -37,7 +37,7 @@ pub fn around_daemon<T>(daemon: impl FnOnce() -> T) -> T {
     let outbox = Outbox::new(Arc::new(SystemClock::default()));
     let (shared, latest) = (Arc::clone(&outbox), Arc::new(Mutex::new(None)));
     events::subscribe(move |config, line, novelty| {
-        if novelty == Novelty::New {
+        if is_news(line, novelty) {
             shared.post(config, line);
         }
         // The start and each reload have a note, which no run with an older configuration publishes.
@@ -48,6 +48,11 @@ pub fn around_daemon<T>(daemon: impl FnOnce() -> T) -> T {
     let result = daemon();
     outbox.close(STOP_TIMEOUT);
     result
+}
+
+/// Returns true unless every receiver has had its notice of this line.
+fn is_news(line: &EventLine, novelty: Novelty) -> bool {
+    novelty == Novelty::New || line.audience == Audience::People
 }
 
 /// Makes `config` the `latest` one. The first that needs catch-ups starts their thread.
@@ -88,7 +93,7 @@ pub fn catch_up(config: &Config) {
 /// Runs any other command. The second process starts with the first notice.
 pub fn around_command<T>(command: impl FnOnce() -> T) -> T {
     events::subscribe(move |config, line, novelty| {
-        if novelty == Novelty::New
+        if is_news(line, novelty)
             && config.notify.iter().any(|receiver| is_wanted(receiver, line))
             && let Err(cause) = hand_over(config, &serde_json::to_string(line).unwrap_or_default())
         {

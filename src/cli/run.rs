@@ -147,6 +147,8 @@ fn start_daemon(
     let round = CurrentRound::reporting_to(Arc::new(move |touched| {
         drop(sender.send(Message::Touched(touched)))
     }));
+    let (download, sender) = (Arc::clone(&cache.download), inbox.0.clone());
+    download.on_late_end.get_or_init(|| Box::new(move || drop(sender.send(Message::Downloaded))));
     Signals::forward(inbox.0.clone());
     let passes = Box::new(PushedSync { file: file.clone(), clock: *CLOCK });
     let setup = Setup {
@@ -164,7 +166,9 @@ fn start_daemon(
         clock: Arc::new(*CLOCK),
         inbox,
     };
-    daemon::run(setup).map_err(|problem| {
+    let ended = daemon::run(setup);
+    download.end();
+    ended.map_err(|problem| {
         if problem.cause == Cause::AlreadyRunning {
             self_update::excuse_mistake(file);
         }

@@ -300,6 +300,9 @@ impl Daemon<'_> {
                 }
             }
             Message::Wanted(services) => self.queue_runs(services),
+            Message::Downloaded => {
+                self.queue_runs(self.config.here().map(|it| it.name.to_string()).collect());
+            }
             Message::Control(request) => self.handle_request(request),
             Message::Webhook(services) => self.handle_webhook(services),
         }

@@ -44,6 +44,8 @@ pub enum Message {
     MakeRoom(Succession),
     /// A fetch has changed files of these services.
     Touched(Vec<String>),
+    /// A download has ended for which no run has waited.
+    Downloaded,
 }
 
 impl From<Ended> for Message {

@@ -33,6 +33,10 @@ pub const DISTURBANCE: Backoff =
 pub const REGISTRY: Backoff =
     Backoff { free: 0, first: TimeDelta::minutes(1), longest: TimeDelta::minutes(10) };
 
+/// For the download of a commit. Each try begins from nothing, which is costly on a metered link.
+pub(crate) const DOWNLOAD: Backoff =
+    Backoff { free: 1, first: TimeDelta::minutes(5), longest: TimeDelta::hours(1) };
+
 /// For an image that the registry announces but does not deliver. A cache may lag behind for
 /// minutes, or forever.
 pub const STALE: Backoff =

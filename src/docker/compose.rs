@@ -22,7 +22,7 @@ use serde_json::Value;
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem, foreign};
 use crate::sys;
-use crate::sys::exec::{Done, Exec, ExecError, Job};
+use crate::sys::exec::{Done, Exec, ExecError, Exit, Job};
 use crate::sys::fs::Stamp;
 use crate::sys::sha256::sha256;
 
@@ -80,7 +80,7 @@ impl<'a> Compose<'a> {
     /// Fails if it cannot be run, or is not version 2 or later.
     pub fn version(&self) -> Result<String, Problem> {
         let job = self.job(Duration::from_secs(20)).args(["version", "--short"]);
-        let done = self.exec.run(&job).map_err(|error| self.exec_problem(&error))?;
+        let done = self.run(&job)?;
         let output = done.text();
         let version = output.trim().trim_start_matches('v').to_owned();
         let major = version.split('.').next().and_then(|major| major.parse::<u32>().ok());
@@ -202,11 +202,23 @@ impl<'a> Compose<'a> {
     }
 
     fn run_config(&self, job: &Job, scope: &Scope) -> Result<Done, Problem> {
-        let done = self.exec.run(job).map_err(|error| self.exec_problem(&error))?;
+        let done = self.run(job)?;
         if done.ok() {
             return Ok(done);
         }
         Err(unresolved::problem(scope, &done.complaint()))
+    }
+
+    /// Runs compose. Whatever it has printed before a kill says nothing.
+    fn run(&self, job: &Job) -> Result<Done, Problem> {
+        let done = self.exec.run(job).map_err(|error| self.exec_problem(&error))?;
+        match done.exit {
+            exit if exit.is_kill() => Err(Problem::killed("compose")),
+            Exit::Code(_) => Ok(done),
+            exit @ Exit::Signal(_) => {
+                Err(Problem::killed("compose").with_message(format!("compose {exit}")))
+            }
+        }
     }
 
     fn exec_problem(&self, error: &ExecError) -> Problem {

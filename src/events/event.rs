@@ -25,6 +25,8 @@ pub enum Event<'a> {
     Pass(&'a [Problem]),
     /// A pass could not begin its runs, so it says nothing about other problems.
     PassFailed(&'a Problem),
+    /// The remote stays out of reach, with this problem. People hear of it now if they have not yet.
+    StillUnreachable(&'a Problem),
     /// The configuration file was read, with these errors.
     Config(&'a [Problem]),
     /// A run that somebody asked for has ended. Written even if it had nothing to do.

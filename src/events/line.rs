@@ -63,6 +63,9 @@ pub struct EventLine {
     /// True if it only gives the failure that it `closes` another name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub same_failure: bool,
+    /// `programs` if it opens or ends a single missed poll, of which people get no notice.
+    #[serde(default, skip_serializing_if = "Audience::is_all")]
+    pub audience: Audience,
     /// The actions of the run, as in the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<HistoryEntry>,
@@ -85,6 +88,25 @@ impl EventLine {
             StoredKey::Known(name) => name.topics(),
             StoredKey::Unknown(_) => &[],
         }
+    }
+}
+
+/// The kind of receivers that a line is for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Audience {
+    /// Both kinds.
+    #[default]
+    All,
+    /// Those that a program reads.
+    Programs,
+    /// Those that a person reads. Such a line repeats one for programs, and is not stored.
+    People,
+}
+
+impl Audience {
+    fn is_all(&self) -> bool {
+        *self == Audience::All
     }
 }
 

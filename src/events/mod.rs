@@ -19,7 +19,7 @@ pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Total
 pub use condition::Lasting;
 pub(crate) use event::PAUSE;
 pub use event::{Event, RunDetails, RunEvent};
-pub use line::{EventLevel, EventLine, EventName};
+pub use line::{Audience, EventLevel, EventLine, EventName};
 pub(crate) use stream::{has_pause, own_problems};
 pub use stream::{open_problems, publish, read_after, subscribe, totals};
 pub use transitions::Novelty;

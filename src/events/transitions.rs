@@ -5,7 +5,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::condition::Lasting;
 use super::event::{Event, RunEvent};
-use super::line::{EventLine, EventName};
+use super::line::{Audience, EventLine, EventName};
 use crate::config::Config;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
@@ -57,8 +57,10 @@ impl<'a> News<'a> {
             Event::Pass(problems) => {
                 news.close_absent(problems);
                 news.pass(problems);
+                news.quieten_first_miss(open);
             }
             Event::PassFailed(problem) => news.pass(std::slice::from_ref(problem)),
+            Event::StillUnreachable(problem) => news.still_unreachable(problem),
             Event::Config(errors) => news.set(Concern::Config, rejection(errors).as_ref()),
             Event::RunEnded { service, result } => {
                 let message = format!("the requested run has ended: {result}");
@@ -228,6 +230,33 @@ impl<'a> News<'a> {
         }
     }
 
+    /// Keeps a remote that has only just become unreachable from people. On a mobile link that is
+    /// common, and mostly over by the next poll.
+    fn quieten_first_miss(&mut self, before: &[OpenProblem]) {
+        let is_known =
+            |concern: &Concern| before.iter().any(|it| it.concern == *concern && !it.quiet);
+        for cause in [Cause::GitFetch, Cause::GitTimeout] {
+            let concern = Concern::Pass(cause.key().to_owned());
+            let open = self.open.iter_mut().find(|it| it.concern == concern && !is_known(&concern));
+            let Some(open) = open else { continue };
+            open.quiet = true;
+            for line in self.lines.iter_mut().filter(|line| line.reason == cause.key()) {
+                line.audience = Audience::Programs;
+            }
+        }
+    }
+
+    /// Repeats a quiet problem in a line for people.
+    fn still_unreachable(&mut self, problem: &Problem) {
+        let found = Lasting::of(problem, Outcome::Failed);
+        let mut line = self.line(found.name, None, &found.message);
+        let Some(open) = self.open.iter_mut().find(|open| open.quiet) else { return };
+        open.quiet = false;
+        (line.reason, line.resolution) = (found.reason, found.resolution);
+        line.since = Some(open.problem.since);
+        self.repeated.push(EventLine { audience: Audience::People, ..line });
+    }
+
     /// Takes note of the present state of a concern.
     fn set(&mut self, concern: Concern, found: Option<&Lasting>) {
         let Some(found) = found else { return self.close(&concern, "recovered from") };
@@ -273,14 +302,22 @@ impl<'a> News<'a> {
     ) {
         let config = Some(self.at.config.path.clone());
         let (instance, event) = (line.instance.clone(), Some(line.event.to_string()));
-        self.open.push(OpenProblem { concern, topics, problem, config, instance, event });
+        self.open.push(OpenProblem {
+            concern,
+            topics,
+            problem,
+            config,
+            instance,
+            event,
+            quiet: false,
+        });
     }
 
     fn close(&mut self, concern: &Concern, words: &str) {
         let Some(index) = self.open.iter().position(|open| open.concern == *concern) else {
             return;
         };
-        let OpenProblem { topics, problem, instance, .. } = self.open.remove(index);
+        let OpenProblem { topics, problem, instance, quiet, .. } = self.open.remove(index);
         // The end of a wait is the change itself, which has its own line.
         if matches!(concern, Concern::Pending(_)) {
             return;
@@ -290,6 +327,7 @@ impl<'a> News<'a> {
         (line.since, line.closes, line.opened_as) =
             (Some(problem.since), Some(problem.reason), topics);
         line.instance = instance;
+        line.audience = if quiet { Audience::Programs } else { Audience::All };
     }
 
     fn add(&mut self, name: EventName, service: Option<&str>, message: &str) -> &mut EventLine {
@@ -319,6 +357,7 @@ impl<'a> News<'a> {
             uid: None,
             runs_now: None,
             same_failure: false,
+            audience: Audience::All,
             change: None,
         }
     }

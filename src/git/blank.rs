@@ -39,7 +39,7 @@ pub fn create(dir: &Path, deadline: Duration, exec: &dyn Exec) -> Result<(), Pro
 /// When git fails, or the branch exists.
 pub fn start_branch(git: &Git<'_>, branch: &str) -> Result<(), Problem> {
     let durably = |args: &[&str]| {
-        let done = git.check(&[&["-c", "core.fsync=all"], args].concat())?;
+        let done = git.check(args)?;
         Ok::<String, Problem>(done.text().trim().to_owned())
     };
     let (tree, branch) = (durably(&["mktree"])?, format!("refs/heads/{branch}"));

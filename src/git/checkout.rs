@@ -16,7 +16,7 @@ use super::stash::{self, SavedWork};
 use super::submodules::connected::{self, StoreLink};
 use super::submodules::gitmodules;
 use super::submodules::updates::{self, SubmoduleUpdate};
-use super::{attributes, differences, in_the_way, partial_checkout, sparse};
+use super::{attributes, differences, flush, in_the_way, partial_checkout, sparse};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 
@@ -39,6 +39,7 @@ pub fn follow(git: &Git<'_>, moves: &Moves<'_>) -> Result<Option<SavedWork>, Pro
     if moves.from.head.id != moves.target.id {
         let [to, from] = [&moves.target.id, &moves.from.head.id];
         git.check(&["update-ref", "-m", "renew: follow", &moves.from.branch, to, from])?;
+        flush::reference(git, &moves.from.branch)?;
     }
     Ok(saved)
 }
@@ -155,11 +156,12 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
     index::update(git, linked)?;
     // A checkout of paths converts them by the attribute files that it finds on disk.
     for feed in [attribute_files, others].into_iter().filter(|feed| !feed.is_empty()) {
-        let ownerships =
-            Ownerships::note(git, feed.split(|byte| *byte == 0).map(OsStr::from_bytes));
+        let names = feed.split(|byte| *byte == 0).map(OsStr::from_bytes);
+        let ownerships = Ownerships::note(git, names.clone());
         partial_checkout::mark_started(git, target);
-        git.check_with_input(&args, Some(feed))?;
+        git.check_with_input(&args, Some(feed.clone()))?;
         ownerships.give_back(git);
+        flush::files(git, &Vec::from_iter(names.map(Path::new)))?;
         partial_checkout::mark_finished(git);
     }
     Ok(())
@@ -263,6 +265,7 @@ fn move_submodule(
     // HEAD moves only once every file is written.
     if is_whole && connected::checked_out_id(git).as_ref() != Some(&target.id) {
         git.check(&["update-ref", "--no-deref", "-m", "renew: follow", "HEAD", &target.id])?;
+        flush::own_files(git, &["HEAD".as_ref(), "config".as_ref()])?;
     }
     Ok(reference)
 }

@@ -23,7 +23,7 @@ use crate::sys::exec::{Cancel, Exec};
 use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
 use crate::sys::temp::TempDir;
-use crate::sys::trust;
+use crate::sys::{flush, trust};
 
 /// The repository and the branch to clone.
 #[derive(Debug, Clone, Copy)]
@@ -141,7 +141,7 @@ fn into_new_folder(
 ) -> Result<(), Problem> {
     let made = run_clone(git, source, validate)?;
     let fresh = git.relocated(&made);
-    let fill = ["-c", "core.fsync=all", "read-tree", "--reset", "-u", "HEAD"];
+    let fill = ["read-tree", "--reset", "-u", "HEAD"];
     let done = fresh.run(&fill)?;
     // The first move of the tree handles files whose filter fails.
     if !done.ok() && !GitMessage::SmudgeFailed.is_in(&done.complaint()) {
@@ -191,9 +191,6 @@ fn run_clone(
     let made = git.top.join("tree");
     let name = made.to_string_lossy().into_owned();
     let fixed = [
-        // Everything must be on disk before the rename, including references and index.
-        "-c",
-        "core.fsync=all",
         "clone",
         "--quiet",
         "--single-branch",
@@ -244,7 +241,9 @@ pub(super) fn staging_dir(dir: &Path, exists: bool, files: Files) -> io::Result<
     )
 }
 
+/// Renames a folder once everything in it is on the disk.
 pub(super) fn rename_durably(files: Files, from: &Path, to: &Path) -> io::Result<()> {
+    flush::tree(files, from, "".as_ref())?;
     files.rename(from, to)?;
     files.sync_dir(to.parent().unwrap_or(to))
 }

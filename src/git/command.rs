@@ -3,14 +3,16 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::handle::Git;
 use super::login::{self, Login};
-use super::redact;
+use super::{packs, redact};
 use crate::problem::foreign::git::GitMessage;
-use crate::problem::{Cause, Problem, free_space};
+use crate::problem::{Cause, Problem, Trouble, free_space};
 use crate::sys;
-use crate::sys::exec::{Done, ExecError, Exit, Job, Output};
+use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::exec::{Done, ExecError, Exit, Job, Output, Progress};
 
 /// Settings of every git process: no hooks, no background work, no helpers that a tree could
 /// supply, and a timeout for stalled connections (git-config(1)).
@@ -33,10 +35,19 @@ const SETTINGS: &[&str] = &[
     // With a sparse index, commands that only read write tree objects, and `diff-index` of git 2.47
     // aborts where a folder that is left out becomes a file. The set of files stays the same.
     "index.sparse=false",
+    // Objects, references and the index outlast a power cut. `flush.rs` does the rest.
+    "core.fsync=all",
+    // Larger files are streamed. By default git holds one of up to 512 MiB in memory.
+    "core.bigFileThreshold=8m",
 ];
 
-/// Git checks every object that a remote sends (git-config(1), `fetch.fsckObjects`).
-const CHECKS: &[&str] = &["fetch.fsckObjects=true", "transfer.fsckObjects=true"];
+/// Git checks every object that a remote sends (git-config(1), `fetch.fsckObjects`), and keeps them
+/// in one pack. Unpacking would also update the times of objects that the repository has.
+const CHECKS: &[&str] =
+    &["fetch.fsckObjects=true", "transfer.fsckObjects=true", "fetch.unpackLimit=1"];
+
+/// The time for which a download may go on while data arrives.
+pub(crate) const DOWNLOAD_MAX: Duration = Duration::from_secs(3600);
 
 /// Findings of git-fsck(1) that do not fail a fetch. Old tools made odd but harmless commits and
 /// trees. `names.rs` checks the names in the target commit only: otherwise one bad commit, even a
@@ -69,7 +80,8 @@ pub(super) const IGNORED_FINDINGS: &[&str] = &[
 ];
 
 /// The commands that change the repository, and lock parts of it meanwhile.
-const CHANGING: &[&str] = &["fetch", "checkout", "read-tree", "rm", "update-index", "update-ref"];
+const CHANGING: &[&str] =
+    &["fetch", "checkout", "read-tree", "repack", "rm", "update-index", "update-ref"];
 
 /// The commands that write files as git checks them out.
 const FILLING: &[&str] = &["cat-file", "checkout"];
@@ -131,7 +143,13 @@ impl Git<'_> {
     }
 
     fn execute<S: AsRef<OsStr>>(&self, args: &[S], job: &Job) -> Result<Done, Problem> {
-        self.exec.run(job).map_err(|error| exec_problem(&error, &verb(args)))
+        let (verb, began) = (verb(args), SystemClock::default().now().timestamp());
+        let done = self.exec.run(job);
+        if ["fetch", "repack"].contains(&verb.as_str()) {
+            let has_failed = !done.as_ref().is_ok_and(Done::ok);
+            packs::remove_unfinished(self, if has_failed { began } else { i64::MAX });
+        }
+        done.map_err(|error| exec_problem(&error, &verb))
     }
 
     /// Describes the process for a command.
@@ -171,7 +189,19 @@ impl Git<'_> {
             job.record.clone_from(&self.record);
         }
         job.identity = self.identity;
+        let folder = self.download_folder(&verb, args).filter(|_| !self.has_fixed_deadline);
+        job.progress = folder.map(|folder| Progress { folder, limit: DOWNLOAD_MAX });
         Ok(job)
+    }
+
+    /// The folder that grows while a command downloads.
+    fn download_folder<S: AsRef<OsStr>>(&self, verb: &str, args: &[S]) -> Option<PathBuf> {
+        match verb {
+            "fetch" => Some(packs::folder(self)),
+            "clone" => Some(Path::new(args.last()?).join(".git/objects/pack")),
+            "lfs" => Some(self.common_dir().join("lfs/incomplete")),
+            _ => None,
+        }
     }
 
     /// Runs git and treats a non-zero exit as an error.
@@ -241,6 +271,9 @@ impl Git<'_> {
     pub(super) fn failed<S: AsRef<OsStr>>(&self, args: &[S], done: &Done) -> Problem {
         let complaint = redact(&done.complaint());
         let [verb, top] = [verb(args), self.top.display().to_string()];
+        if done.exit.is_kill() {
+            return self.killed(&verb);
+        }
         if let Some(problem) = self.known_problem(&verb, &complaint) {
             return problem;
         }
@@ -256,6 +289,13 @@ impl Git<'_> {
         )
     }
 
+    fn killed(&self, verb: &str) -> Problem {
+        let mut problem = Problem::killed(&format!("git {verb} in {}", self.top.display()));
+        // It stays a problem of the repository, so that the last fetched target is healed.
+        (problem.cause, problem.trouble) = (Cause::GitFailed, Trouble::Setup);
+        problem
+    }
+
     /// The resolution for a command that failed on a full disk. Git does not always say so.
     pub(super) fn lack_of_space(&self, complaint: &str) -> Option<String> {
         let is_full = GitMessage::NoSpace.is_in(complaint) || sys::fs::is_full(&self.top);
@@ -265,6 +305,9 @@ impl Git<'_> {
     /// Recognizes errors that any git command can report and that have a known resolution.
     pub(super) fn known_problem(&self, verb: &str, complaint: &str) -> Option<Problem> {
         let top = self.top.display();
+        if GitMessage::ChildKilled.is_in(complaint) {
+            return Some(self.killed(verb));
+        }
         if GitMessage::UnknownOption.is_in(complaint) {
             // `fetch --no-write-fetch-head` is the youngest option we use.
             let first = complaint.lines().next().unwrap_or_default();

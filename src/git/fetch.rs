@@ -3,6 +3,7 @@
 use super::handle::Git;
 use super::objects::Commit;
 use super::unreachable::{self, check_fetch, no_such_branch, remote_label, run_remote};
+use super::{flush, packs};
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Exit;
 use crate::sys::temp::TempDir;
@@ -39,15 +40,18 @@ pub struct RemotePreview<'a> {
     _objects: Option<TempDir>,
 }
 
-/// Fetches the remote branch into its remote-tracking branch. Writes nothing when nothing
-/// changed: no `FETCH_HEAD`, no tags, no housekeeping.
+/// Fetches the remote branch into its remote-tracking branch. Writes no `FETCH_HEAD` and
+/// no tags, and leaves nothing behind if it fails.
 ///
 /// # Errors
 /// When the remote cannot be reached, refuses, or has no such branch.
 pub fn remote_branch(git: &Git<'_>, remote: &str, branch: &str) -> Result<(), Problem> {
     git.check_remote_allowed()?;
-    let refspec = format!("+refs/heads/{branch}:refs/remotes/{remote}/{branch}");
-    run_fetch(git, remote, branch, &[], &["--", remote, &refspec])
+    let tracking = format!("refs/remotes/{remote}/{branch}");
+    run_fetch(git, remote, branch, &["--", remote, &format!("+refs/heads/{branch}:{tracking}")])?;
+    flush::reference(git, &tracking)?;
+    packs::combine(git);
+    Ok(())
 }
 
 /// Fetches the remote branch unless it is still at `known`, a commit that the repository has.
@@ -76,7 +80,9 @@ pub fn if_changed(
 pub fn remote_id(git: &Git<'_>, remote: &str, branch: &str) -> Result<String, Problem> {
     git.check_remote_allowed()?;
     let full = format!("refs/heads/{branch}");
-    let done = run_remote(git, remote, &["ls-remote", "--exit-code", "--", remote, &full])?;
+    // Git applies a pattern only to what it has received. The option spares it tags and pull requests.
+    let args = ["ls-remote", "--exit-code", "--heads", "--", remote, &full];
+    let done = run_remote(git, remote, &args)?;
     let text = done.text();
     // A pattern also matches the end of longer names.
     let id = text.lines().filter_map(|line| line.split_once('\t')).find(|(_, r)| *r == full);
@@ -122,9 +128,7 @@ pub fn preview<'a>(
 /// Fetches the objects of a branch into the temporary store of `git`, and moves no reference.
 fn fetch_to_temp(git: &Git<'_>, remote: &str, branch: &str, id: &str) -> Result<Commit, Problem> {
     let full = format!("refs/heads/{branch}");
-    // Keep one pack: unpacking would update the times of objects that the repository already has.
-    let pack = ["-c", "fetch.unpackLimit=1"];
-    run_fetch(git, remote, branch, &pack, &["--refmap=", "--", remote, &full])?;
+    run_fetch(git, remote, branch, &["--refmap=", "--", remote, &full])?;
     git.commit(id)?.ok_or_else(|| {
         let message = format!("{remote}/{branch} moved while it was fetched");
         Problem::setup(Cause::GitFetch, message, "try again")
@@ -132,13 +136,7 @@ fn fetch_to_temp(git: &Git<'_>, remote: &str, branch: &str, id: &str) -> Result<
 }
 
 /// Since 2.48 a fetch also writes `refs/remotes/<remote>/HEAD`, unless told not to.
-fn run_fetch(
-    git: &Git<'_>,
-    remote: &str,
-    branch: &str,
-    options: &[&str],
-    args: &[&str],
-) -> Result<(), Problem> {
+fn run_fetch(git: &Git<'_>, remote: &str, branch: &str, args: &[&str]) -> Result<(), Problem> {
     let setting = format!("remote.{remote}.followRemoteHEAD=never");
-    check_fetch(git, remote, branch, &[options, &["-c", &setting], &FETCH[..], args].concat())
+    check_fetch(git, remote, branch, &[&["-c", &setting], &FETCH[..], args].concat())
 }

@@ -15,6 +15,8 @@ use crate::sys::temp::TempDir;
 pub struct Git<'a> {
     pub(super) exec: &'a dyn Exec,
     pub(super) deadline: Duration,
+    /// True if the deadline holds for a download that makes progress, too.
+    pub(super) has_fixed_deadline: bool,
     pub(super) top: PathBuf,
     pub(super) base: PathBuf,
     pub(super) git_dir: PathBuf,
@@ -98,6 +100,7 @@ impl<'a> Git<'a> {
         Git {
             exec,
             deadline,
+            has_fixed_deadline: false,
             top,
             base: PathBuf::new(),
             git_dir,
@@ -119,6 +122,7 @@ impl<'a> Git<'a> {
         let Git {
             exec: _,
             deadline,
+            has_fixed_deadline,
             top,
             base,
             git_dir,
@@ -135,6 +139,7 @@ impl<'a> Git<'a> {
         Git {
             exec,
             deadline,
+            has_fixed_deadline,
             top,
             base,
             git_dir,
@@ -159,7 +164,7 @@ impl<'a> Git<'a> {
     /// Shortens the deadline of each command to at most `time`.
     #[must_use]
     pub fn within(self, time: Duration) -> Git<'a> {
-        Git { deadline: self.deadline.min(time), ..self }
+        Git { deadline: self.deadline.min(time), has_fixed_deadline: true, ..self }
     }
 
     /// The root of the working tree.

@@ -8,6 +8,7 @@ use std::path::Path;
 use super::command::IGNORED_FINDINGS;
 use super::handle::Git;
 use super::objects::Commit;
+use super::packs;
 use super::repair::add_packs;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
@@ -19,9 +20,6 @@ pub(super) const PUSHED_REFS: &str = "refs/renew/pushed";
 
 /// The least limit for one allocation of git, which needs some room for its own tables.
 const ALLOCATION_BYTES_MIN: u64 = 16 << 20;
-
-/// The number of packs above which they are combined (git-config(1), `gc.autoPackLimit`).
-const PACKS_MAX: usize = 50;
 
 /// The objects of a pack that git has checked. They are removed on drop, unless they are kept.
 pub struct IncomingPack<'a> {
@@ -101,22 +99,10 @@ impl IncomingPack<'_> {
         for old in listed.text().lines().filter(|old| old != id && !needed.contains(*old)) {
             updates.push_str(&format!("delete {PUSHED_REFS}/{old}\n"));
         }
-        let args = ["-c", "core.fsync=all", "update-ref", "--stdin"];
+        let args = ["update-ref", "--stdin"];
         git.check_with_input(&args, Some(updates.into_bytes()))?;
-        combine_packs(git, &packs);
+        packs::combine(git);
         Ok(())
-    }
-}
-
-/// Each push adds a pack, and many packs slow git down. Combining them drops no object. Git before
-/// 2.32 lacks the option, and keeps its packs.
-fn combine_packs(git: &Git<'_>, folder: &Path) {
-    let files = git.files().list(folder).unwrap_or_default();
-    let packs = files.iter().filter(|path| path.extension() == Some("pack".as_ref()));
-    if packs.count() > PACKS_MAX
-        && let Err(problem) = git.check(&["repack", "-d", "-n", "-q", "--geometric=2"])
-    {
-        log::debug!("{problem}");
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::handle::Git;
-use super::redact;
+use super::{flush, redact};
 use crate::problem::{Cause, Problem};
 
 /// Returns true if `git lfs` is installed and configured as a filter.
@@ -52,7 +52,7 @@ pub fn fetch(
 pub fn fill_pointers(git: &Git<'_>, paths: &BTreeSet<String>) -> Result<(), Problem> {
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     git.check(&[&["lfs", "checkout", "--"], &paths[..]].concat())?;
-    Ok(())
+    paths.iter().try_for_each(|path| flush::folder(git, path.as_ref()))
 }
 
 /// Turns a path into a pattern for a comma-separated list of git lfs, with `?` for special

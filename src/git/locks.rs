@@ -16,7 +16,7 @@ pub const LOCK_FILE: &str = "renew.lock";
 
 /// A lock this old is stale when no git holds it, in seconds. The longest that git holds one is a
 /// checkout or a repack of a large repository on a slow card.
-const STALE_S: i64 = 600;
+pub(super) const STALE_S: i64 = 600;
 
 /// The files of a git directory that git locks (gitrepository-layout(5)), besides the references.
 const LOCKABLE: [&str; 7] =
@@ -110,14 +110,23 @@ fn lock_files(git: &Git<'_>) -> Vec<PathBuf> {
 /// A process that has the lock open, or a git that works in this tree: git may close a lock
 /// that it still holds, such as that of the index while somebody writes a commit message.
 fn holder_of(git: &Git<'_>, lock: &Path) -> Option<u32> {
+    find_process(|proc| has_open(proc, lock) || is_git_here(git, proc))
+}
+
+/// Returns true if a process that renew can see has the file open.
+pub(super) fn is_open(path: &Path) -> bool {
+    find_process(|proc| has_open(proc, path)).is_some()
+}
+
+fn find_process(is_it: impl Fn(&Path) -> bool) -> Option<u32> {
     let processes = fs::read_dir("/proc").ok()?.flatten();
-    processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find(|pid: &u32| {
-        let proc = Path::new("/proc").join(pid.to_string());
-        let open = fs::read_dir(proc.join("fd"));
-        let mut open = open.into_iter().flatten().flatten();
-        open.any(|fd| fs::read_link(fd.path()).is_ok_and(|path| path == lock))
-            || is_git_here(git, &proc)
-    })
+    let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.find(|pid: &u32| is_it(&Path::new("/proc").join(pid.to_string())))
+}
+
+fn has_open(proc: &Path, path: &Path) -> bool {
+    let mut open = fs::read_dir(proc.join("fd")).into_iter().flatten().flatten();
+    open.any(|fd| fs::read_link(fd.path()).is_ok_and(|target| target == path))
 }
 
 fn is_git_here(git: &Git<'_>, proc: &Path) -> bool {

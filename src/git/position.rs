@@ -4,6 +4,7 @@ use chrono::{DateTime, Utc};
 
 use super::handle::Git;
 use super::objects::{Commit, is_id};
+use super::repair::is_empty_reference;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 
@@ -37,6 +38,9 @@ pub fn read(git: &Git<'_>, remote: &str, branch: &str) -> Result<TreePosition, P
             // An id in the output means that HEAD names a commit whose object is missing.
             return Err(match done.text().lines().next() {
                 Some(id) if is_id(id) => git.damaged("rev-parse", &done.complaint()),
+                _ if is_empty_reference(git, &format!("refs/heads/{branch}")) => {
+                    git.damaged("rev-parse", &format!("refs/heads/{branch} is empty"))
+                }
                 Some(_) | None => nothing_committed(git, remote, branch),
             });
         }

@@ -1,8 +1,8 @@
 //! Repairs a repository that a power loss damaged, by fetching its objects again. Never removes an
 //! object without a good copy, a reference that is not empty, or a file of the working tree.
 
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use super::handle::Git;
 use super::objects::is_id;
@@ -10,6 +10,10 @@ use super::unreachable::check_fetch;
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;
+
+/// The largest log of a branch that is read, and the number of its last entries that are tried.
+const LOG_BYTES_MAX: u64 = 16 << 20;
+const LOGGED_MAX: usize = 3;
 
 /// Runs `work`. If damage stops it, fetches the branch into a temporary repository, copies the
 /// objects from there and runs it once more. The caller holds `renew.lock`.
@@ -26,6 +30,13 @@ pub fn retry_if_damaged<'a, T>(
         Err(problem) if problem.cause == Cause::GitCorrupt => problem,
         outcome => return outcome,
     };
+    let problem = match restore_branch(git, branch, &format!("refs/remotes/{remote}/{branch}"))
+        .then(|| work(git))
+    {
+        None => problem,
+        Some(Err(problem)) if problem.cause == Cause::GitCorrupt => problem,
+        Some(outcome) => return outcome,
+    };
     log::warn!("{}; fetching {branch} again to repair it", problem.message);
     repair(git, remote, branch).map_err(|failure| {
         let why = &failure.message;
@@ -34,6 +45,33 @@ pub fn retry_if_damaged<'a, T>(
     })?;
     log::warn!("added what {remote} has of {branch} to {}", git.top.display());
     work(git)
+}
+
+/// Gives an empty branch the last commit that its log names, or else the `fallback`. Returns
+/// true if it has. An earlier commit does no harm, since the run moves the branch to its target.
+fn restore_branch(git: &Git<'_>, branch: &str, fallback: &str) -> bool {
+    let name = format!("refs/heads/{branch}");
+    if git.distrust().is_some() || !is_empty_reference(git, &name) {
+        return false;
+    }
+    let log = git.files().read(&git.common_dir().join("logs").join(&name), LOG_BYTES_MAX);
+    let log = String::from_utf8_lossy(&log.unwrap_or_default()).into_owned();
+    let logged = log.lines().rev().filter_map(|line| line.split(' ').nth(1)).filter(|id| is_id(id));
+    let mut candidates = logged.take(LOGGED_MAX).chain([fallback]);
+    let Some(commit) = candidates.find_map(|name| git.commit(name).ok()?) else { return false };
+    // Git refuses to update a broken reference.
+    let is_restored = git.files().remove(&git.common_dir().join(&name)).is_ok()
+        && git.check(&["update-ref", "-m", "renew: repair", &name, &commit.id]).is_ok();
+    if is_restored {
+        log::warn!("{name} of {} was empty; it is at {} again", git.top.display(), commit.id);
+    }
+    is_restored
+}
+
+/// Returns true if a reference has a file, and a power cut has left nothing in it.
+pub(super) fn is_empty_reference(git: &Git<'_>, name: &str) -> bool {
+    let content = git.files().read(&git.common_dir().join(name), 4096);
+    content.is_ok_and(|content| content.iter().all(|byte| *byte == 0))
 }
 
 fn repair(git: &Git<'_>, remote: &str, branch: &str) -> Result<(), Problem> {
@@ -49,6 +87,8 @@ fn repair(git: &Git<'_>, remote: &str, branch: &str) -> Result<(), Problem> {
     let fresh = fetch_fresh_copy(git, place.path(), &common, remote, branch)?;
     let all = ["cat-file", "--batch-all-objects", "--batch-check=%(objectname)"];
     let known = fresh.check(&all)?.text();
+    let tracking = format!("refs/remotes/{remote}/{branch}");
+    let tip = fresh.commit(&tracking)?;
     let objects = common.join("objects");
     add_packs(files, &fresh.git_dir.join("objects/pack"), &objects.join("pack")).map_err(fail)?;
     for id in known.lines().filter(|id| is_id(id)) {
@@ -59,10 +99,12 @@ fn repair(git: &Git<'_>, remote: &str, branch: &str) -> Result<(), Problem> {
             let _ = files.remove(&loose);
         }
     }
-    let tracking = common.join("refs/remotes").join(remote).join(branch);
-    if fs::metadata(&tracking).is_ok_and(|meta| meta.len() == 0) {
-        // The reference is empty, and the next fetch writes it again.
-        files.remove(&tracking).map_err(fail)?;
+    if is_empty_reference(git, &tracking) {
+        // The next fetch writes it again.
+        files.remove(&common.join(&tracking)).map_err(fail)?;
+    }
+    if let Some(tip) = tip {
+        restore_branch(git, branch, &tip.id);
     }
     rebuild_damaged_index(git)
 }
@@ -83,11 +125,10 @@ fn fetch_fresh_copy<'a>(
         let message = format!("cannot link to {}: {cause}", common.join("config").display());
         Problem::setup(Cause::GitFailed, message, "check the disk")
     })?;
-    // One pack: its objects are checked on the way in, and it is found before loose objects.
-    let keep = ["-c", "fetch.unpackLimit=1", "-c", "core.fsync=all"];
+    // The objects arrive as one pack, which is found before any loose object.
     let args = ["fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--", remote];
     let refspec = format!("+refs/heads/{branch}:refs/remotes/{remote}/{branch}");
-    check_fetch(&fresh, remote, branch, &[&keep[..], &args, &[&refspec]].concat())?;
+    check_fetch(&fresh, remote, branch, &[&args[..], &[&refspec]].concat())?;
     Ok(fresh)
 }
 

@@ -6,7 +6,6 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-use super::differences;
 use super::handle::Git;
 use super::incoming::PUSHED_REFS;
 use super::moves::{Move, Moves, movable};
@@ -14,6 +13,7 @@ use super::objects::{Blob, Commit};
 use super::submodules::connected::{self, StoreLink};
 use super::submodules::updates::{self, SubmoduleUpdate};
 use super::worktree_hash::{self, DiskHash};
+use super::{differences, flush};
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Need;
 use crate::sys::temp::TempDir;
@@ -138,6 +138,7 @@ fn save(git: &Git<'_>, commit: &str, save_as: &str) -> Result<String, Problem> {
             continue;
         }
         git.check(&["update-ref", &name, commit, ""])?;
+        flush::reference(git, &name)?;
         return Ok(name);
     }
     Err(Problem::setup(

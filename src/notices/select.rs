@@ -1,10 +1,14 @@
 //! Decides which receivers hear of an event.
 
 use crate::config::{Notify, NotifyKind, NotifyOn};
-use crate::events::{Concern, EventLevel, EventLine, EventName, OpenProblem};
+use crate::events::{Audience, Concern, EventLevel, EventLine, EventName, OpenProblem};
 
 /// Returns true if the receiver gets a notice of this line.
 pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
+    let others = if is_for_people(receiver) { Audience::Programs } else { Audience::People };
+    if line.audience == others {
+        return false;
+    }
     if matches!(receiver.kind, NotifyKind::Alertmanager | NotifyKind::Pagerduty) {
         return raises(receiver, line) || resolved(receiver, line).is_some();
     }

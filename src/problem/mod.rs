@@ -105,6 +105,12 @@ impl Problem {
         Problem::new(Trouble::Engine, cause, message, resolution)
     }
 
+    /// The problem of a program that got KILL from elsewhere.
+    pub(crate) fn killed(program: &str) -> Problem {
+        let message = format!("{program} {}", crate::sys::exec::KILLED);
+        Problem::engine(Cause::Killed, message, foreign::hints::MORE_MEMORY)
+    }
+
     /// The answer to a request to stop.
     pub fn interrupted() -> Problem {
         Problem::new(

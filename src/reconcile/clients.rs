@@ -1,5 +1,6 @@
 //! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
+pub(crate) mod download;
 pub mod engine_look;
 mod fallback;
 pub mod freshness;
@@ -8,7 +9,7 @@ pub mod process_cache;
 mod registries;
 pub mod remote;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -34,6 +35,7 @@ use crate::sys::doorbell::Doorbell;
 use crate::sys::exec::{Cancel, Exec};
 use crate::sys::overlap::overlap;
 use crate::sys::stop::Stop;
+use download::DownloadSlot;
 use fallback::Fallback;
 use freshness::{Freshness, Sharing};
 use process_cache::ProcessCache;
@@ -138,6 +140,10 @@ pub struct Clients<'a> {
     /// The cache shared with other passes of this process, and the monotonic start time of this
     /// pass.
     shared: Option<(Arc<ProcessCache>, Duration)>,
+    /// The download of this process.
+    pub(crate) download: Arc<DownloadSlot>,
+    /// True if this pass has found a newer commit still on its way.
+    pub(crate) awaits_download: Cell<bool>,
     place: DockerPlace,
     engine: OnceCell<Result<Engine, Problem>>,
     info: OnceCell<Option<Info>>,
@@ -180,6 +186,8 @@ impl<'a> Clients<'a> {
             doorbell: None,
             fault: Arc::default(),
             shared: None,
+            download: Arc::default(),
+            awaits_download: Cell::new(false),
             place,
             engine: OnceCell::new(),
             info: OnceCell::new(),
@@ -276,7 +284,8 @@ impl<'a> Clients<'a> {
     /// Shares fetch results and registry answers with other passes through a cache.
     #[must_use]
     pub fn sharing(self, shared: &Arc<ProcessCache>) -> Clients<'a> {
-        Clients { shared: Some((Arc::clone(shared), self.clock.monotonic())), ..self }
+        let download = Arc::clone(&shared.download);
+        Clients { shared: Some((Arc::clone(shared), self.clock.monotonic())), download, ..self }
     }
 
     /// Returns the daemon's requests to the remote, and the monotonic start time of this pass.

@@ -37,7 +37,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::model::opened;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::Sources;
-use crate::state::{Record, ServiceRecord};
+use crate::state::{Record, ServiceRecord, torn_files};
 use aging::Aging;
 use definition::made_from;
 use images::ImageSurvey;
@@ -186,7 +186,9 @@ pub fn observe(
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
     let begun = begun_changes(&record, &facts, &outgoing, &unproven);
-    let observed = Observed { containers: facts, images, unhealthy, begun, ..Observed::default() };
+    let torn = torn_files::by_container(&cx.state);
+    let observed =
+        Observed { containers: facts, images, unhealthy, torn, begun, ..Observed::default() };
     Ok(Observation { observed, containers, outgoing, record, unproven })
 }
 

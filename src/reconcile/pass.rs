@@ -192,7 +192,19 @@ pub fn repository<'a>(
     let (clock, lock_timeout) = (clients.clock, deadline + deadline.min(LOCK_GRACE));
     let (remote, branch, cancel) = (&repo.remote, &repo.branch, &clients.cancel);
     let doorbell = clients.doorbell.as_ref();
-    Repository { git, clock, remote, branch, cancel, doorbell, lock_timeout, child_record }
+    let state_dir = &request.config.state_dir;
+    Repository {
+        git,
+        clock,
+        remote,
+        branch,
+        cancel,
+        doorbell,
+        lock_timeout,
+        child_record,
+        clients,
+        state_dir,
+    }
 }
 
 /// The longest time for which a terminated git may keep the repository locked.

@@ -234,6 +234,7 @@ fn definition_change(
             | Reason::Missing
             | Reason::Stopped
             | Reason::Unhealthy
+            | Reason::Damaged
             | Reason::Orphan
             | Reason::NeedsBuild
             | Reason::Held

@@ -15,7 +15,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::report::Outcome;
 use crate::reconcile::source::target::short;
 use crate::reconcile::stack::Stacks;
-use crate::sys::exec::{ExecError, Exit, Job, Output};
+use crate::sys::exec::{ExecError, Job, Output};
 use crate::sys::files::Files;
 use crate::{secrets, sys};
 
@@ -140,10 +140,7 @@ impl<'a> Scripts<'a> {
                 log::debug!("{key} said: {}", done.complaint());
                 return Ok(());
             }
-            Ok(done) => match done.exit {
-                Exit::Code(code) => (format!("exited with code {code}"), done.complaint()),
-                Exit::Signal(signal) => (format!("was ended by signal {signal}"), done.complaint()),
-            },
+            Ok(done) => (done.exit.to_string(), done.complaint()),
             Err(ExecError::Deadline(_, limit, output)) => {
                 (format!("did not finish within {} s (timeouts.script)", limit.as_secs()), output)
             }

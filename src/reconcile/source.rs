@@ -1,6 +1,7 @@
 //! The git side of a pass: the repository, the target commit and the working tree.
 
 pub mod clean_tree;
+pub(crate) mod download;
 pub mod fetch;
 pub mod folders;
 pub mod open;
@@ -9,6 +10,7 @@ pub mod path_owners;
 pub mod pushed;
 pub mod repository;
 pub mod target;
+pub(crate) mod torn;
 pub mod unmoved;
 pub mod validate;
 pub mod worktree;

@@ -28,6 +28,8 @@ const FILES: &[&str] = &[
     "put-aside.json",
     "silent-registries.json",
     "last-good-config.json",
+    "failed-download.json",
+    "torn-files.json",
     "folders.json",
     "left-running.json",
     "accepted",
@@ -149,6 +151,11 @@ impl StateDir {
     /// The file that records the running git process. No service can have its name.
     pub fn running_git(&self) -> PathBuf {
         self.root.join("running").join("git~")
+    }
+
+    /// The file that records the git process of the download, of which there is one at most.
+    pub(crate) fn running_download(&self) -> PathBuf {
+        self.root.join("running").join("download~")
     }
 
     /// The file that records the running build, of which there is one at most.

@@ -52,6 +52,9 @@ pub struct OpenProblem {
     /// The type of its last line, if that was noted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event: Option<String>,
+    /// True while it is a single missed poll, of which people have had no notice.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub quiet: bool,
 }
 
 /// A thing that has at most one open problem.

@@ -1,6 +1,6 @@
 //! The locks of services and compose projects in the state directory.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::dir::StateDir;
@@ -62,10 +62,25 @@ impl StateDir {
     /// Fails on an I/O error.
     pub(crate) fn lock_builder(&self) -> Result<Option<Lock>, Problem> {
         // No service has such a name.
-        match Lock::try_take(&self.root().join("locks").join("build~")) {
-            Err(LockError::Busy(_)) => Ok(None),
-            taken => taken.map(Some).map_err(|error| busy("the builder", &error)),
-        }
+        take_if_free(&self.root().join("locks").join("build~"), "the builder")
+    }
+
+    /// Takes the lock that allows one download of a commit at a time. Returns `None` if it is taken.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub(crate) fn lock_download(&self) -> Result<Option<Lock>, Problem> {
+        take_if_free(&self.download_lock(), "the download")
+    }
+
+    /// Waits at most `patience` until no download is under way.
+    pub(crate) fn await_download(&self, patience: Duration, waits: (&dyn Clock, &Cancel)) {
+        drop(Lock::take(&self.download_lock(), Files::OWN, patience, waits));
+    }
+
+    fn download_lock(&self) -> PathBuf {
+        // No service has such a name.
+        self.root().join("locks").join("git@download")
     }
 
     /// Takes the lock of a compose project, which services may share. Two compose processes at once
@@ -97,6 +112,13 @@ impl StateDir {
 }
 
 /// Translates the failure to lock a service.
+fn take_if_free(path: &Path, subject: &str) -> Result<Option<Lock>, Problem> {
+    match Lock::try_take(path) {
+        Err(LockError::Busy(_)) => Ok(None),
+        taken => taken.map(Some).map_err(|error| busy(subject, &error)),
+    }
+}
+
 fn busy(service: &str, error: &LockError) -> Problem {
     match error {
         LockError::Busy(holder) => Problem::new(

@@ -16,6 +16,7 @@ pub(crate) mod departed;
 mod dir;
 pub mod event_log;
 pub mod event_summary;
+pub(crate) mod failed_download;
 mod file;
 pub(crate) mod folder_files;
 pub(crate) mod footprint;
@@ -60,6 +61,7 @@ mod snapshot_choice;
 mod store;
 mod stored_key;
 pub(crate) mod succession;
+pub(crate) mod torn_files;
 mod unchecked_images;
 
 pub use attempt::Attempt;

@@ -32,6 +32,7 @@ use crate::state::last_run::LastRun;
 use crate::state::slot_dir::SlotDir;
 use crate::state::{SavedWorkEntry, StateDir, known_services, local_work, pass_problems, skipped};
 use crate::sys::fs::is_full;
+use crate::sys::mount_table::is_read_only;
 use crate::sys::{marks, zone};
 
 pub(crate) use data::DataPart;
@@ -111,7 +112,7 @@ impl HostStatus {
             status.needs_human.push(Attention::new(None, "time_zone", message, resolution));
         }
         status.needs_human.extend(live.iter().flat_map(needs_human::of_daemon));
-        status.needs_human.extend(full_disks(config));
+        status.needs_human.extend(unwritable_disks(config));
         status.live = live;
         status.warnings.extend(risks::list(config).into_iter().map(|(_, risk)| risk.into()));
         let state = StateDir::at(&config.state_dir);
@@ -251,19 +252,26 @@ impl HostStatus {
     }
 }
 
-/// Describes the disks of the state directory and of the clone that are full, each once. The
-/// status has to look by itself, since a run cannot record anything on a full disk.
-fn full_disks(config: &Config) -> Vec<Attention> {
+/// Describes the disks of the state directory and of the clone that are read-only or full, each once.
+/// The status has to look by itself, since a run cannot record anything on such a disk.
+fn unwritable_disks(config: &Config) -> Vec<Attention> {
     let mut dirs = vec![
         (&config.state_dir, "no run can record anything, so this status may be out of date"),
         (&config.repo.dir, "no commit can be fetched"),
     ];
-    dirs.retain(|(dir, _)| is_full(dir));
+    dirs.retain(|(dir, _)| is_read_only(dir) || is_full(dir));
     dirs.dedup_by_key(|(dir, _)| dir.metadata().map(|meta| meta.dev()).ok());
     let mut parts = Vec::new();
     for (dir, consequence) in dirs {
-        let message = format!("the disk of {} is full: {consequence}", dir.display());
-        parts.push(Attention::new(None, Cause::DiskFull.key(), message, free_space(dir)));
+        let (cause, condition, resolution) = if is_read_only(dir) {
+            let resolution = "`journalctl -k` shows if it has failed; repair or replace it, and \
+                              mount it writable";
+            (Cause::DiskReadOnly, "read-only", resolution.to_owned())
+        } else {
+            (Cause::DiskFull, "full", free_space(dir))
+        };
+        let message = format!("the disk of {} is {condition}: {consequence}", dir.display());
+        parts.push(Attention::new(None, cause.key(), message, resolution));
     }
     parts
 }

@@ -17,7 +17,7 @@ use crate::state::{OrderStage, Record};
 pub struct Attention {
     /// The service concerned; `None` for renew as a whole.
     pub service: Option<String>,
-    /// That of an [error](errors.md), or `not_running`, `down`, `disk_full`, `held`, `paused`, `gate` (too
+    /// That of an [error](errors.md), or `not_running`, `down`, `held`, `paused`, `gate` (too
     /// few peers), `refused`, `backup_overdue`, `rerun_failed`, or `lease_` and the state of a slot.
     pub reason: String,
     /// Description of the condition.

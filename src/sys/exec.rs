@@ -16,6 +16,7 @@ use crate::sys::spool;
 
 pub mod attached;
 pub(crate) mod background;
+mod deadline;
 pub mod detached;
 pub mod helper;
 mod job;
@@ -23,7 +24,8 @@ pub mod replace;
 
 pub use crate::sys::cancel::Cancel;
 pub use crate::sys::identity::Identity;
-pub use job::{Job, Output, Redirect};
+use deadline::Deadline;
+pub use job::{Job, Output, Progress, Redirect};
 
 /// The interval for polling a quiet child. It may have exited while a grandchild holds its pipes.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -35,6 +37,27 @@ pub enum Exit {
     Code(i32),
     /// By this signal.
     Signal(i32),
+}
+
+/// The words for a child that got KILL from elsewhere. Only the kernel sends that unasked.
+pub(crate) const KILLED: &str = "was killed, most likely for lack of memory";
+
+impl Exit {
+    /// Returns true after KILL. A shell reports that end of its own child as code 137.
+    pub(crate) fn is_kill(self) -> bool {
+        matches!(self, Exit::Signal(9) | Exit::Code(137))
+    }
+}
+
+/// Continues the name of the program.
+impl fmt::Display for Exit {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            _ if self.is_kill() => out.write_str(KILLED),
+            Exit::Code(code) => write!(out, "exited with code {code}"),
+            Exit::Signal(signal) => write!(out, "was ended by signal {signal}"),
+        }
+    }
 }
 
 /// The exit status and output of a finished child.
@@ -235,7 +258,7 @@ fn attend(
 ) -> Result<Done, ExecError> {
     let mut pipes = Pipes::take(&mut child, job.stdin.as_deref())
         .map_err(|e| ExecError::Io(job.program.clone(), e))?;
-    let mut end = now() + job.deadline;
+    let mut deadline = Deadline::of(job, now());
     let mut why_ended: Option<ExecError> = None;
     let mut exited_at: Option<Instant> = None;
     let mut sent = Sent::Nothing;
@@ -252,7 +275,8 @@ fn attend(
             // proceed.
             send(&mut child, pgid, Signal::KILL);
             pipes.close();
-            (sent, end) = (Sent::Kill, instant + job.grace);
+            sent = Sent::Kill;
+            deadline.fix_at(instant + job.grace);
         }
         match child.try_wait() {
             Ok(Some(status)) => {
@@ -266,8 +290,8 @@ fn attend(
             Err(cause) => return Err(ExecError::Io(job.program.clone(), cause)),
         }
         let cancelled = cancel.is_set() && why_ended.is_none();
-        if cancelled || instant > end && exited_at.is_none() {
-            let late = || ExecError::Deadline(job.program.clone(), job.deadline, String::new());
+        if cancelled || exited_at.is_none() && deadline.has_passed(instant) {
+            let late = || ExecError::Deadline(job.program.clone(), deadline.missed, String::new());
             let why = if cancelled { ExecError::Cancelled } else { late() };
             why_ended.get_or_insert(why);
             sent = match sent {
@@ -279,7 +303,7 @@ fn attend(
                 }
             };
             send(&mut child, pgid, if sent == Sent::Term { Signal::TERM } else { Signal::KILL });
-            end = instant + job.grace;
+            deadline.fix_at(instant + job.grace);
         }
     };
     match why_ended {

@@ -18,7 +18,7 @@ use rustix::process::{getegid, geteuid};
 use super::exec::Job;
 use super::files::Files;
 use super::temp::TempDir;
-use super::{container, env, mount_table};
+use super::{container, env, flush, mount_table};
 
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
@@ -221,19 +221,34 @@ pub(crate) fn trial_jobs(trial: &Path, deadline: Duration) -> io::Result<[Job; 2
     [&from, &to].into_iter().try_for_each(fs::create_dir)?;
     fs::write(from.join("file"), b"trial")?;
     // A real file system may take long to write.
-    let ([fill, _], [_, sync]) =
-        (copy_jobs(&from, &to, deadline), copy_jobs(&from, "/proc".as_ref(), deadline));
-    Ok([fill, sync])
+    Ok([copy_job(&from, &to, deadline), flush_all_job("/proc".as_ref(), deadline)])
 }
 
-/// The jobs that fill the empty folder `copy`, and then write it to the disk.
-pub(crate) fn copy_jobs(folder: &Path, copy: &Path, deadline: Duration) -> [Job; 2] {
-    let job =
-        |program| Job::new(program, deadline).env("PATH", env::search_path()).env("LC_ALL", "C");
+/// The job that fills the empty folder `copy`.
+pub(crate) fn copy_job(folder: &Path, copy: &Path, deadline: Duration) -> Job {
     // With `--archive` alone, a lost attribute would be no error.
     let options =
         ["--archive", "--preserve=xattr", "--reflink=auto", "--no-target-directory", "--"];
-    [job("cp").args(options).args([folder, copy]), job("sync").arg("--file-system").arg(copy)]
+    tool("cp", deadline).args(options).args([folder, copy])
+}
+
+/// The job that writes a finished `copy` to the disk. Only for one with many files is it quicker to
+/// flush the whole file system, although that may be busy with a download.
+pub(crate) fn flush_job(copy: &Path, deadline: Duration) -> Job {
+    const ONE_BY_ONE_MAX: usize = 500;
+    let Ok(Some(paths)) = flush::below(copy, ONE_BY_ONE_MAX) else {
+        return flush_all_job(copy, deadline);
+    };
+    // The copy lies in a folder of renew's, which may be new as well.
+    tool("sync", deadline).arg("--").args(paths).args(copy.ancestors().skip(1).take(2))
+}
+
+fn flush_all_job(place: &Path, deadline: Duration) -> Job {
+    tool("sync", deadline).arg("--file-system").arg(place)
+}
+
+fn tool(program: &str, deadline: Duration) -> Job {
+    Job::new(program, deadline).env("PATH", env::search_path()).env("LC_ALL", "C")
 }
 
 /// Gives each of two folders the place of the other, in one step.

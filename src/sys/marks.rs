@@ -98,9 +98,12 @@ impl Marks {
 
 /// Time of the boot of this host, or of the start of renew's container. No mark was set before it.
 pub fn booted_at(now: DateTime<Utc>) -> DateTime<Utc> {
-    if let Some(started) = super::container::own().and_then(|own| own.started_at) {
-        return started;
-    }
+    let started = super::container::own().and_then(|own| own.started_at);
+    started.unwrap_or_else(|| host_booted_at(now))
+}
+
+/// Time of the boot of this host, by today's clock.
+pub(crate) fn host_booted_at(now: DateTime<Utc>) -> DateTime<Utc> {
     let uptime = super::env::uptime().and_then(|uptime| chrono::TimeDelta::from_std(uptime).ok());
     uptime.and_then(|uptime| now.checked_sub_signed(uptime)).unwrap_or(now)
 }

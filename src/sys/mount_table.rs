@@ -11,6 +11,8 @@ pub(crate) struct MountEntry {
     pub root: String,
     /// The mount point.
     pub place: PathBuf,
+    /// True if nothing can be written through this mount.
+    is_read_only: bool,
 }
 
 impl MountEntry {
@@ -31,6 +33,18 @@ pub(super) fn disk_over<'h>(
     // A disk further up proves nothing by itself, because a link on it may lead to another.
     let is_hidden = host.iter().any(|it| it.shows(path) == own.shows(path));
     (disk.shows(path) != own.shows(path) && (is_within || is_hidden)).then_some(&disk.place)
+}
+
+/// Returns true if `path` is on a read-only disk. A unit of systemd may see a folder read-only on
+/// purpose, which the first process then does not.
+pub(crate) fn is_read_only(path: &Path) -> bool {
+    let (path, ours) = (super::fs::real(path), own());
+    let own = innermost(&ours, &path).filter(|own| own.is_read_only);
+    own.is_some_and(|own| !is_writable_for(&of_first_process(), own, &path))
+}
+
+fn is_writable_for(host: &[MountEntry], own: &MountEntry, path: &Path) -> bool {
+    innermost(host, path).is_some_and(|it| it.device == own.device && !it.is_read_only)
 }
 
 /// Of the mounts at one place the last one counts, as above an automount.
@@ -62,6 +76,11 @@ pub(super) fn entries(table: &str) -> Vec<MountEntry> {
             device: fields.next()?,
             root: fields.next()?,
             place: fields.next()?.into(),
+            // The options of the mount come first, and those of its file system last. After an error,
+            // ext4 of newer kernels stays mounted `rw` and refuses every write.
+            is_read_only: fields.next().into_iter().chain(fields.last()).any(|options| {
+                options.split(',').any(|option| ["ro", "emergency_ro"].contains(&option))
+            }),
         })
     };
     table.lines().filter_map(entry).collect()
@@ -70,6 +89,25 @@ pub(super) fn entries(table: &str) -> Vec<MountEntry> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_disk_is_read_only_unless_only_this_process_sees_it_so() {
+        let table = |options: &str, disk: &str| {
+            entries(&format!("2 1 8:1 / /srv {options},noatime shared:1 - ext4 /dev/sda1 {disk}"))
+        };
+        for (ours, host, disk, expected) in [
+            ("rw", "rw", "rw,errors=remount-ro", false),
+            ("rw", "rw", "ro,errors=remount-ro", true),
+            ("rw", "rw", "rw,emergency_ro", true),
+            ("ro", "ro", "rw", true),
+            ("ro", "rw", "rw", false),
+        ] {
+            let own = &table(ours, disk)[0];
+            let found =
+                own.is_read_only && !is_writable_for(&table(host, disk), own, "/srv/a".as_ref());
+            assert_eq!(found, expected, "{ours} {host} {disk}");
+        }
+    }
 
     #[test]
     fn a_later_disk_is_found_below_at_and_above_a_mount() {

@@ -160,6 +160,11 @@ mod takeover {
     pub mod old_tool;
     pub mod upgrade;
 }
+mod small_host {
+    mod link;
+    mod memory;
+    mod power;
+}
 mod verify {
     pub mod ports;
     mod shared_network;

@@ -188,6 +188,10 @@ named_enum! {
         /// - actions: `recreate`
         /// - what you can do: leave `unhealthy` out of `recreate_on`
         Unhealthy = "unhealthy",
+        /// It started after a power cut on a mounted file that had lost its content. The file is repaired first.
+        /// - actions: `recreate`
+        /// - what you can do: nothing is needed; see [power cuts](reliability.md#power-cuts)
+        Damaged = "damaged",
         /// A container of the project whose compose service is in no compose file of any service any more.
         /// - actions: `remove`, `none`
         /// - what you can do: removed with `remove_orphans`, but not while a service of `renew.json` does not resolve; and by [`on_removed`](rules/stacks.md#a-folder-that-leaves)
@@ -321,6 +325,7 @@ impl Reason {
             | Reason::Files
             | Reason::Orphan
             | Reason::Unhealthy
+            | Reason::Damaged
             | Reason::Dependent
             | Reason::Missing
             | Reason::Stopped
@@ -354,7 +359,7 @@ impl Reason {
             | Reason::Config
             | Reason::Files
             | Reason::Orphan => Group::Drift,
-            Reason::Unhealthy | Reason::Dependent => Group::Repair,
+            Reason::Unhealthy | Reason::Dependent | Reason::Damaged => Group::Repair,
             Reason::Missing | Reason::Stopped => Group::Down,
             Reason::Settled | Reason::Adopted | Reason::Unknown => Group::InSync,
             Reason::Completed => Group::Completed,

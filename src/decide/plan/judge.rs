@@ -1,11 +1,13 @@
 //! Plans the action of one compose service. Drift is checked before absence, so that a stopped
 //! container of an old image is replaced, not started.
 
+use std::collections::BTreeSet;
+
 use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::{Decision, recreate};
 use super::gist::Gist;
 use super::key::ServiceKey;
-use super::policy::{EnvRestart, Fetch};
+use super::policy::{EnvRestart, Fetch, Heal};
 use super::types::{
     ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Lifetime, Memory,
     Observed, Registry, ServiceMemory,
@@ -38,7 +40,10 @@ pub fn action_for(
             if service.replicas == 0 { too_many(service, past, &containers) } else { None };
         paused(&containers)
             .or(scaled_to_zero)
-            .or_else(|| drift(service, past, &containers, &image))
+            .or_else(|| {
+                let torn = torn_files(service, &containers, observed);
+                with_repair(drift(service, past, &containers, &image), &torn)
+            })
             .or_else(|| too_many(service, past, &containers))
             .or_else(|| start_stopped(service, &containers))
             .or_else(|| too_few(service, &containers))
@@ -143,6 +148,32 @@ fn drift(
         return Some(recreate(Reason::Files, detail, image));
     }
     files::drift(service, past, containers, image)
+}
+
+/// The torn files that containers have started on. One that somebody has stopped waits for its start.
+fn torn_files<'o>(
+    service: &DesiredService,
+    containers: &[&ContainerFact],
+    observed: &'o Observed,
+) -> BTreeSet<&'o str> {
+    let counts = |container: &&&ContainerFact| match container.state {
+        ContainerState::Running => true,
+        ContainerState::Exited(_) => service.policy.heal != Heal::Nothing,
+        _ => false,
+    };
+    let affected = containers.iter().filter(counts).filter(|_| !completed(service, containers));
+    affected.filter_map(|it| observed.torn.get(&it.id)).flatten().map(String::as_str).collect()
+}
+
+/// Has containers that started on `torn` files recreated, unless the `drift` does that anyway. A signal
+/// would not do: the program may have come up without its settings.
+fn with_repair(drift: Option<Decision>, torn: &BTreeSet<&str>) -> Option<Decision> {
+    if torn.is_empty() || drift.as_ref().is_some_and(|it| it.step == Step::Recreate) {
+        return drift;
+    }
+    let detail =
+        format!("started on a damaged {}", Vec::from_iter(torn.iter().copied()).join(", "));
+    Some(Decision::new(Step::Recreate, drift.map_or(Reason::Damaged, |it| it.reason), detail))
 }
 
 /// Returns true if the env file changed since the containers were created, and `env_restart` lets

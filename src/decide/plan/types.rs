@@ -272,6 +272,8 @@ pub struct Observed {
     pub images: BTreeMap<String, ImageFact>,
     /// Ids of the running containers whose health check fails, where that is acted on.
     pub unhealthy: BTreeSet<String>,
+    /// The files that a power cut had torn when a container started, by its id.
+    pub torn: BTreeMap<String, BTreeSet<String>>,
     /// Compose services with a change that renew began and has not verified.
     pub begun: BTreeSet<ServiceKey>,
     /// Compose services that go back to old containers which have served throughout.

@@ -63,7 +63,7 @@ impl Compose<'_> {
     /// Names the containers that a plain `up` would recreate; `None` if a dry run cannot tell.
     pub fn would_recreate(&self, scope: &Scope, deadline: Duration) -> Option<Vec<String>> {
         let args = ["--dry-run", "up", "--no-start", "--no-build", "--pull", "never"];
-        let done = self.exec.run(&self.scoped(scope, deadline).args(args)).ok()?;
+        let done = self.run(&self.scoped(scope, deadline).args(args)).ok()?;
         let names = recreated(&done.complaint());
         (done.ok() || !names.is_empty()).then_some(names)
     }
@@ -95,7 +95,7 @@ impl Compose<'_> {
         };
         job.stdin = Some(model.into_bytes());
         job.record = Some(record.to_path_buf());
-        self.exec.run(&job).map_err(|error| self.exec_problem(&error))
+        self.run(&job)
     }
 
     fn run_up(&self, job: Job, up: &Up<'_>) -> Result<Done, Problem> {
@@ -111,7 +111,7 @@ impl Compose<'_> {
         }
         job = job.args(up.services);
         job.record = Some(up.record.to_path_buf());
-        self.exec.run(&job).map_err(|error| self.exec_problem(&error))
+        self.run(&job)
     }
 }
 

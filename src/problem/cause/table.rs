@@ -113,6 +113,10 @@ causes! {
         GitAuth = "git_auth" in Fetch: "Set `repo.ssh_key_file` or `repo.token_file`.";
         /// Another renew is using the repository.
         GitLock = "git_lock" in Fetch: "Wait for it.";
+        /// A [large commit](small-hosts.md#traffic) is still on its way. Changes wait, and healing goes on.
+        Downloading = "downloading" in Fetch: "None: renew deploys it when it has arrived.";
+        /// The disk of the state or of the clone is read-only, as after errors of a memory card.
+        DiskReadOnly = "disk_read_only" in Host: "Read `journalctl -k`; check or replace the disk.";
         /// Another git command failed.
         GitFailed = "git_failed" in Fetch: "Try it by hand; check the disk and the ownership.";
         /// The tree has a merge conflict.
@@ -393,6 +397,8 @@ causes! {
         Credentials = "credentials" in Image: "Repair its `config.json` or the credential helper.";
         /// The disk of docker, of the state or of the clone is full.
         DiskFull = "disk_full" in Image: "Free space; see `docker system df` and `df -h`.";
+        /// A program that renew started was killed, most likely for lack of memory.
+        Killed = "killed" in Host: "Free memory, or set [`workers`](small-hosts.md#memory) to 1.";
         /// https to the peers cannot be set up.
         HealthTls = "health_tls" in Refused: "Install `ca-certificates`.";
         /// A network must be recreated, but a foreign container uses it.

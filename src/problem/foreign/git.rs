@@ -33,6 +33,8 @@ pub enum GitMessage {
     OverAllocationLimit,
     /// A file does not fit on the disk (strerror(3), csum-file.c).
     NoSpace,
+    /// A child of git got KILL (run-command.c).
+    ChildKilled,
 }
 
 impl GitMessage {
@@ -54,6 +56,7 @@ impl GitMessage {
             Self::NoSpace => {
                 &["No space left on device", "Disk quota exceeded", "Out of diskspace"]
             }
+            Self::ChildKilled => &["died of signal 9"],
             Self::NoRemoteRef => &["couldn't find remote ref"],
             Self::UntrustedHostKey => &["Host key verification failed"],
             Self::FileTransport => &["transport 'file' not allowed"],

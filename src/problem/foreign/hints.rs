@@ -5,6 +5,9 @@ use crate::problem::Cause;
 /// Phrases that must all occur, with their cause and resolution. The first match counts.
 /// Taken from engines 20.10 to 28 (moby, libnetwork) and compose 2.26 to 2.40.
 const CAUSES: &[(&[&str], Cause, &str)] = &[
+    // renew's own words for a compose that could say nothing.
+    (&["compose was killed"], Cause::Killed, MORE_MEMORY),
+    (&["compose was ended by signal"], Cause::Killed, MORE_MEMORY),
     (&["bind: address already in use"], Cause::PortTaken, PORT),
     (&["bind host port", "address already in use"], Cause::PortTaken, PORT),
     (&["port is already allocated"], Cause::PortTaken, PORT),
@@ -44,6 +47,8 @@ const CAUSES: &[(&[&str], Cause, &str)] = &[
     (&["error while creating mount source path"], Cause::MountMissing, SHARE),
 ];
 
+pub(crate) const MORE_MEMORY: &str = "`journalctl -k` shows such kills; free memory, or set \
+                                      \"workers\": 1 in renew.json; renew tries again by itself";
 const PORT: &str = "see who has the port with `ss -lntup`, or publish another one";
 const ADDRESS: &str =
     "see who has the address with `docker network inspect`, and give that one another";

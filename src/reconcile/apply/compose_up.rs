@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::launch::open_view;
 use super::work::StackWork;
-use super::{from_worktree, leftovers, networks, outgoing};
+use super::{from_worktree, leftovers, networks, outgoing, start};
 use crate::decide::plan::{Action, Parent, Reason, Shared, Step};
 use crate::docker::compose::{Existing, Scope, Up};
 use crate::docker::engine::{Container, State, ViewRules};
@@ -17,7 +17,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::{Claim, claimed};
 use crate::secrets;
-use crate::sys::exec::Exit;
+use crate::sys::exec::Done;
 
 /// The pauses before each retry of a compose that was disturbed.
 const RETRY_PAUSES: [Duration; 5] = [
@@ -57,6 +57,7 @@ pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Existing {
         | Reason::Missing
         | Reason::Stopped
         | Reason::Unhealthy
+        | Reason::Damaged
         | Reason::Orphan
         | Reason::Settled
         | Reason::Adopted
@@ -99,24 +100,37 @@ pub(super) fn up(
     stop_first(work, names);
     let view = open_view(work.apply.clients, hidden(work)?, deadline)?;
     let scope = &Scope { view_host: view.as_ref().map(|view| view.host.clone()), ..scope.clone() };
+    let (began, mut before) = (work.apply.clients.clock.now(), None);
     for pause in RETRY_PAUSES.iter().map(Some).chain([None]) {
-        leftovers::sweep(work.apply.clients, work.stack.project())?;
+        let found = leftovers::sweep(work.apply.clients, work.stack.project())?;
+        let before = before.get_or_insert(found);
         make_room(work, names)?;
+        let is_first = pause == RETRY_PAUSES.first();
         let up = Up { scope, services: names, existing, deadline, record: &record };
-        let done = from_worktree::up(work, &up)?;
+        let done = match from_worktree::up(work, &up) {
+            Err(problem) if problem.cause == Cause::Killed && is_first => {
+                log::info!("{}; trying once more", problem.message);
+                continue;
+            }
+            Err(problem) if problem.cause == Cause::Killed => {
+                leftovers::sweep(work.apply.clients, work.stack.project())?;
+                before.retain(|old| names.contains(&old.compose_service.as_str()));
+                start::old_again(work, before, began)?;
+                return Ok(problem.into_parts().message);
+            }
+            done => done?,
+        };
         if done.ok() {
             break;
         }
-        // Hide secrets before the summary drops lines: a secret may span several.
-        let complaint = error_summary(&secrets::hide(&done.complaint()));
+        let complaint = complaint_of(&done);
         let taken = taken_name(&complaint);
-        let in_the_way = taken.is_some() || matches!(done.exit, Exit::Signal(_));
         // A taken temporary name or a vanished container means that the engine is still busy with
         // the requests of a compose that gave up, such as the one for the whole batch.
         let vanished = diagnose(&complaint).is_some_and(|(reason, _)| reason == Cause::Vanished);
         let is_transient = vanished || taken.is_some_and(is_temporary);
         match pause {
-            Some(pause) if is_transient || in_the_way && *pause == RETRY_PAUSES[0] => {
+            Some(pause) if is_transient || taken.is_some() && is_first => {
                 log::info!("compose hit a transient error, trying once more: {complaint}");
                 work.apply.clients.clock.sleep(*pause);
             }
@@ -124,6 +138,13 @@ pub(super) fn up(
         }
     }
     Ok(String::new())
+}
+
+/// The error of a compose that has failed. It is never empty, which would stand for a success.
+fn complaint_of(done: &Done) -> String {
+    // Hide secrets before the summary drops lines: a secret may span several.
+    let summary = error_summary(&secrets::hide(&done.complaint()));
+    if summary.is_empty() { format!("compose {}", done.exit) } else { summary }
 }
 
 /// The containers and networks that no `up` of the stack may see.

@@ -12,11 +12,11 @@ use crate::reconcile::clients::Clients;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Clears the leftovers of one project. First waits for the engine, which may still be creating
-/// and removing containers for a compose that gave up.
+/// and removing containers for a compose that gave up. Returns the containers that it found.
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
-pub(super) fn sweep(clients: &Clients<'_>, project: &str) -> Result<(), Problem> {
+pub(super) fn sweep(clients: &Clients<'_>, project: &str) -> Result<Vec<Container>, Problem> {
     let start = clients.clock.monotonic();
     loop {
         let containers = clients.engine()?.containers(project)?;
@@ -25,7 +25,7 @@ pub(super) fn sweep(clients: &Clients<'_>, project: &str) -> Result<(), Problem>
         if out_of_time || !removing {
             let all_known = clear(clients.engine()?, &containers)?;
             if all_known || out_of_time {
-                return Ok(());
+                return Ok(containers);
             }
         }
         clients.clock.sleep(Duration::from_millis(100));

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use chrono::{DateTime, Utc};
+
 use super::batch::containers_of;
 use super::launch::{Launched, Launcher, Version};
 use super::work::{Apply, StackWork};
 use crate::decide::plan::Action;
 use crate::docker::compose::Launch;
-use crate::docker::engine::{Container, ContainerId, Outgoing, State};
+use crate::docker::engine::{Container, ContainerId, Outgoing, State, signal_times};
 use crate::problem::Problem;
 use crate::reconcile::observe::hooks::{is_disturbed_by, still_running};
 use crate::reconcile::wait::Resumable;
@@ -51,6 +53,34 @@ pub(super) fn created(
     let mut down = containers_of(&listed, name);
     down.retain(|it| is_new(it) && matches!(it.state, State::Created | State::Exited));
     all(down.iter().map(|it| launcher(work).with_hooks(&it.id, Launch::Start, &version)))
+}
+
+/// Starts those of the `old` containers that a compose has stopped `since` that time, and has not lived
+/// to replace. The engine may still be waiting for one of them to exit.
+///
+/// # Errors
+/// When the engine does not answer.
+pub(super) fn old_again(
+    work: &StackWork<'_>,
+    old: &[Container],
+    since: DateTime<Utc>,
+) -> Result<(), Problem> {
+    let clients = work.apply.clients;
+    let signalled = signal_times(clients.engine()?, since, clients.clock.now())?;
+    for old in old.iter().filter(|old| old.state == State::Running) {
+        let launch = match clients.engine()?.inspect(&old.id)?.map(|seen| seen.state) {
+            Some(State::Exited) => Launch::Start,
+            Some(_) if signalled.contains_key(&old.id) => {
+                Launch::Restart(work.apply.stop_grace(&old.key()))
+            }
+            Some(_) | None => continue,
+        };
+        match launcher(work).launch(old, launch) {
+            Ok(()) => log::info!("started the old container {} again", old.name),
+            Err(problem) => log::warn!("cannot start {} again: {problem}", old.name),
+        }
+    }
+    Ok(())
 }
 
 /// The reason why an action has to wait for one of the `running` hooks, if it has to.

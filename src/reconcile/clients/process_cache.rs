@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use super::download::DownloadSlot;
 use super::remote::RemoteRequests;
 use crate::docker::digest::Digest;
 use crate::state::Silences;
@@ -24,6 +25,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 #[derive(Debug, Default)]
 pub struct ProcessCache {
     pub(super) remote: Arc<RemoteRequests>,
+    pub(crate) download: Arc<DownloadSlot>,
     /// The last output of each service's `env_command`.
     pub(crate) env_outputs: Mutex<BTreeMap<String, EnvOutput>>,
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,

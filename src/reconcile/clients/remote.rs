@@ -36,6 +36,8 @@ pub struct RemoteRequests {
     last: Mutex<Option<(String, RemoteAnswer)>>,
     pending: Mutex<Option<Pending>>,
     answered: Condvar,
+    /// The end of the latest answer that a pass has used.
+    used: Mutex<Option<Duration>>,
 }
 
 #[derive(Debug)]
@@ -58,6 +60,11 @@ impl RemoteRequests {
         if last.as_ref().is_none_or(|(about, old)| *about != subject || old.began <= answer.began) {
             *last = Some((subject, answer));
         }
+    }
+
+    /// Returns true only once for the answer that `ended` at this monotonic time.
+    pub(crate) fn is_first_use(&self, ended: Duration) -> bool {
+        locked(&self.used).replace(ended) != Some(ended)
     }
 
     /// Starts a request, unless one is under way. Returns false if there is no thread for it.

@@ -48,10 +48,29 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
 /// The copies of one snapshot, while they are made.
 pub struct Copying {
     copies: Vec<DataCopy>,
-    jobs: VecDeque<Job>,
+    /// The work that is left, each with the number of its copy.
+    steps: VecDeque<(Step, usize)>,
+    /// The file that records the child.
+    running: PathBuf,
     child: Option<Background>,
     /// The monotonic time at which the writers had stopped.
     began: Option<Duration>,
+}
+
+#[derive(Clone, Copy)]
+enum Step {
+    Fill,
+    Flush,
+}
+
+impl Step {
+    fn job(self, copy: &DataCopy) -> Job {
+        let deadline = DEADLINE_MIN + Duration::from_secs(copy.bytes / BYTES_PER_SECOND_MIN);
+        match self {
+            Step::Fill => folders::copy_job(&copy.place, &copy.path, deadline),
+            Step::Flush => folders::flush_job(&copy.path, deadline),
+        }
+    }
 }
 
 impl Copying {
@@ -60,7 +79,6 @@ impl Copying {
     /// # Errors
     /// Fails if a folder cannot be made, or could not be exchanged with the data.
     pub fn prepare(copies: Vec<DataCopy>, running: &Path) -> Result<Copying, Problem> {
-        let (mut fills, mut syncs) = (Vec::new(), Vec::new());
         for copy in &copies {
             folders::make_place_for(&copy.path)
                 .and_then(|()| folders::inherit_nocow(&copy.place, &copy.path))
@@ -71,16 +89,10 @@ impl Copying {
                     }
                     problem
                 })?;
-            let deadline = DEADLINE_MIN + Duration::from_secs(copy.bytes / BYTES_PER_SECOND_MIN);
-            let [fill, sync] = folders::copy_jobs(&copy.place, &copy.path, deadline);
-            fills.push(fill);
-            syncs.push(sync);
         }
-        let jobs = fills
-            .into_iter()
-            .chain(syncs)
-            .map(|job| Job { record: Some(running.to_path_buf()), ..job });
-        Ok(Copying { copies, jobs: jobs.collect(), child: None, began: None })
+        let of_all = |step| (0..copies.len()).map(move |number| (step, number));
+        let steps = of_all(Step::Fill).chain(of_all(Step::Flush)).collect();
+        Ok(Copying { copies, steps, running: running.to_path_buf(), child: None, began: None })
     }
 
     /// Runs the copies to their end. All writers must have been down `since` that time.
@@ -109,12 +121,12 @@ impl Copying {
                 };
                 if !done.ok() {
                     let complaint = done.complaint();
-                    return Err(
-                        failed(complaint.lines().next().unwrap_or("the copy was cut off")).into()
-                    );
+                    let ending = format!("the copy was cut off: it {}", done.exit);
+                    return Err(failed(complaint.lines().next().unwrap_or(&ending)).into());
                 }
             }
-            let Some(job) = self.jobs.pop_front() else { break };
+            let Some((step, number)) = self.steps.pop_front() else { break };
+            let job = Job { record: Some(self.running.clone()), ..step.job(&self.copies[number]) };
             self.child = Some(Background::start(job).map_err(failed)?);
         }
         self.check_undisturbed(clients, since)?;

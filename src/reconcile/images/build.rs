@@ -117,6 +117,9 @@ impl Build {
                 log::info!("{}: built {name} in {seconds:.1} s", service.name);
                 return Ok(());
             }
+            Some(Ok(done)) if done.exit.is_kill() => {
+                return Err(Problem::killed(&format!("the build of {name}")).into());
+            }
             Some(Ok(done)) => {
                 let resolution = format!(
                     "push a fix; in a fresh clone, without untracked files, `docker compose build {name}` shows all"

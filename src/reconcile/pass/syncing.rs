@@ -14,22 +14,44 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::freshness::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
-use crate::reconcile::report::Report;
+use crate::reconcile::report::{Outcome, Report};
 use crate::reconcile::resolve::reuse;
-use crate::reconcile::source::fetch;
 use crate::reconcile::source::open::{awaits_first_push, open_or_clone};
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
 use crate::reconcile::source::target::{self, TargetChoice};
 use crate::reconcile::source::worktree::Worktree;
+use crate::reconcile::source::{download, fetch, torn};
 use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::state::{Silences, StateDir, known_services, silent_registries};
 use crate::sys::fs::Stamp;
 
 /// Brings the services in step with the repository, on this thread. Sleeps only while all runs
-/// wait.
+/// wait. If a commit takes long to arrive, one pass heals meanwhile, and a second one deploys it.
 pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
+    let mut synced = one_pass(clients, request);
+    while download::await_end(clients, &StateDir::at(&request.config.state_dir)) {
+        clients.awaits_download.set(false);
+        let earlier = std::mem::replace(&mut synced, one_pass(clients, request));
+        if let (Synced::Done(earlier), Synced::Done(report)) = (earlier, &mut synced) {
+            keep_healing(earlier, report);
+        }
+    }
+    synced
+}
+
+/// Reports what an `earlier` pass has done for a service, if the later one had nothing to do for it.
+fn keep_healing(earlier: Report, later: &mut Report) {
+    for healed in earlier.services.into_iter().filter(|it| it.result == Some(Outcome::Changed)) {
+        let same = later.services.iter_mut().find(|it| it.name == healed.name);
+        if let Some(idle) = same.filter(|it| it.result == Some(Outcome::Ok)) {
+            *idle = healed;
+        }
+    }
+}
+
+fn one_pass(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
     let mut pass = Pass::default();
     loop {
         match pass.advance(clients, request) {
@@ -206,6 +228,7 @@ impl Pass {
         };
         let (choice, fetched) =
             target::fetch_and_choose(clients, config, &state, &repository, &lock)?;
+        torn::find(&repository, &lock, &choice);
         let compose = clients.compose()?;
         let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
         let fallback;
@@ -245,7 +268,7 @@ impl Pass {
             compose: compose.with_exec(NoPrograms::unobserved()),
             choice: cx.worktree.choice.clone(),
             runs: Runs::new(&cx, &request.services, barred),
-            report: cx.report(fetched.outcome.err()),
+            report: cx.report(fetched.outcome.clone().err()),
             silent: silent_registries::load(&state),
         });
         // The list of all files can be large, and is rarely needed after the first turn.
@@ -253,8 +276,10 @@ impl Pass {
         // A pass that did not ask its remote cannot tell if the problems there have ended.
         let has_skipped_fetch = (clients.trigger == PUSH_TRIGGER || clients.is_healing())
             && pushed::has_upstream(config, &choice.position);
-        if !has_skipped_fetch {
-            publish::pass(clients, config, &running.report);
+        if !has_skipped_fetch && !clients.awaits_download.get() {
+            let is_new = fetch::is_new_poll(clients, &fetched);
+            let missed = fetched.outcome.err().filter(|_| is_new);
+            publish::poll(clients, config, &running.report, missed.as_ref());
         }
         clients.remember_silence(running.silent.clone());
         self.run(cx, request, running)

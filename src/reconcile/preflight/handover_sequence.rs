@@ -159,6 +159,7 @@ fn resolution(reason: Reason) -> &'static str {
         | Reason::Missing
         | Reason::Stopped
         | Reason::Unhealthy
+        | Reason::Damaged
         | Reason::Settled
         | Reason::Adopted
         | Reason::Unknown

@@ -75,6 +75,7 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
         Reason::Missing if before.is_some() => Some(format!("healed: {name} had no container")),
         Reason::Stopped => Some(format!("healed: {name} had stopped")),
         Reason::Unhealthy => Some(format!("healed: the health check of {name} failed")),
+        Reason::Damaged => Some(format!("healed: {name} had started on a damaged file")),
         Reason::Dependent => Some(match &action.gist {
             Gist::Disconnected(lost) => {
                 format!("healed: {name} was not in its {} any more", networks_in_words(lost))

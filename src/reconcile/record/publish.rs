@@ -1,6 +1,7 @@
 //! Publishes the end of runs and passes to the event stream.
 
 use crate::config::Config;
+use crate::decide::scheduler::Trigger;
 use crate::events::{self, Event, RunEvent};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
@@ -28,6 +29,22 @@ pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
 pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
     if !clients.cancel.is_set() {
         event(clients, config, Event::Pass(&report.problems));
+    }
+}
+
+/// Like [`pass`], for one that may have `missed` its poll of the remote. People hear of the second miss
+/// in a row. After a webhook they hear of the first, since no poll may follow for a long time.
+pub(crate) fn poll(
+    clients: &Clients<'_>,
+    config: &Config,
+    report: &Report,
+    missed: Option<&Problem>,
+) {
+    let tell = || missed.inspect(|it| event(clients, config, Event::StillUnreachable(it)));
+    tell();
+    pass(clients, config, report);
+    if clients.trigger == Trigger::Wanted.name() {
+        tell();
     }
 }
 

@@ -169,8 +169,7 @@ impl EnvPrinter<'_> {
                     format!("or a program that it starts is not installed (code {NOT_FOUND})");
                 return Err(self.failure(&what, INSTALL));
             }
-            Exit::Code(code) => format!("exited with code {code}"),
-            Exit::Signal(signal) => format!("was ended by signal {signal}"),
+            exit => exit.to_string(),
         };
         Err(self.failure(&what, BY_HAND))
     }

@@ -192,7 +192,8 @@ fn conclude(
     if !restored.is_empty() {
         report.notes.push(format!("went back: {}", names(restored)));
     }
-    if let Some(error) = report.error.as_mut().filter(|error| error.cause != Cause::MountMissing) {
+    let is_of_host = |error: &Problem| matches!(error.cause, Cause::MountMissing | Cause::Killed);
+    if let Some(error) = report.error.as_mut().filter(|error| !is_of_host(error)) {
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(

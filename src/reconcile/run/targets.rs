@@ -122,6 +122,9 @@ impl Target {
             target.waiting.add(Waiter::All, WaitFor::Rollback);
         }
         target.check_window(scope, record)?;
+        if cx.clients.awaits_download.get() && target.waiting.of_all().is_none() {
+            target.wait_as_a_whole(scope, record, &WaitFor::Download);
+        }
         target.read_desired(scope);
         target.let_finish(scope, record);
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
@@ -239,16 +242,21 @@ impl Target {
         let (changes, problem) =
             window::changes(scope.cx.clients, scope.service, &self.stacks, record)?;
         self.clock_problem = problem;
-        let Changes::Deferred(time) = changes else { return Ok(()) };
+        if let Changes::Deferred(time) = changes {
+            self.wait_as_a_whole(scope, record, &WaitFor::Window(time));
+        }
+        Ok(())
+    }
+
+    fn wait_as_a_whole(&mut self, scope: RunScope<'_>, record: &Record, event: &WaitFor) {
         // The first starts of a renamed stack replace its old containers, and are no healing.
         for stack in self.stacks.list.iter().filter(|_| window::is_renamed(scope.service, record)) {
             for (name, _) in stack.model().services() {
                 let key = ServiceKey::new(stack.project(), name);
-                self.waiting.add(Waiter::ComposeService(key), WaitFor::Window(time.clone()));
+                self.waiting.add(Waiter::ComposeService(key), event.clone());
             }
         }
-        self.waiting.add(Waiter::All, WaitFor::Window(time));
-        Ok(())
+        self.waiting.add(Waiter::All, event.clone());
     }
 
     /// Narrows the wait of all compose services to those that have nothing to finish.

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
+use super::download;
 use super::pushed::follows_branch;
 use super::repository::Repository;
 use crate::config::{Config, Repo};
 use crate::git::{self, Commit, FetchOutcome, Git};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::freshness::Freshness;
 use crate::reconcile::clients::remote::RemoteAnswer;
@@ -73,6 +74,7 @@ pub fn fetch(
     known: Option<&Commit>,
 ) -> Fetched {
     let (Repo { remote, branch, .. }, began) = (repo, clients.clock.monotonic());
+    clients.awaits_download.set(false);
     if clients.is_healing() {
         let last = clients.remote().and_then(|(requests, _)| requests.last(repo));
         let error = last.and_then(|last| last.tip.err());
@@ -84,29 +86,42 @@ pub fn fetch(
     }
     let (answer, freshness) = usable_answer(clients, repo).unzip();
     clients.round.freshness.set(freshness.unwrap_or(Freshness::Own));
+    let download = |git: &Git<'_>, tip: &str| {
+        if known.is_some_and(|known| known.id == tip) {
+            // Whatever became of an earlier download, its commit is here or withdrawn.
+            clients.download.take();
+            return Ok(FetchOutcome::Unchanged);
+        }
+        download::fetch(repository, git, tip).map(|()| FetchOutcome::Fetched)
+    };
     let outcome = match answer {
         Some(RemoteAnswer { tip: Ok(tip), .. }) if known.is_none_or(|known| known.id != tip) => {
-            repository
-                .with_repair(lock, |git| git::fetch::remote_branch(git, remote, branch))
-                .map(|()| FetchOutcome::Fetched)
+            repository.with_repair(lock, |git| download(git, &tip))
         }
         Some(RemoteAnswer { tip, began, ended }) => {
             let asked = if tip.is_ok() { began } else { ended };
-            return Fetched {
-                outcome: tip.map(|_| FetchOutcome::Unchanged),
-                answered: ended,
-                asked,
-            };
+            let outcome = tip.and_then(|tip| download(repository.git, &tip));
+            return Fetched { outcome, answered: ended, asked };
         }
-        None => {
-            repository.with_repair(lock, |git| git::fetch::if_changed(git, remote, branch, known))
-        }
+        None => repository
+            .with_repair(lock, |git| download(git, &git::fetch::remote_id(git, remote, branch)?)),
     };
     let ended = clients.clock.monotonic();
-    if let (Some((requests, _)), Err(problem)) = (clients.remote(), &outcome) {
-        requests.note(repo, RemoteAnswer { began: ended, ended, tip: Err(problem.clone()) });
+    match (clients.remote(), &outcome) {
+        (_, Err(problem)) if problem.cause == Cause::Downloading => {
+            clients.awaits_download.set(true)
+        }
+        (Some((requests, _)), Err(problem)) => {
+            requests.note(repo, RemoteAnswer { began: ended, ended, tip: Err(problem.clone()) });
+        }
+        _ => {}
     }
     Fetched { outcome, answered: ended, asked: began }
+}
+
+/// Returns true for the first pass that has this result, of all that share it.
+pub(crate) fn is_new_poll(clients: &Clients<'_>, fetched: &Fetched) -> bool {
+    clients.remote().is_none_or(|(requests, _)| requests.is_first_use(fetched.answered))
 }
 
 /// The result for a pass that follows no remote. It cannot miss any news.

@@ -5,9 +5,12 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::torn;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
 use crate::reconcile::wait::{Halt, LockWait, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
+use crate::state::StateDir;
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
 use crate::sys::doorbell::Doorbell;
@@ -34,6 +37,10 @@ pub struct Repository<'a> {
     pub lock_timeout: Duration,
     /// The file that records the running git process.
     pub child_record: &'a Path,
+    /// The connections of the pass.
+    pub(crate) clients: &'a Clients<'a>,
+    /// The state directory.
+    pub(crate) state_dir: &'a Path,
 }
 
 /// The time that the git of a killed run gets after SIGTERM to remove its locks and exit.
@@ -93,21 +100,36 @@ impl Repository<'_> {
         Ok(taken.ok().flatten())
     }
 
+    pub(super) fn state(&self) -> StateDir {
+        StateDir::at(self.state_dir)
+    }
+
     fn recover(&self, lock: Lock) -> Lock {
-        if let Some(since) = ChildRecord::made_at(self.child_record) {
-            if ChildRecord::end(self.child_record, TERMINATE_TIMEOUT, self.clock) {
-                log::warn!("ended a git process that a killed run left behind");
-            }
-            git::locks::remove_leftovers(self.git, since);
-            ChildRecord::clear(self.child_record);
+        self.clean_up_after(self.child_record);
+        let download = self.state().running_download();
+        if download.exists() && self.state().lock_download().is_ok_and(|lock| lock.is_some()) {
+            self.clean_up_after(&download);
         }
         if git::partial_checkout::exists(self.git) {
+            let witness = |torn: &[PathBuf]| torn::note(self, &lock, torn);
+            let recover = |git: &Git<'_>| git::partial_checkout::recover_and_tell(git, &witness);
             // If recovery fails, the next move reports the files that are in the way.
-            if let Err(problem) = self.with_repair(&lock, git::partial_checkout::recover) {
+            if let Err(problem) = self.with_repair(&lock, recover) {
                 log::debug!("{problem}");
             }
         }
         lock
+    }
+
+    /// Ends the git that a killed run has noted in `record`, and removes what it left.
+    fn clean_up_after(&self, record: &Path) {
+        if let Some(since) = ChildRecord::made_at(record) {
+            if ChildRecord::end(record, TERMINATE_TIMEOUT, self.clock) {
+                log::warn!("ended a git process that a killed run left behind");
+            }
+            git::locks::remove_leftovers(self.git, since);
+            ChildRecord::clear(record);
+        }
     }
 
     fn lock_path(&self) -> PathBuf {

@@ -17,7 +17,7 @@ use crate::config::{Config, Service};
 use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::clients::Clients;
-use crate::state::StateDir;
+use crate::state::{StateDir, torn_files};
 use crate::sys::lock::Lock;
 
 /// The files of a service that may move to the target.
@@ -286,7 +286,7 @@ impl<'a> Worktree<'a> {
     }
 
     /// Restores `paths` from an earlier commit, except paths that another service uses and
-    /// that this one has not failed with.
+    /// that is neither torn nor one that this service has failed with.
     ///
     /// # Errors
     /// As [`Worktree::follow_branch`], or the commit is not there any more.
@@ -310,11 +310,12 @@ impl<'a> Worktree<'a> {
         let list = || git::differences::list(self.git, &target);
         // Another run may just have replaced a file.
         let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
-        let ownership = self.ownership.borrow();
+        let (ownership, torn) = (self.ownership.borrow(), torn_files::load(self.state));
         let mut moving = Vec::new();
         for change in &changes {
             let is_own = ownership.others(name, &change.path).is_empty()
-                || ownership.has_failed_with(name, &change.path);
+                || ownership.has_failed_with(name, &change.path)
+                || torn.iter().any(|file| file.path == change.path && file.is_in(self.git.top()));
             if is_own
                 && !self.is_config(change)
                 && change.changes_file()

@@ -27,6 +27,24 @@ pub enum Redirect {
     OutputTo(PathBuf),
 }
 
+/// Lets a child outlast its deadline while it fills a folder. The deadline then counts from the
+/// last change in the size of the files there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Progress {
+    /// The folder. It need not exist yet.
+    pub folder: PathBuf,
+    /// The time after which progress no longer counts.
+    pub limit: Duration,
+}
+
+impl Progress {
+    /// The size of the files in the folder.
+    pub(super) fn bytes(&self) -> u64 {
+        let entries = std::fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        entries.filter_map(|entry| Some(entry.metadata().ok()?.len())).sum()
+    }
+}
+
 /// One child process to run to its end.
 #[derive(Debug, Clone)]
 pub struct Job {
@@ -48,6 +66,8 @@ pub struct Job {
     pub identity: Option<Identity>,
     /// The time limit.
     pub deadline: Duration,
+    /// The sign of progress that prolongs it.
+    pub progress: Option<Progress>,
     /// The time between TERM and KILL.
     pub grace: Duration,
     /// The file that records the running child, so that a later run can end it if renew dies.
@@ -67,6 +87,7 @@ impl Job {
             output: Output::Apart,
             identity: None,
             deadline,
+            progress: None,
             grace: GRACE,
             record: None,
         }

@@ -2,6 +2,7 @@
 //!
 //! - `POINT=change:engine:3:before:all` runs that point.
 //! - `POINT=change:engine,undo:git` runs the points that have one of these in their names.
+//! - `POINT=:power` runs the power cuts.
 //! - `POINT=count` only counts the effects.
 //! - `RESUME=FILE` logs the rows that passed to that file, and skips them the next time.
 
@@ -174,7 +175,11 @@ fn print(tallies: &BTreeMap<String, Tally>) {
     let mut sums: BTreeMap<(Route, &str), Tally> = BTreeMap::new();
     for (name, tally) in tallies {
         let Point { route, source, victim, .. } = name.parse().expect("the name of a row");
-        let kind = if victim.is_engine() { "the end of the engine" } else { source.kind() };
+        let kind = match victim {
+            Victim::Power => "power cuts",
+            _ if victim.is_engine() => "the end of the engine",
+            _ => source.kind(),
+        };
         let sum = sums.entry((route, kind)).or_default();
         sum.points += tally.points;
         sum.one_run += tally.one_run;

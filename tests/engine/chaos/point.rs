@@ -122,7 +122,7 @@ named! {
     Victim {
         /// Only renew. Its children keep running.
         Renew = "renew",
-        /// renew and everything it started, as when systemd ends a unit, or the power goes.
+        /// renew and everything it started, as when systemd ends a unit.
         All = "all",
         /// Only the children of renew.
         Child = "child",
@@ -138,6 +138,8 @@ named! {
         Crash = "crash",
         /// As in a reboot: renew and the engine get SIGTERM, and the engine is back once the run has ended.
         Reboot = "reboot",
+        /// Everything ends at once, and the clone and the state lose what was not on their disk.
+        Power = "power",
     }
 }
 
@@ -175,7 +177,7 @@ impl Victim {
 
     /// Whether the engine is stopped or killed, which needs a private engine in the sandbox.
     pub fn is_engine(self) -> bool {
-        matches!(self, Victim::Upgrade | Victim::Crash | Victim::Reboot)
+        matches!(self, Victim::Upgrade | Victim::Crash | Victim::Reboot | Victim::Power)
     }
 }
 
@@ -279,6 +281,27 @@ impl Source {
 
     /// The faults that are injected at each of its effects on this route.
     pub fn faults_on(self, route: Route) -> Vec<(Moment, Victim)> {
+        let mut faults = self.kills_on(route);
+        faults.extend(self.cut_on(route).map(|moment| (moment, Victim::Power)));
+        faults
+    }
+
+    /// The moment of a power cut at each of its effects on this route. What is on the disk changes with
+    /// a flush or a rename, and what has to be there with a request to the engine.
+    fn cut_on(self, route: Route) -> Option<Moment> {
+        use Route::{Change, Restore, Rollback};
+        match (self, route) {
+            (Source::Call(Call::Sync), Change)
+            | (Source::Inside(Verb::Fetch | Verb::UpdateRef, Call::Rename), Change)
+            | (Source::Inside(Verb::Checkout, Call::Write), Change)
+            | (Source::Call(Call::Rename), Rollback | Restore)
+            | (Source::Call(Call::Exchange), Restore) => Some(Moment::Before),
+            (Source::Engine, Change | Rollback) | (Source::Copy, Restore) => Some(Moment::After),
+            _ => None,
+        }
+    }
+
+    fn kills_on(self, route: Route) -> Vec<(Moment, Victim)> {
         if route.has_data() {
             return self.faults_with_data(route).to_vec();
         }

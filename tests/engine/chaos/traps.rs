@@ -23,7 +23,7 @@ if read -r kind nth moment victim 2>/dev/null <'ROOT/trap' && [ "$kind" = KIND ]
         echo >'ROOT/fired'
         case $victim in
             renew) kill -9 $PPID ;;
-            all) kill -9 $PPID; kill -9 -$$ ;;
+            all | power) kill -9 $PPID; kill -9 -$$ ;;
             child) kill -9 -$$ ;;
             told) kill -TERM $PPID ;;
         esac
@@ -329,6 +329,7 @@ fn front(sandbox: &Sandbox, state: Arc<Mutex<ProxyState>>) -> Front {
         known.fired = true;
         known.cut = point.victim == Victim::Link;
         let ends = known.engine.clone().filter(|_| point.victim.is_engine());
+        let ends = ends.filter(|_| point.victim != Victim::Power);
         match (point.moment, ends) {
             // The request is not forwarded, and its sender gets no answer.
             (Moment::Before, Some(engine)) => {
@@ -369,7 +370,7 @@ fn strike(renew: Pid, victim: Victim) {
             return;
         }
         Victim::Renew => Vec::new(),
-        Victim::All | Victim::Child => descendants(renew),
+        Victim::All | Victim::Child | Victim::Power => descendants(renew),
     };
     let renew = (victim != Victim::Child).then_some(renew);
     for pid in renew.into_iter().chain(children) {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use self::data::Data;
 use super::point::{Point, Route, Source, Victim};
 use super::traps::Traps;
-use crate::support::{Output, Sandbox, text};
+use crate::support::{Journal, LoopDisk, Output, Sandbox, text};
 
 /// A commit changes only `web`. It leaves `db` alone, and `cache`, which belongs to another service.
 const APP: &str = "\
@@ -46,6 +46,9 @@ const CHECKED: &str =
     "\n    healthcheck: {test: '[ ! -e /draining ]', interval: 500ms, retries: 3, timeout: 30s}";
 const BAD_WEB: &str = "network_mode: none\n    command: [\"false\"]";
 
+/// The size of a private engine's disk.
+const ENGINE_MEBIBYTES: u64 = 96;
+
 /// The tag of `web` for a commit. The commits alternate between two.
 fn image(push: usize) -> usize {
     push % 2 + 1
@@ -62,6 +65,8 @@ pub struct World {
     traps: Traps,
     /// Whether it has a private engine, which may be stopped or killed.
     own_engine: bool,
+    /// The disk of the clone and the state, if its power may be cut.
+    disk: Option<LoopDisk>,
     /// Whether `web` starts first. Its mounted files then stay those of the first commit.
     starts_first: bool,
     /// The data of `app`, if it has a `snapshot`.
@@ -91,8 +96,9 @@ impl World {
     pub fn begin(route: Route, victim: Victim) -> Option<World> {
         let mut sandbox = Sandbox::open()?;
         let own_engine = needs_own_engine(route, victim);
+        let disk = if victim == Victim::Power { Some(LoopDisk::under(&sandbox)?) } else { None };
         if own_engine {
-            sandbox.on_a_small_engine(96);
+            sandbox.on_a_small_engine(ENGINE_MEBIBYTES);
         }
         let traps = Traps::install(&sandbox, own_engine.then(|| sandbox.own_engine()));
         for image in ["db:1", "web:1", "web:2", "cache:1"] {
@@ -129,6 +135,7 @@ impl World {
             sandbox,
             traps,
             own_engine,
+            disk,
             starts_first: route.starts_first(),
             data: route.has_data().then(Data::default),
             pushes: 0,
@@ -147,6 +154,7 @@ impl World {
     /// Whether points of this route and victim can run here.
     pub fn is_for(&self, route: Route, victim: Victim) -> bool {
         self.own_engine == needs_own_engine(route, victim)
+            && self.disk.is_some() == (victim == Victim::Power)
             && self.starts_first == route.starts_first()
             && self.data.is_some() == route.has_data()
     }
@@ -164,10 +172,12 @@ impl World {
         }
         self.before = self.containers()?;
         self.cause_drift(point.route);
+        self.disk.iter().for_each(LoopDisk::settle);
         let faulted = match point.route {
             Route::Push => self.run_push_route(point)?,
             _ => self.traps.sync_with_fault(&self.sandbox, point),
         };
+        self.cut_power(point);
         let mut transcript = format!("the run with the fault:\n{}", faulted.output);
         for runs in 1..=2 {
             let is_safe = self.is_served().and_then(|()| self.data_is_whole());
@@ -191,6 +201,15 @@ impl World {
             }
         }
         unreachable!("the second run returns")
+    }
+
+    /// Cuts the power where the run has ended, and boots. Every other cut finds the journal committed.
+    fn cut_power(&mut self, point: Point) {
+        let Some(disk) = &self.disk else { return };
+        disk.cut([Journal::AsItIs, Journal::Committed][point.nth % 2]);
+        self.sandbox.kill_engine();
+        disk.boot();
+        self.sandbox.on_a_small_engine(ENGINE_MEBIBYTES);
     }
 
     /// How many effects of each source a run on this route has.

@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::ledger::Ledger;
-use super::table::{Cell, Change, State};
+use super::table::{Cell, Change, Event, State};
 use crate::fixtures::shell;
 use crate::secrets::sealed::Tool;
 use crate::support::{Endpoint, Output, Sandbox, run, text, wait_for};
@@ -37,6 +37,8 @@ pub struct Host {
     pub db: &'static str,
     /// The peer, or the server of the lease.
     pub server: Endpoint,
+    /// The lock of a download that is under way.
+    pub download: Option<fs::File>,
     /// [`OLD`] or [`NEW`], as last pushed.
     target: &'static str,
     ledger: Ledger,
@@ -61,6 +63,7 @@ impl Host {
             cell,
             folder: "shop",
             db: "db",
+            download: None,
             target: OLD,
             server: Endpoint::at("127.0.0.2"),
             transcript: RefCell::default(),
@@ -195,6 +198,12 @@ impl Host {
         let has_new_value = version == NEW && !self.cell.change.is_image();
         let is_whole = seen.stdout.contains(NEW) == has_new_value && !seen.stdout.contains("ENC[");
         is_whole.then_some(version)
+    }
+
+    /// Returns true if each container of the stand-in sees something in its mounted file.
+    pub fn has_whole_file(&self) -> bool {
+        let sees = |id: &String| self.sandbox.try_docker(["exec", id, "sh", "-c", "[ -s /conf ]"]);
+        self.cell.event != Event::TornFile || self.running().iter().all(|id| sees(id).code == 0)
     }
 
     /// Runs compose in the stack's folder, as a backup script would.

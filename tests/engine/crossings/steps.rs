@@ -1,5 +1,7 @@
 //! The course of one cell: the change begins to wait, the event happens, and the wait ends.
 
+use std::fs::File;
+
 use serde_json::json;
 
 use super::host::{Host, NEW, OLD};
@@ -34,6 +36,9 @@ pub fn run(cell: Cell) {
     check_ledger(host, "the sync after the event");
     if !matches!(cell.state, State::Backup | State::Paused | State::FailedRollback) {
         host.check(host.version() == Some(OLD), "the old version must run meanwhile");
+        // These protect a running container from any stop.
+        let is_guarded = matches!(cell.state, State::Gate | State::Script);
+        host.check(is_guarded || host.has_whole_file(), "its mounted file must be whole");
     }
 
     // Only an event that moves a shared file or a tag excuses compose by hand.
@@ -56,6 +61,7 @@ fn check_target(host: &Host) {
     let cell = host.cell;
     host.renew("status");
     host.check(host.version() == Some(NEW), "the target must run after the wait");
+    host.check(host.has_whole_file(), "the target must have its mounted file");
     // Without its data, a rollback leaves what the new version has written.
     if cell.change.needs_snapshot() && cell.state != State::Held {
         host.check(host.has_snapshot(), "the new image must get its snapshot");
@@ -94,6 +100,11 @@ fn begin_wait(host: &mut Host) {
         }
         State::TooNew => host.set("image_min_age", "3d"),
         State::Job => drop(shell(sandbox, "touch ledger/busy; docker start SANDBOX-job-1")),
+        State::Download => {
+            let lock = File::open(sandbox.state().join("locks/git@download")).expect("the lock");
+            lock.lock().expect("to take it");
+            host.download = Some(lock);
+        }
         State::Lease => {
             host.server.says(423);
             host.set("lease", json!({ "url": host.server.url(), "group": "shop" }));
@@ -165,6 +176,7 @@ fn let_happen(host: &mut Host) {
                 }
             }
         }
+        Event::TornFile => drop(shell(sandbox, ": >SANDBOX/conf; docker restart SANDBOX-db-1")),
         Event::Left => drop(host.renew("leave").expect(0)),
         Event::BesideDaemon => drop(host.renew("sync")),
     }
@@ -183,6 +195,7 @@ fn end_wait(host: &mut Host) {
         State::Window => host.set("windows", "00:00-24:00"),
         State::TooNew => host.set("image_min_age", "0s"),
         State::Job => drop(shell(sandbox, "rm ledger/busy; docker wait SANDBOX-job-1")),
+        State::Download => host.download = None,
         State::Lease | State::Gate => host.server.says(200),
         State::Script => sandbox.write("consent", ""),
         State::Backup => drop(shell(sandbox, "docker start SANDBOX-db-1")),

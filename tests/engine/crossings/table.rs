@@ -29,6 +29,8 @@ axis! {
         TooNew,
         /// A one-shot runs on the data that is to be copied.
         Job,
+        /// Another process is still downloading the commit.
+        Download,
         Lease,
         Gate,
         /// `pre_script` objects.
@@ -84,6 +86,8 @@ axis! {
         Left,
         Pruned,
         BesideDaemon,
+        /// The container starts again on an empty mounted file, as after a power cut.
+        TornFile,
     }
 }
 
@@ -95,6 +99,7 @@ impl State {
             State::Window => &["Window", "Deferred", "Deferral"],
             State::Approval => &["Approval"],
             State::Job => &["Job"],
+            State::Download => &["Download"],
             State::Lease => &["LeaseSlot", "Lease", "Turn"],
             State::Gate | State::Refused => &["Refusal"],
             State::Script => &["Script"],
@@ -178,6 +183,11 @@ impl Cell {
             (Gate | Script | State::Backup, Event::Removed) => {
                 "these protect a container, and end with it"
             }
+            (State::Download, Event::LostState | Event::Left) => "the download ends with the state",
+            (State::Download, Event::RenamedService | Event::RenamedFolder) => {
+                "that commit has not arrived either"
+            }
+            (State::Backup, Event::TornFile) => "a stopped container starts on no file",
             (Refused, Event::RenamedService) => "the data guard compares mounts under one name",
             (Paused, Event::Pull) if change == Change::MovedTag => "no run sees that pull",
             (Paused, Event::RenewUp) if change == Change::Secret => {

@@ -112,6 +112,9 @@ fn a_full_or_read_only_state_directory_blocks_changes_but_not_healing() {
     let before = sandbox.ids();
     disk.remount("ro");
     heals_without_writing(&sandbox, "3");
+    sandbox.renew(["status", "--check"]).expect(2).shows(&["(disk_read_only)"]);
+    let series = r#"renew_needs_human{service="",reason="disk_read_only"} 1"#;
+    sandbox.renew(["status", "--metrics"]).shows(&[series, "renew_fetch_ok 0"]);
     disk.remount("rw");
     sandbox.plan_then_sync(0).result("app", "changed");
     sandbox.only_changed(&before, &["web"]);

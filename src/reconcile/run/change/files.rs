@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::data::Keys;
 use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::{Problem, Trouble};
+use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
@@ -26,7 +27,7 @@ pub fn move_for(
     record: &LockedRecord<'_>,
 ) -> Result<Unmoved, Problem> {
     let hotfixed = losing_hotfix(plan);
-    let Plan { target, vetoes, moving, stack_files, .. } = plan;
+    let Plan { target, observation, vetoes, moving, stack_files, .. } = plan;
     // A takeover is stored while the files that its containers were made from are still there.
     if record.memory().is_takeover()
         && let Err(problem) = record.store()
@@ -47,7 +48,8 @@ pub fn move_for(
     }
     shared_files::tell_others(scope, record);
     let back = move_back(scope, target, record, moving, stack_files)
-        .and_then(|()| move_stacks_back(scope, target, record, stack_files, &hotfixed));
+        .and_then(|()| move_stacks_back(scope, target, record, stack_files, &hotfixed))
+        .and_then(|()| repair_waiting(scope, target, observation));
     match forward.and(back).err() {
         Some(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
         problem => vetoes.add(Source::Move, Extent::Changes, problem),
@@ -141,6 +143,23 @@ fn move_stacks_back(
         let may_be_edited = declares.iter().flatten().any(|it| hotfixed.contains(&it.key));
         if declares_release && (is_at_target || may_be_edited) {
             scope.cx.worktree.move_back(scope.service, paths, commit, refuse_redirected_mounts)?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives the torn files that have not moved, since their change waits, the content of the release.
+fn repair_waiting(
+    scope: RunScope<'_>,
+    target: &Target,
+    Observation { observed, record, .. }: &Observation,
+) -> Result<(), Problem> {
+    for container in &observed.containers {
+        let Some(torn) = observed.torn.get(&container.id) else { continue };
+        let Some(past) = record.service(&container.key()) else { continue };
+        let (commit, paths) = (past.files_commit(&record.commit), torn & &target.unmoved(scope)?.0);
+        if !commit.is_empty() && !paths.is_empty() && !scope.service.is_observed() {
+            scope.cx.worktree.move_back(scope.service, &paths, commit, refuse_redirected_mounts)?;
         }
     }
     Ok(())

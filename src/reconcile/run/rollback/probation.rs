@@ -25,7 +25,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::{self, AllDependencies, Versions};
 use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
-use crate::state::{Forward, Probation, Quarantine, Record, Release, releases};
+use crate::state::{Forward, Probation, Quarantine, Record, Release, releases, torn_files};
 
 /// The compose services that have failed on probation.
 type Faults = BTreeMap<ServiceKey, (Cause, String)>;
@@ -82,6 +82,7 @@ impl Review<'_> {
     /// neighbour excuses to `withheld`.
     fn find_faults(&self, withheld: &mut Withheld) -> Result<Faults, Problem> {
         let (clients, mut faults) = (self.scope.cx.clients, Faults::new());
+        let torn = torn_files::by_container(&self.scope.cx.state);
         for (project, names) in &self.probation.services {
             for container in clients.observed_containers(project)? {
                 let key = container.key();
@@ -90,6 +91,7 @@ impl Review<'_> {
                 let recorded = self.record.service(&key).filter(|recorded| !recorded.completed);
                 if names.contains(&key.service)
                     && !is_steady(&container)
+                    && !torn.contains_key(&container.id.0)
                     && !is_temporary(&container.name)
                     && Outgoing::of(&container).is_none()
                     && recorded.is_some_and(|known| known.containers.contains(&container.id.0))

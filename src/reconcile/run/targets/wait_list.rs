@@ -21,6 +21,8 @@ pub enum WaitFor {
     UsableTarget(Unusable),
     /// The build ends beside which this run heals.
     Build,
+    /// A newer commit has been downloaded.
+    Download,
     /// An order of `renew rollback` is done or called off.
     Rollback,
     /// A window opens, at this time.
@@ -146,6 +148,7 @@ impl fmt::Display for WaitFor {
             WaitFor::UsableTarget(Unusable::EnvFile) => write!(out, "the env file can be read"),
             WaitFor::UsableTarget(Unusable::Stack) => write!(out, "the target resolves"),
             WaitFor::Build => write!(out, "the build has ended"),
+            WaitFor::Download => write!(out, "the newer commit has arrived"),
             WaitFor::Rollback => write!(out, "the rollback is done or called off"),
             WaitFor::Window(time) => write!(out, "{time}"),
             WaitFor::Resume => write!(out, "the pause has ended"),

@@ -28,7 +28,7 @@ services:
     image: IMAGES/web:TAG
     network_mode: none
     environment: {TOKEN: \"${TOKEN}\", RELEASE: \"TURN\"}
-    command: [sh, -c, \"trap 'exit 143' TERM; : >/vol/release-TURN; : >/data/release-TURN; THEN\"]
+    command: [sh, -c, \"trap 'exit 143' TERM; : >/vol/release-TURN; : >/data/release-TURN; busybox sync /data; THEN\"]
     volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\", \"vol:/vol\", \"./data:/data\"]
 volumes: {vol: {}}
 ";

@@ -1,0 +1,49 @@
+//! Too little memory: a large file, and children that the kernel kills.
+
+use std::fs;
+
+use crate::fixtures::{THREE, shell, three_running};
+use crate::support::{GitServer, Sandbox, text};
+
+/// Has compose run `script` and die of KILL whenever its arguments have `word`.
+fn kill_compose_at(sandbox: &Sandbox, word: &str, script: &str) {
+    let wrapper = format!(
+        "#!/bin/sh\ncase \" $* \" in *' {word} '*) {script}; kill -9 $$ ;; esac\nexec '{}' \"$@\"\n",
+        sandbox.real_compose().display()
+    );
+    let plugin = sandbox.root().join("docker/cli-plugins/docker-compose");
+    fs::write(plugin, sandbox.fill(&wrapper)).expect("a wrapper");
+}
+
+#[test]
+fn a_killed_compose_is_called_so_and_the_old_container_runs_again() {
+    let Some(sandbox) = three_running() else { return };
+    sandbox.publish("web:2");
+    sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "web 2");
+    let before = sandbox.ids();
+    for (word, script) in [("version", ":"), ("config", ":"), ("up", "docker stop SANDBOX-web-1")] {
+        kill_compose_at(&sandbox, word, script);
+        let report = sandbox.renew(["sync", "--json"]).expect(2).json();
+        let error = &report["services"][0]["error"];
+        assert_eq!(error["reason"], "killed", "{word}: {report:#}");
+        assert!(text(error, "/message").contains("lack of memory"), "{report:#}");
+        assert!(text(error, "/resolution").contains("workers"), "{report:#}");
+        sandbox.runs(&["cache", "db", "web"]);
+        sandbox.only_changed(&before, &[]);
+        assert!(sandbox.record()["quarantine"].as_object().is_none_or(|all| all.is_empty()));
+    }
+    kill_compose_at(&sandbox, "nothing", ":");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.version("web").starts_with("web:2 "));
+}
+
+#[test]
+fn a_large_file_arrives_without_being_held_in_memory() {
+    let Some(sandbox) = three_running() else { return };
+    let _server = GitServer::start(&sandbox);
+    shell(&sandbox, "head -c 150M /dev/zero >author/large");
+    sandbox.commit(&[], "A large file");
+    // The limit holds for renew and for each git. Unlike that of a cgroup, any user can set it.
+    sandbox.renew_by_shell(r#"ulimit -d 131072; exec "$@""#, ["sync"]).expect(0);
+    assert_eq!(sandbox.host.join("large").metadata().expect("the file").len(), 150 << 20);
+}
