@@ -328,7 +328,7 @@ static TABLE: &[ConfigField] = &[
     field("services[].keep_releases", FieldType::Count(1, 100), Is("2"),
         "good releases kept: the running version and the ones before; the previous version of each compose service stays for seven days"),
     field("services[].timeouts.git", FieldType::duration(1), Is("2m"),
-        "deadline of one git command"),
+        "deadline of one git command; a download may take up to an hour while data arrives"),
     field("services[].timeouts.pull", FieldType::duration(1), Is("15m"),
         "deadline of a pull, counted from its last progress"),
     field("services[].timeouts.build", FieldType::duration(1), Is("30m"),

@@ -213,11 +213,8 @@ impl<'a> Compose<'a> {
     fn run(&self, job: &Job) -> Result<Done, Problem> {
         let done = self.exec.run(job).map_err(|error| self.exec_problem(&error))?;
         match done.exit {
-            exit if exit.is_kill() => Err(Problem::killed("compose")),
-            Exit::Code(_) => Ok(done),
-            exit @ Exit::Signal(_) => {
-                Err(Problem::killed("compose").with_message(format!("compose {exit}")))
-            }
+            Exit::Code(_) if !done.exit.is_kill() => Ok(done),
+            exit => Err(Problem::killed("compose", exit)),
         }
     }
 

@@ -240,7 +240,8 @@ impl<'a> News<'a> {
             let open = self.open.iter_mut().find(|it| it.concern == concern && !is_known(&concern));
             let Some(open) = open else { continue };
             open.quiet = true;
-            for line in self.lines.iter_mut().filter(|line| line.reason == cause.key()) {
+            for line in self.lines.iter_mut().filter(|line| Cause::from_key(&line.reason) == cause)
+            {
                 line.audience = Audience::Programs;
             }
         }

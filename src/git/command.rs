@@ -290,7 +290,8 @@ impl Git<'_> {
     }
 
     fn killed(&self, verb: &str) -> Problem {
-        let mut problem = Problem::killed(&format!("git {verb} in {}", self.top.display()));
+        let mut problem =
+            Problem::killed(&format!("git {verb} in {}", self.top.display()), Exit::Signal(9));
         // It stays a problem of the repository, so that the last fetched target is healed.
         (problem.cause, problem.trouble) = (Cause::GitFailed, Trouble::Setup);
         problem

@@ -13,7 +13,7 @@ use crate::problem::Problem;
 /// The kernel writes a file back in pages of this size, or a multiple of it.
 const PAGE_BYTES: u64 = 4096;
 
-/// Selects the torn files among `differences`. Such a file is empty, or ends after a whole page of its
+/// The whole paths of the torn files among `differences`. Such a file is empty, or ends after a whole page of its
 /// content. A version that one of the `commits` has is not torn, but only behind the target.
 ///
 /// # Errors
@@ -42,7 +42,7 @@ pub(crate) fn among(
         let sizes = git.check_with_input(&sizes, Some(versions.into_bytes()))?.text();
         let is_committed = sizes.lines().any(|size| size.parse() == Ok(bytes));
         if !is_committed && is_beginning_of(git, Path::new(name), blob) {
-            torn.push(name.into());
+            torn.push(git.top.join(name));
         }
     }
     Ok(torn)

@@ -105,10 +105,9 @@ impl Problem {
         Problem::new(Trouble::Engine, cause, message, resolution)
     }
 
-    /// The problem of a program that got KILL from elsewhere.
-    pub(crate) fn killed(program: &str) -> Problem {
-        let message = format!("{program} {}", crate::sys::exec::KILLED);
-        Problem::engine(Cause::Killed, message, foreign::hints::MORE_MEMORY)
+    /// The problem of a program that a signal from elsewhere has ended.
+    pub(crate) fn killed(program: &str, exit: impl fmt::Display) -> Problem {
+        Problem::engine(Cause::Killed, format!("{program} {exit}"), foreign::hints::MORE_MEMORY)
     }
 
     /// The answer to a request to stop.

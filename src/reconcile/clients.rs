@@ -147,6 +147,8 @@ pub struct Clients<'a> {
     place: DockerPlace,
     engine: OnceCell<Result<Engine, Problem>>,
     info: OnceCell<Option<Info>>,
+    /// The images that this pass has inspected, by id.
+    inspected: RefCell<BTreeMap<String, Image>>,
     registry: OnceCell<RegistryClient>,
     /// The registries that timed out. Unused if there is a process cache, which has its own list.
     silences: RefCell<Silences>,
@@ -157,6 +159,8 @@ pub struct Clients<'a> {
     just_pulled: RefCell<Vec<Named>>,
     /// The ids of the containers that renew itself stops, in order to replace them.
     pub(crate) own_stops: RefCell<BTreeSet<String>>,
+    /// True once a container's process was found under the id that the engine gives it.
+    pub(crate) sees_processes: Cell<bool>,
     /// The download size of each reference that this pass has asked about.
     pub(crate) sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
 }
@@ -191,12 +195,14 @@ impl<'a> Clients<'a> {
             place,
             engine: OnceCell::new(),
             info: OnceCell::new(),
+            inspected: RefCell::default(),
             registry: OnceCell::new(),
             silences: RefCell::default(),
             digests: RefCell::default(),
             fallback: Fallback::default(),
             just_pulled: RefCell::default(),
             own_stops: RefCell::default(),
+            sees_processes: Cell::new(false),
             sizes: RefCell::default(),
         }
     }
@@ -229,9 +235,24 @@ impl<'a> Clients<'a> {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_image(&self, reference: &Reference) -> Result<Option<Image>, Problem> {
-        match self.round.engine_look() {
-            Some(look) => look.image(self.engine()?, reference),
-            None => Ok(self.engine()?.image(reference)?),
+        let image = match self.round.engine_look() {
+            Some(look) => return look.image(self.engine()?, reference),
+            None => self.engine()?.image(reference)?,
+        };
+        self.inspected.borrow_mut().extend(image.clone().map(|image| (image.id.0.clone(), image)));
+        Ok(image)
+    }
+
+    /// An image as this pass has last inspected it, or else as it is now. Its content never changes, and
+    /// an inspection is slow in the containerd store. The image may have lost a tag since, or be gone.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub(crate) fn known_image(&self, id_or_name: &str) -> Result<Option<Image>, Problem> {
+        let known = self.inspected.borrow().get(id_or_name).cloned();
+        match (known, Reference::parse(id_or_name)) {
+            (None, Ok(reference)) => self.observed_image(&reference),
+            (known, _) => Ok(known),
         }
     }
 

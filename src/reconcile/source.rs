@@ -10,7 +10,7 @@ pub mod path_owners;
 pub mod pushed;
 pub mod repository;
 pub mod target;
-pub(crate) mod torn;
+mod torn;
 pub mod unmoved;
 pub mod validate;
 pub mod worktree;

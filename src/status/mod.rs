@@ -31,6 +31,7 @@ use crate::state::history::ProblemSince;
 use crate::state::last_run::LastRun;
 use crate::state::slot_dir::SlotDir;
 use crate::state::{SavedWorkEntry, StateDir, known_services, local_work, pass_problems, skipped};
+use crate::sys::child_record::ChildRecord;
 use crate::sys::fs::is_full;
 use crate::sys::mount_table::is_read_only;
 use crate::sys::{marks, zone};
@@ -121,6 +122,7 @@ impl HostStatus {
             return status;
         }
         status.warnings.extend(delivery_warnings(config, &state));
+        status.warnings.extend(download_warning(&state));
         match pass_problems::load(&state) {
             Ok(stored) => status.add_stored(None, stored),
             Err(problem) => status.problems.push(problem),
@@ -274,6 +276,18 @@ fn unwritable_disks(config: &Config) -> Vec<Attention> {
         parts.push(Attention::new(None, cause.key(), message, resolution));
     }
     parts
+}
+
+/// Says that the services are judged against an older commit than the remote has.
+fn download_warning(state: &StateDir) -> Option<Attention> {
+    ChildRecord::read(&state.running_download()).filter(ChildRecord::is_alive)?;
+    let message = "a new commit is still being downloaded";
+    Some(Attention::new(
+        None,
+        Cause::Downloading.key(),
+        message,
+        "it is deployed when it has arrived",
+    ))
 }
 
 /// Lists the receivers whose last notice was lost, and a heartbeat that fails.

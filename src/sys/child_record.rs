@@ -71,6 +71,11 @@ impl ChildRecord {
         }
     }
 
+    /// Reads the record at `path`, if it is complete.
+    pub(crate) fn read(path: &Path) -> Option<ChildRecord> {
+        serde_json::from_slice(&fs::read(path).ok()?).ok()
+    }
+
     /// Writes the record.
     pub fn write(&self, path: &Path) {
         ChildRecord::note(path, &serde_json::to_vec(self).unwrap_or_default());

@@ -39,9 +39,6 @@ pub enum Exit {
     Signal(i32),
 }
 
-/// The words for a child that got KILL from elsewhere. Only the kernel sends that unasked.
-pub(crate) const KILLED: &str = "was killed, most likely for lack of memory";
-
 impl Exit {
     /// Returns true after KILL. A shell reports that end of its own child as code 137.
     pub(crate) fn is_kill(self) -> bool {
@@ -53,7 +50,8 @@ impl Exit {
 impl fmt::Display for Exit {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            _ if self.is_kill() => out.write_str(KILLED),
+            // Only the kernel sends KILL unasked.
+            _ if self.is_kill() => out.write_str("was killed, most likely for lack of memory"),
             Exit::Code(code) => write!(out, "exited with code {code}"),
             Exit::Signal(signal) => write!(out, "was ended by signal {signal}"),
         }

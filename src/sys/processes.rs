@@ -10,6 +10,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
+
 /// The place of the parent's id among the [`stat_fields`].
 const PARENT_FIELD: usize = 1;
 /// The places of the processor times: its own and those of its ended children, in ticks.
@@ -42,11 +45,21 @@ pub fn named(prefix: &str) -> Vec<HostProcess> {
     found
 }
 
+/// Returns true if `pid` shows a process of that `container` here.
+pub(crate) fn is_of_container(pid: i32, container: &str) -> bool {
+    fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|of| of.contains(container))
+}
+
+/// Returns true if no process has this id. Unlike `/proc`, that also holds for those of other users.
+pub(crate) fn is_gone(pid: i32) -> bool {
+    Pid::from_raw(pid).is_some_and(|pid| test_kill_process(pid) == Err(Errno::SRCH))
+}
+
 /// Returns the processor time and the disk traffic in bytes of a container's first process and all
 /// its descendants, living or ended. Health checks are none of them. `None` if `pid` does not show
 /// a process of that `container` here. Only root sees the disk traffic of other users.
 pub(crate) fn tree_usage(pid: i32, container: &str) -> Option<(Duration, u64)> {
-    fs::read_to_string(format!("/proc/{pid}/cgroup")).ok().filter(|of| of.contains(container))?;
+    is_of_container(pid, container).then_some(())?;
     let mut by_parent: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for entry in fs::read_dir("/proc").ok()?.flatten() {
         let pid = entry.file_name().to_string_lossy().into_owned();

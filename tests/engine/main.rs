@@ -162,6 +162,7 @@ mod takeover {
 }
 mod small_host {
     mod link;
+    mod load;
     mod memory;
     mod power;
 }

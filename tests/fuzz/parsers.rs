@@ -109,6 +109,7 @@ const OTHERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("splits a list of paths, and only hashes their metadata", &["git/fingerprint.rs"]),
+    ("picks ids from git's log of a branch, which git then checks", &["git/repair.rs"]),
     ("takes the target of a link as it is", &["git/write_out.rs"]),
     ("drops entries from a JSON list of the engine", &["docker/engine/view.rs"]),
     (

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use serde_json::json;
+
 use super::client::Engine;
 use super::error::EngineError;
 use super::hooks::{HOOK, is_hook};
@@ -12,6 +14,7 @@ use super::types::{Container, ContainerId, ImageId, Inspected, State};
 use super::wire;
 use crate::sys::container;
 use crate::sys::http::{Method, escape};
+use crate::sys::ports::Port;
 
 /// Set on every container of a compose project.
 pub(super) const PROJECT: &str = "com.docker.compose.project";
@@ -80,6 +83,24 @@ impl Engine {
         self.with_ports(listed.into_iter().map(Container::from).collect())
     }
 
+    /// The running containers that may publish one of these ports. On a host with many containers, that is
+    /// much quicker than a list of all.
+    pub(crate) fn publishing(&self, ports: &[Port]) -> Result<Vec<Container>, EngineError> {
+        let names = ports.iter().map(|port| format!("{}/{}", port.number, port.protocol.name()));
+        let mut found = Vec::new();
+        for filters in
+            [json!({ "publish": Vec::from_iter(names) }), json!({ "status": ["restarting"] })]
+        {
+            let path = format!("/containers/json?filters={}", escape(&filters.to_string()));
+            match self.read::<Vec<wire::Listed>>(&path) {
+                // Podman lacks the filter.
+                Err(EngineError::Refused { .. }) => return self.running_containers(),
+                listed => found.extend(listed?.into_iter().map(Container::from)),
+            }
+        }
+        self.with_ports(found)
+    }
+
     /// Fills in the ports of restarting containers. A listing omits them, but they will be bound
     /// again in a moment and so are not free.
     fn with_ports(&self, mut listed: Vec<Container>) -> Result<Vec<Container>, EngineError> {
@@ -96,7 +117,7 @@ impl Engine {
         label: &str,
         is_wanted: fn(&BTreeMap<String, String>) -> bool,
     ) -> Result<Vec<Container>, EngineError> {
-        let filters = serde_json::json!({ "label": [label] }).to_string();
+        let filters = json!({ "label": [label] }).to_string();
         let path = format!("/containers/json?all=1&filters={}", escape(&filters));
         let listed: Vec<wire::Listed> = self.read(&path)?;
         let mut containers: Vec<Container> =

@@ -320,6 +320,7 @@ impl From<Image> for types::Image {
             repo_tags: without_placeholders(raw.repo_tags),
             repo_digests: without_placeholders(raw.repo_digests),
             size: raw.size,
+            layers: raw.root_fs.layers,
             created: raw.created.as_str().and_then(time),
             architecture: Some(raw.architecture).filter(|text| !text.is_empty()),
             exposed_ports: raw.config.exposed_ports.into_keys().collect(),

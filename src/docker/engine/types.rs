@@ -394,6 +394,8 @@ pub struct Image {
     pub repo_digests: Vec<String>,
     /// Bytes on disk.
     pub size: u64,
+    /// The digests of its layers. Set by an inspection, not by a listing.
+    pub layers: Vec<String>,
     /// Its build time; a reproducible build has none. Set by an inspection, not by a listing.
     pub created: Option<DateTime<Utc>>,
     /// The processor. Set by an inspection, not by a listing.

@@ -228,7 +228,11 @@ wire!(Image {
     /// Text in an inspection, a number in a listing.
     created: serde_json::Value,
     config: ImageConfig,
+    #[serde(rename = "RootFS")]
+    root_fs: RootFs,
 });
+
+wire!(RootFs { layers: Vec<String> });
 
 wire!(ImageConfig {
     exposed_ports: BTreeMap<String, serde::de::IgnoredAny>,

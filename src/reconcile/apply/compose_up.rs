@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+
 use super::launch::open_view;
 use super::work::StackWork;
-use super::{from_worktree, leftovers, networks, outgoing, start};
+use super::{from_worktree, leftovers, networks, outgoing};
 use crate::decide::plan::{Action, Parent, Reason, Shared, Step};
-use crate::docker::compose::{Existing, Scope, Up};
-use crate::docker::engine::{Container, State, ViewRules};
+use crate::docker::compose::{Existing, Launch, Scope, Up};
+use crate::docker::engine::{Container, State, ViewRules, signal_times};
 use crate::docker::temporary_name::{is_temporary, temporary_name};
 use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::engine::taken_name;
@@ -115,7 +117,7 @@ pub(super) fn up(
             Err(problem) if problem.cause == Cause::Killed => {
                 leftovers::sweep(work.apply.clients, work.stack.project())?;
                 before.retain(|old| names.contains(&old.compose_service.as_str()));
-                start::old_again(work, before, began)?;
+                start_again(work, before, began)?;
                 return Ok(problem.into_parts().message);
             }
             done => done?,
@@ -138,6 +140,31 @@ pub(super) fn up(
         }
     }
     Ok(String::new())
+}
+
+/// Starts those of the `old` containers that a compose has stopped `since` that time, and has not lived
+/// to replace. The engine may still be waiting for one of them to exit.
+fn start_again(
+    work: &StackWork<'_>,
+    old: &[Container],
+    since: DateTime<Utc>,
+) -> Result<(), Problem> {
+    let clients = work.apply.clients;
+    let signalled = signal_times(clients.engine()?, since, clients.clock.now())?;
+    for old in old.iter().filter(|old| old.state == State::Running) {
+        let launch = match clients.engine()?.inspect(&old.id)?.map(|seen| seen.state) {
+            Some(State::Exited) => Launch::Start,
+            Some(_) if signalled.contains_key(&old.id) => {
+                Launch::Restart(work.apply.stop_grace(&old.key()))
+            }
+            Some(_) | None => continue,
+        };
+        match work.launcher().launch(old, launch) {
+            Ok(()) => log::info!("started the old container {} again", old.name),
+            Err(problem) => log::warn!("cannot start {} again: {problem}", old.name),
+        }
+    }
+    Ok(())
 }
 
 /// The error of a compose that has failed. It is never empty, which would stand for a success.

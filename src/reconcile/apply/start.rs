@@ -3,14 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use chrono::{DateTime, Utc};
-
 use super::batch::containers_of;
-use super::launch::{Launched, Launcher, Version};
-use super::work::{Apply, StackWork};
+use super::launch::{Launched, Version};
+use super::work::StackWork;
 use crate::decide::plan::Action;
 use crate::docker::compose::Launch;
-use crate::docker::engine::{Container, ContainerId, Outgoing, State, signal_times};
+use crate::docker::engine::{Container, ContainerId, Outgoing, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::hooks::{is_disturbed_by, still_running};
 use crate::reconcile::wait::Resumable;
@@ -25,7 +23,7 @@ pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Resumable<Launc
         false => Launch::Start,
     };
     let ids = action.containers.iter().map(|id| ContainerId(id.clone()));
-    all(ids.map(|id| launcher(work).advance(&id, launch)))
+    all(ids.map(|id| work.launcher().advance(&id, launch)))
 }
 
 /// Starts the containers that compose has created for the compose service `name`. `is_new` tells
@@ -52,35 +50,7 @@ pub(super) fn created(
         work.apply.clients.engine()?.containers(work.stack.project()).map_err(Problem::from)?;
     let mut down = containers_of(&listed, name);
     down.retain(|it| is_new(it) && matches!(it.state, State::Created | State::Exited));
-    all(down.iter().map(|it| launcher(work).with_hooks(&it.id, Launch::Start, &version)))
-}
-
-/// Starts those of the `old` containers that a compose has stopped `since` that time, and has not lived
-/// to replace. The engine may still be waiting for one of them to exit.
-///
-/// # Errors
-/// When the engine does not answer.
-pub(super) fn old_again(
-    work: &StackWork<'_>,
-    old: &[Container],
-    since: DateTime<Utc>,
-) -> Result<(), Problem> {
-    let clients = work.apply.clients;
-    let signalled = signal_times(clients.engine()?, since, clients.clock.now())?;
-    for old in old.iter().filter(|old| old.state == State::Running) {
-        let launch = match clients.engine()?.inspect(&old.id)?.map(|seen| seen.state) {
-            Some(State::Exited) => Launch::Start,
-            Some(_) if signalled.contains_key(&old.id) => {
-                Launch::Restart(work.apply.stop_grace(&old.key()))
-            }
-            Some(_) | None => continue,
-        };
-        match launcher(work).launch(old, launch) {
-            Ok(()) => log::info!("started the old container {} again", old.name),
-            Err(problem) => log::warn!("cannot start {} again: {problem}", old.name),
-        }
-    }
-    Ok(())
+    all(down.iter().map(|it| work.launcher().with_hooks(&it.id, Launch::Start, &version)))
 }
 
 /// The reason why an action has to wait for one of the `running` hooks, if it has to.
@@ -99,9 +69,4 @@ pub(super) fn held_up(
 /// Makes the launches up to the first that is not done.
 fn all(mut launches: impl Iterator<Item = Resumable<Launched>>) -> Resumable<Launched> {
     launches.find(|it| !matches!(it, Ok(Launched::Done))).unwrap_or(Ok(Launched::Done))
-}
-
-fn launcher<'w>(work: &StackWork<'w>) -> Launcher<'w> {
-    let Apply { clients, service, stacks, observation, state, .. } = *work.apply;
-    Launcher { clients, service, stacks, observation, state }
 }

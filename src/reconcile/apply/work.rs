@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::launch::Launcher;
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{Action, Desired, DesiredService, Sequence, ServiceKey, Step, Ties};
@@ -98,6 +99,12 @@ pub(super) struct StackWork<'a> {
 }
 
 impl StackWork<'_> {
+    /// Starts and restarts its containers.
+    pub fn launcher(&self) -> Launcher<'_> {
+        let Apply { clients, service, stacks, observation, state, .. } = *self.apply;
+        Launcher { clients, service, stacks, observation, state }
+    }
+
     /// Returns the key of a compose service of this stack.
     pub fn key(&self, name: &str) -> ServiceKey {
         ServiceKey::new(self.stack.project(), name)

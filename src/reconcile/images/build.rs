@@ -118,7 +118,7 @@ impl Build {
                 return Ok(());
             }
             Some(Ok(done)) if done.exit.is_kill() => {
-                return Err(Problem::killed(&format!("the build of {name}")).into());
+                return Err(Problem::killed(&format!("the build of {name}"), done.exit).into());
             }
             Some(Ok(done)) => {
                 let resolution = format!(

@@ -230,6 +230,7 @@ mod tests {
                 repo_tags: set(tags).into_iter().collect(),
                 repo_digests: Vec::new(),
                 size: 0,
+                layers: Vec::new(),
                 created: None,
                 architecture: None,
                 volumes: BTreeSet::new(),

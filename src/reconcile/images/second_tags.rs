@@ -39,6 +39,20 @@ impl<'c> SecondTags<'c> {
         })
     }
 
+    /// Returns true if this pass has seen the tag on every image of the current release. It asks only
+    /// for images that a change inspects anyway, and not at all for a large stack.
+    pub(crate) fn cover_release(&self, record: &Record) -> bool {
+        const ASKED_MAX: usize = 2;
+        let ids: BTreeSet<&str> = record.image_pairs().map(|(_, id)| id).collect();
+        let has_tag = |id: &&str| {
+            let image = self.clients.known_image(id).ok().flatten();
+            image.is_some_and(|image| image.repo_tags.contains(&self.name(id)))
+        };
+        self.clients.info().is_some_and(|info| info.containerd_store())
+            && ids.len() <= ASKED_MAX
+            && ids.iter().all(has_tag)
+    }
+
     /// Tags the images that the `record` needs, and no others. The next run repeats what fails.
     pub fn update(&self, service: &Service, record: &mut Record) {
         let acts = |name: &str| service.for_compose_service(name).mode == Mode::Apply;

@@ -11,7 +11,7 @@ use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
 use crate::decide::version::VersionChange;
 use crate::docker::digest::Digest;
-use crate::docker::engine::{Container, Image};
+use crate::docker::engine::{Container, Image, ImageId};
 use crate::docker::reference::{Named, Reference};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -184,6 +184,7 @@ fn aliases<'c>(
     let others: Vec<(&Container, &Digest)> = containers
         .filter(|container| container.image_id != image.id)
         .filter_map(|container| Some((container, container.image_manifest_digest.as_ref()?)))
+        .filter(|(container, _)| !has_other_layers(clients, container, image))
         .collect();
     if others.is_empty() {
         return Ok(BTreeSet::new());
@@ -196,6 +197,17 @@ fn aliases<'c>(
         }
     }
     Ok(same)
+}
+
+/// Returns true if the inspections that a change needs anyway show that a container is not of an image.
+fn has_other_layers(clients: &Clients<'_>, container: &Container, image: &Image) -> bool {
+    let inspect = |id: &ImageId| clients.known_image(id.as_str()).ok().flatten();
+    let Some((old, new)) = inspect(&container.image_id).zip(inspect(&image.id)) else {
+        return false;
+    };
+    // An inspection shows one platform of an index, which need not be that of the container.
+    let is_comparable = old.architecture == new.architecture;
+    is_comparable && !old.layers.is_empty() && !new.layers.is_empty() && old.layers != new.layers
 }
 
 /// Enters into `fact` how a moving tag compares with its registry, and the digest that it has

@@ -77,10 +77,6 @@ pub fn platform_of(past: &ServiceRecord) -> Option<&str> {
 
 /// What the image with this id says of its version; nothing if it cannot be inspected.
 pub(crate) fn claims_of(clients: &Clients<'_>, reference: &str, id: &str) -> Claims {
-    let image = clients
-        .engine()
-        .ok()
-        .zip(parse(id).ok())
-        .and_then(|(engine, id)| engine.image(&id).ok()?);
+    let image = clients.known_image(id).ok().flatten();
     image.map(|it| Claims::read(reference, &it.labels, &it.versions)).unwrap_or_default()
 }

@@ -10,7 +10,6 @@ use crate::decide::plan::{
     ContainerFact, ContainerState, Desired, ImageFact, Mount, MountSource, ServiceKey,
 };
 use crate::docker::engine;
-use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::is_anonymous;
@@ -89,8 +88,7 @@ pub fn add_image_volumes(
                 fact.replaced_volumes.insert(key, volumes);
             }
             if fact.volumes.is_none() && (has_undeclared || !fact.replaced_volumes.is_empty()) {
-                fact.volumes =
-                    volumes_of(clients, if fact.is_untagged { new_id } else { &service.image })?;
+                fact.volumes = volumes_of(clients, new_id)?;
             }
         }
     }
@@ -98,9 +96,8 @@ pub fn add_image_volumes(
 }
 
 /// The `VOLUME` paths of a local image.
-fn volumes_of(clients: &Clients<'_>, image: &str) -> Result<Option<BTreeSet<String>>, Problem> {
-    let Ok(reference) = Reference::parse(image) else { return Ok(None) };
-    let image = clients.observed_image(&reference)?;
+fn volumes_of(clients: &Clients<'_>, id: &str) -> Result<Option<BTreeSet<String>>, Problem> {
+    let image = clients.known_image(id)?;
     Ok(image.map(|image| image.volumes.iter().map(|path| clean(path)).collect()))
 }
 

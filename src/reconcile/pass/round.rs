@@ -25,6 +25,7 @@ use crate::reconcile::source::fetch::Fetched;
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::target::TargetChoice;
 use crate::reconcile::source::worktree::Worktree;
+use crate::reconcile::wait::{Halt, Resumable, WaitReason, Wakeup};
 use crate::state::{StateDir, commits};
 use crate::sys::mutex::{Turnstile, locked};
 
@@ -38,6 +39,10 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The longest wait for another settled run, which takes a millisecond unless it asks a registry.
 const TURN_MAX: Duration = Duration::from_millis(10);
+
+/// The time for which the passes that a webhook has begun leave their workers, and the engine, to the
+/// services that its commit has touched. The scheduler holds back those that have not begun.
+const GIVE_WAY: Duration = Duration::from_secs(1);
 
 /// Receives the services whose files a fetch has changed.
 type OnTouched = Arc<dyn Fn(Vec<String>) + Send + Sync>;
@@ -94,6 +99,8 @@ struct RepositoryLook {
     answered: Duration,
     /// The monotonic time before which nothing in it was read.
     began: Duration,
+    /// The monotonic time until which the services that a fetch has touched go first.
+    touched_first_until: Duration,
     fetch_error: Option<Problem>,
     /// The stored target. A push or a `renew sync` that chooses another one outdates this look.
     stored_head: Option<(String, String)>,
@@ -122,7 +129,31 @@ impl Round {
         clients: &Clients<'_>,
         config: &Config,
         service: &Service,
-    ) -> Option<Report> {
+    ) -> Resumable<Option<Report>> {
+        let Some(look) = self.look_for(clients, config, service) else { return Ok(None) };
+        self.give_way(clients, service)?;
+        Ok(self.run_on(&look, clients, config, service))
+    }
+
+    /// Parks a requested pass while services that the last fetch has touched go first.
+    pub(super) fn give_way(&self, clients: &Clients<'_>, service: &Service) -> Resumable<()> {
+        let look = locked(&self.repository).look.clone();
+        let look = look.filter(|_| clients.round.requested_at().is_some());
+        match look.filter(|look| look.touched_first_until > clients.clock.monotonic()) {
+            Some(look) if !look.touches(service.name.as_str()) => {
+                Err(Halt::Wait(Wakeup { at: look.touched_first_until, reason: WaitReason::Lock }))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// The look at the repository on which a service may run.
+    fn look_for(
+        &self,
+        clients: &Clients<'_>,
+        config: &Config,
+        service: &Service,
+    ) -> Option<Arc<RepositoryLook>> {
         let (name, state) = (service.name.as_str(), StateDir::at(&config.state_dir));
         let is_routine =
             [Trigger::Schedule, Trigger::Start].map(Trigger::name).contains(&clients.trigger);
@@ -146,8 +177,19 @@ impl Round {
             sharing.expect_change();
             return None;
         }
-        sharing.freshness.set(Freshness::Shared);
+        Some(look)
+    }
 
+    fn run_on(
+        &self,
+        look: &RepositoryLook,
+        clients: &Clients<'_>,
+        config: &Config,
+        service: &Service,
+    ) -> Option<Report> {
+        let (name, state) = (service.name.as_str(), StateDir::at(&config.state_dir));
+        let sharing = &clients.round;
+        sharing.freshness.set(Freshness::Shared);
         let _turn = self.turnstile.enter(TURN_MAX);
         let git = look.git.with_exec(&sharing.no_programs);
         let compose = look.compose.with_exec(&sharing.no_programs);
@@ -194,7 +236,8 @@ impl Round {
         locked_at: Duration,
     ) {
         let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
-        let look = RepositoryLook {
+        let mut look = RepositoryLook {
+            touched_first_until: Duration::ZERO,
             answered: fetched.answered,
             began: fetched.asked.min(locked_at),
             fetch_error: fetched.outcome.clone().err(),
@@ -208,7 +251,11 @@ impl Round {
         };
         if let (Some(report), Ok(FetchOutcome::Fetched)) = (&self.on_touched, &fetched.outcome) {
             let names = cx.config.here().map(|service| service.name.to_string());
-            report(names.filter(|name| look.touches(name)).collect());
+            let touched: Vec<String> = names.filter(|name| look.touches(name)).collect();
+            if !touched.is_empty() {
+                look.touched_first_until = cx.clients.clock.monotonic() + GIVE_WAY;
+            }
+            report(touched);
         }
         self.replace(Some(look));
     }

@@ -21,7 +21,7 @@ use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
 use crate::reconcile::source::target::{self, TargetChoice};
 use crate::reconcile::source::worktree::Worktree;
-use crate::reconcile::source::{download, fetch, torn};
+use crate::reconcile::source::{download, fetch};
 use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::state::{Silences, StateDir, known_services, silent_registries};
@@ -165,7 +165,7 @@ impl Pass {
     fn begin(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         self.await_other_run(clients, request)?;
         if let (Some(round), [service]) = (&request.round, &request.services[..])
-            && let Some(report) = round.try_run(clients, request.config, service)
+            && let Some(report) = round.try_run(clients, request.config, service)?
         {
             return Ok(Synced::Done(report));
         }
@@ -228,7 +228,6 @@ impl Pass {
         };
         let (choice, fetched) =
             target::fetch_and_choose(clients, config, &state, &repository, &lock)?;
-        torn::find(&repository, &lock, &choice);
         let compose = clients.compose()?;
         let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
         let fallback;
@@ -282,6 +281,12 @@ impl Pass {
             publish::poll(clients, config, &running.report, missed.as_ref());
         }
         clients.remember_silence(running.silent.clone());
+        if let (Some(round), [service]) = (&request.round, &request.services[..])
+            && let Err(halt) = round.give_way(clients, service)
+        {
+            self.waiting = Some(Waiting::ForRuns(running, Box::new(cx.into_memory())));
+            return Err(halt);
+        }
         self.run(cx, request, running)
     }
 

@@ -2,7 +2,6 @@
 
 use super::lookup::{Candidate, Preflight};
 use crate::docker::engine::Platform;
-use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::parse;
@@ -45,10 +44,8 @@ pub(super) fn check_platform(
         return Ok(None);
     }
     let id = fact.and_then(|fact| fact.local_id.as_deref()).unwrap_or(image);
-    let (Ok(reference), Some(info)) = (Reference::parse(id), preflight.clients.info()) else {
-        return Ok(None);
-    };
-    let Some(local) = preflight.clients.engine()?.image(&reference)? else { return Ok(None) };
+    let Some(info) = preflight.clients.info() else { return Ok(None) };
+    let Some(local) = preflight.clients.known_image(id)? else { return Ok(None) };
     let Some(made_for) = local.architecture.filter(|made| !runs(&info.platform, made)) else {
         return Ok(None);
     };

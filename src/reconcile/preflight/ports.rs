@@ -1,6 +1,8 @@
 //! Checks that the published ports of a new container are free. The ports of a container that is
 //! being replaced count as free.
 
+use std::cell::LazyCell;
+
 use super::claims::Claim;
 use super::lookup::{Candidate, Preflight, describe_container};
 use crate::decide::plan::Step;
@@ -10,18 +12,33 @@ use crate::reconcile::model::ports::wanted;
 use crate::sys;
 use crate::sys::ports::{Holder, Port};
 
+/// The most ports that a request to the engine names.
+const FILTERED_MAX: usize = 64;
+
 /// Reports the first port that is not available.
 pub(super) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     let n_new = count_new(preflight, candidate);
-    for choice in wanted(candidate.declared) {
+    let choices = wanted(candidate.declared);
+    let publishers = LazyCell::new(|| match choices.concat() {
+        ports if ports.len() > FILTERED_MAX => preflight.running().map(<[_]>::to_vec),
+        ports => Ok(preflight.clients.engine()?.publishing(&ports)?),
+    });
+    for choice in &choices {
         // With fewer ports than replicas, the replicas that get a port start, as with `up` by hand.
         let n_needed = n_new.min(choice.len());
         let (mut n_free, mut first) = (0, None);
-        for port in &choice {
-            match find_holder(preflight, candidate, port)? {
+        for port in choice {
+            let holder = match has_already(preflight, candidate, port) {
+                true => None,
+                false => {
+                    let publishers = publishers.as_ref().map_err(Problem::clone)?;
+                    find_holder(preflight, candidate, port, publishers)?
+                }
+            };
+            match holder {
                 None => n_free += 1,
                 Some(holder) => first = first.or(Some((port, holder))),
             }
@@ -47,22 +64,24 @@ fn count_new(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> usize {
     usize::try_from(wanted).unwrap_or(usize::MAX).saturating_sub(stay).max(1)
 }
 
-/// Describes the container or process that has a port and keeps it.
+/// Returns true if the port is that of a container which the candidate replaces.
+fn has_already(preflight: &Preflight<'_>, candidate: &Candidate<'_>, port: &Port) -> bool {
+    preflight.observation.containers_of(&candidate.key).any(|own| {
+        own.state == State::Running
+            && Claim::Port(*port).is_exactly_of(own)
+            && will_free(preflight, candidate, own, port)
+    })
+}
+
+/// Describes the process, or the one of the `publishers`, that has a port and keeps it.
 fn find_holder(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
     port: &Port,
+    publishers: &[Container],
 ) -> Result<Option<String>, Problem> {
-    let mut own = preflight.observation.containers_of(&candidate.key);
-    if own.any(|own| {
-        own.state == State::Running
-            && Claim::Port(*port).is_exactly_of(own)
-            && will_free(preflight, candidate, own, port)
-    }) {
-        return Ok(None);
-    }
     let mut gives_way = false;
-    for other in preflight.running()? {
+    for other in publishers {
         if !other.ports.iter().any(|published| published.overlaps(port)) {
             continue;
         }

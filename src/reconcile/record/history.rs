@@ -9,7 +9,6 @@ use super::{downtime, publish, sighting};
 use crate::decide::plan::{Action, Gist, Reason, Step};
 use crate::decide::version::{Claims, VersionChange};
 use crate::docker::engine::Container;
-use crate::docker::reference::Reference;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
 use crate::git::outgoing::WORKING_TREE_AUTHOR;
 use crate::problem::{Cause, Trouble};
@@ -138,9 +137,7 @@ fn release(cx: &Context<'_>, service: &str) -> (u64, BTreeMap<String, DateTime<U
     let known = History::read_status(&cx.state, service).unwrap_or_default().built;
     let mut times = BTreeMap::new();
     for id in record.image_pairs().map(|(_, id)| id).collect::<BTreeSet<_>>() {
-        let built = known.get(id).copied().or_else(|| {
-            cx.clients.engine().ok()?.image(&Reference::parse(id).ok()?).ok()??.created
-        });
+        let built = known.get(id).copied().or_else(|| cx.clients.known_image(id).ok()??.created);
         times.extend(built.map(|built| (id.to_owned(), built)));
     }
     (record.release, times)

@@ -9,7 +9,6 @@ use crate::decide::plan::{Action, Lifetime, ServiceKey, Step};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::model::routes::Routes;
-use crate::reconcile::observe::local_image::parse;
 use crate::reconcile::observe::{Observation, listeners};
 use crate::reconcile::stack::declared;
 use crate::reconcile::verify::ports::{OwedPorts, Version};
@@ -163,8 +162,7 @@ impl Ports<'_> {
             return Ok(Version::Earlier(had.all()));
         }
         let mut retired = listened.map(Listened::all).unwrap_or_default();
-        let engine = self.scope.cx.clients.engine()?;
-        let inspect = |id: &str| parse(id).map_or(Ok(None), |id| engine.image(&id));
+        let inspect = |id: &str| self.scope.cx.clients.known_image(id);
         let images = inspect(&release.image_id)?.zip(inspect(&image_id)?);
         let dropped = images.map(|(old, new)| &old.exposed_ports - &new.exposed_ports);
         let dropped = dropped.unwrap_or_default();

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::torn;
+use super::torn::Witness;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
@@ -104,6 +104,10 @@ impl Repository<'_> {
         StateDir::at(self.state_dir)
     }
 
+    pub(super) fn witness<'w>(&'w self, lock: &'w Lock) -> Witness<'w> {
+        Witness { clients: self.clients, state: self.state(), git: self.git, lock }
+    }
+
     fn recover(&self, lock: Lock) -> Lock {
         self.clean_up_after(self.child_record);
         let download = self.state().running_download();
@@ -111,7 +115,7 @@ impl Repository<'_> {
             self.clean_up_after(&download);
         }
         if git::partial_checkout::exists(self.git) {
-            let witness = |torn: &[PathBuf]| torn::note(self, &lock, torn);
+            let witness = |torn: &[PathBuf]| self.witness(&lock).note(torn);
             let recover = |git: &Git<'_>| git::partial_checkout::recover_and_tell(git, &witness);
             // If recovery fails, the next move reports the files that are in the way.
             if let Err(problem) = self.with_repair(&lock, recover) {

@@ -6,30 +6,67 @@ use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
 
-use super::repository::Repository;
-use super::target::TargetChoice;
 use crate::docker::engine::{Container, Inspected};
-use crate::git;
+use crate::git::{self, Commit, Git, Move};
 use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
 use crate::state::StateDir;
 use crate::state::torn_files::{self, TornFile};
 use crate::sys::fs::real;
 use crate::sys::lock::Lock;
 use crate::sys::marks::host_booted_at;
 
-/// Looks for torn files among those that differ from the target.
-pub(crate) fn find(repository: &Repository<'_>, lock: &Lock, choice: &TargetChoice) {
-    let (git, Some(differences)) = (repository.git, &choice.differences) else { return };
-    let commits = || {
-        let mut commits = released_commits(&repository.state());
-        commits.extend([choice.position.head.id.clone(), choice.target.id.clone()]);
-        commits
-    };
-    match git::torn::among(git, differences, commits) {
-        Ok(names) => {
-            note(repository, lock, &Vec::from_iter(names.iter().map(|it| git.top().join(it))))
+/// The look for containers on torn files, under the repository lock.
+pub(super) struct Witness<'a> {
+    pub clients: &'a Clients<'a>,
+    pub state: StateDir,
+    pub git: &'a Git<'a>,
+    pub lock: &'a Lock,
+}
+
+impl Witness<'_> {
+    /// Looks for torn files among the `differences` of a tree on its way between two `commits`.
+    pub fn find(&self, differences: &[Move], commits: [&Commit; 2]) {
+        let commits = || &released_commits(&self.state) | &commits.map(|it| it.id.clone()).into();
+        match git::torn::among(self.git, differences, commits) {
+            Ok(torn) => self.note(&torn),
+            Err(problem) => log::debug!("{problem}"),
         }
-        Err(problem) => log::debug!("{problem}"),
+    }
+
+    /// Notes the containers on the `torn` files, and forgets the files whose containers are gone.
+    pub fn note(&self, torn: &[PathBuf]) {
+        if let Err(problem) = self.try_note(torn) {
+            log::warn!("cannot look for containers on damaged files: {problem}");
+        }
+    }
+
+    fn try_note(&self, torn: &[PathBuf]) -> Result<(), Problem> {
+        let (Witness { clients, state, lock, .. }, top) = (self, self.git.top());
+        let known = torn_files::load(state);
+        if torn.is_empty() && known.is_empty() {
+            return Ok(());
+        }
+        let engine = clients.engine()?;
+        let (containers, mut all) = (engine.all_compose_containers()?, known.clone());
+        for file in torn {
+            let path = file.strip_prefix(top).unwrap_or(file).to_string_lossy();
+            // If it cannot be repaired, its containers are still recreated only once.
+            let is_known = all.iter().any(|it| it.path == path && it.is_in(top));
+            let Some(mut entry) = TornFile::at(top, &path).filter(|_| !is_known) else { continue };
+            for container in containers.iter().filter(|it| mounts(it, top, file)) {
+                let (seen, now) = (engine.inspect(&container.id)?, clients.clock.now());
+                if seen.is_some_and(|seen| has_started_on(&seen, entry.written, now)) {
+                    log::warn!("{} has started on {path}, which was damaged", container.name);
+                    entry.containers.insert(container.id.0.clone());
+                }
+            }
+            all.extend((!entry.containers.is_empty()).then_some(entry));
+        }
+        all.retain(|file| {
+            file.is_in(top) || containers.iter().any(|it| file.containers.contains(&it.id.0))
+        });
+        if all == known { Ok(()) } else { torn_files::save(state, lock, all) }
     }
 }
 
@@ -42,41 +79,6 @@ fn released_commits(state: &StateDir) -> BTreeSet<String> {
     // An empty name would mean the index.
     commits.remove("");
     commits
-}
-
-/// Notes the containers on the `torn` files, and forgets the files whose containers are gone.
-pub(super) fn note(repository: &Repository<'_>, lock: &Lock, torn: &[PathBuf]) {
-    if let Err(problem) = try_note(repository, lock, torn) {
-        log::warn!("cannot look for containers on damaged files: {problem}");
-    }
-}
-
-fn try_note(repository: &Repository<'_>, lock: &Lock, torn: &[PathBuf]) -> Result<(), Problem> {
-    let (state, top) = (repository.state(), repository.git.top());
-    let known = torn_files::load(&state);
-    if torn.is_empty() && known.is_empty() {
-        return Ok(());
-    }
-    let engine = repository.clients.engine()?;
-    let (containers, mut all) = (engine.all_compose_containers()?, known.clone());
-    for file in torn {
-        let path = file.strip_prefix(top).unwrap_or(file).to_string_lossy();
-        // If it cannot be repaired, its containers are still recreated only once.
-        let is_known = all.iter().any(|it| it.path == path && it.is_in(top));
-        let Some(mut entry) = TornFile::at(top, &path).filter(|_| !is_known) else { continue };
-        for container in containers.iter().filter(|it| mounts(it, top, file)) {
-            let (seen, now) = (engine.inspect(&container.id)?, repository.clock.now());
-            if seen.is_some_and(|seen| has_started_on(&seen, entry.written, now)) {
-                log::warn!("{} has started on {path}, which was damaged", container.name);
-                entry.containers.insert(container.id.0.clone());
-            }
-        }
-        all.extend((!entry.containers.is_empty()).then_some(entry));
-    }
-    all.retain(|file| {
-        file.is_in(top) || containers.iter().any(|it| file.containers.contains(&it.id.0))
-    });
-    if all == known { Ok(()) } else { torn_files::save(&state, lock, all) }
 }
 
 /// Returns true if a container has the file through a mount of the working tree `top`.

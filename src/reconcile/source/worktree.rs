@@ -179,6 +179,10 @@ impl<'a> Worktree<'a> {
     /// Fails if `check` refuses, an untracked file is in the way, or git fails.
     pub fn follow_branch(&self, lock: &Lock, check: MoveCheck) -> Result<bool, Problem> {
         let changes = self.differences()?;
+        if let Some(repository) = &self.repository {
+            let commits = [&self.choice.position.head, &self.choice.target];
+            repository.witness(lock).find(&changes, commits);
+        }
         let (free, mut staying): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.ownership.borrow().is_free(change));
         let (denied, moving): (Vec<&Move>, Vec<&Move>) =

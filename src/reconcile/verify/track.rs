@@ -12,6 +12,7 @@ use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::condition::was_stopped;
+use crate::sys::processes;
 
 /// The time that a container without a health check must stay up. A command that fails at once is
 /// still `running` for an instant.
@@ -34,6 +35,8 @@ pub(super) struct Track {
     was_well: bool,
     /// True if the last look found it ended.
     had_ended: bool,
+    /// The first look at which the process of its present run was gone.
+    gone_since: Option<Duration>,
     /// Its restart count at the last look.
     restarts: u64,
     /// The part of that count which is no evidence.
@@ -64,6 +67,7 @@ impl Track {
             steady_from: clients.clock.monotonic() + if was_well { Duration::ZERO } else { STEADY },
             was_well,
             had_ended: false,
+            gone_since: None,
             restarts: forgiven,
             forgiven,
             before_last_try: 0,
@@ -96,8 +100,14 @@ impl Track {
         let now = clients.clock.monotonic();
         if std::mem::replace(&mut self.started_at, seen.started_at) != seen.started_at {
             (self.steady_from, self.was_well) = (now + STEADY, false);
+            self.gone_since = None;
         }
         let sign = match self.sign(clients, subject, seen)? {
+            // The next looks show the exit. An engine that never learns of it has the timeout.
+            Sign::Well | Sign::Unsettled if has_ended_unnoticed(clients, seen) => {
+                let since = *self.gone_since.get_or_insert(now);
+                if now - since < subject.timeout { Sign::Unsettled } else { Sign::Exited }
+            }
             Sign::Well if seen.has_process() => {
                 subject.ports.first_missing(clients, seen)?.map_or(Sign::Well, Sign::NotListening)
             }
@@ -172,6 +182,14 @@ impl Track {
             (_, None) => Sign::Well,
         })
     }
+}
+
+/// Returns true if the process of a running container is gone. A busy engine can take seconds to notice.
+fn has_ended_unnoticed(clients: &Clients<'_>, seen: &Inspected) -> bool {
+    if !clients.sees_processes.get() {
+        clients.sees_processes.set(processes::is_of_container(seen.pid, seen.id.as_str()));
+    }
+    clients.sees_processes.get() && seen.state == State::Running && processes::is_gone(seen.pid)
 }
 
 /// The longest time that a health check can take to report unhealthy.

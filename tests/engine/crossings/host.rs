@@ -173,6 +173,8 @@ impl Host {
         };
         // `image_min_age` exempts the image, so a run that has done other work is `changed`.
         let is_exempt = self.cell.state == State::TooNew && self.answer() == Some(OLD);
+        // A commit that has not arrived is no target yet.
+        let is_exempt = is_exempt || self.download.is_some() && self.answer() == Some(OLD);
         self.check(
             !is_in_order || is_exempt || self.answer() == Some(self.target),
             "`ok` must mean that the target runs",

@@ -37,7 +37,7 @@ pub fn run(cell: Cell) {
     if !matches!(cell.state, State::Backup | State::Paused | State::FailedRollback) {
         host.check(host.version() == Some(OLD), "the old version must run meanwhile");
         // These protect a running container from any stop.
-        let is_guarded = matches!(cell.state, State::Gate | State::Script);
+        let is_guarded = matches!(cell.state, State::Gate | State::Script | State::Lease);
         host.check(is_guarded || host.has_whole_file(), "its mounted file must be whole");
     }
 

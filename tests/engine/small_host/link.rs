@@ -62,7 +62,7 @@ fn a_sync_heals_during_a_slow_download_and_then_deploys_it() {
     let next = sandbox.renew(["sync", "--json"]).expect(0).shows(&["downloading"]);
     assert_eq!(next.json()["services"][0]["result"], "changed");
     assert_eq!(packs(&sandbox).matches("tmp_pack").count(), 1);
-    sandbox.renew(["status", "--check"]).expect(0);
+    sandbox.renew(["status", "--check"]).expect(0).shows(&["(downloading)"]);
 
     wait_for("more than timeouts.git", 60, || (began.elapsed().as_secs() > 12).then_some(()));
     link.set(Quality::Good);

@@ -1,5 +1,5 @@
-//! Heals from the current release what is down and cannot be created as git declares it. It only
-//! changes the plan.
+//! Heals from the current release what is down and cannot be created as git declares it. A container
+//! on a torn file counts as down. It only changes the plan.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub fn fall_back(
 ) -> Result<(), Problem> {
     let mut down = plan.remaining(tried);
     down.retain(|action| {
-        is_down_and_wanted(plan, record, action) || is_refused_elsewhere(record, action)
+        is_down_and_wanted(plan, record, action) || needs_release(plan, record, action)
     });
     if down.is_empty() {
         return Ok(());
@@ -36,7 +36,7 @@ pub fn fall_back(
         let obstacle = obstacles.into_iter().flatten().next().cloned();
         if obstacle.is_some()
             || is_refused_its_content(plan, action)
-            || is_refused_elsewhere(record, action)
+            || needs_release(plan, record, action)
         {
             plan.vetoes.add(Source::Down, Extent::LeftOut, obstacle);
             blocked.insert(key);
@@ -83,7 +83,17 @@ fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
     is_wanted
         && record.service(&key).is_some()
         && plan.target.follows_git(&key)
-        && !plan.is_running(&key)
+        && (!plan.is_running(&key) || is_on_torn_file(plan, &key))
+}
+
+/// Returns true if an action is refused, and only the release can repair its compose service.
+fn needs_release(plan: &Plan, record: &Record, action: &Action) -> bool {
+    is_refused_elsewhere(record, action)
+        || action.reason == Reason::Refused && is_on_torn_file(plan, &action.key())
+}
+
+fn is_on_torn_file(Plan { observation, .. }: &Plan, key: &ServiceKey) -> bool {
+    observation.facts_of(key).any(|fact| observation.observed.torn.contains_key(&fact.id))
 }
 
 /// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`, or for

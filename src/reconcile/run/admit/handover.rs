@@ -12,6 +12,7 @@ use crate::reconcile::handover::exchange::{Exchange, PredictedRun};
 use crate::reconcile::handover::partners;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::{Blocked, Preflight};
+use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::wait::{LockWait, Resumable};
@@ -102,6 +103,12 @@ pub fn negotiate(
     }
     let (name, queue) = (scope.name(), &scope.cx.queue);
     let remaining = plan.remaining(tried);
+    // Healing gives nothing up, and needs nobody to unless it is blocked.
+    if only_heals(plan, &remaining)
+        && preflight::impossible(scope, plan, &remaining, &[])?.is_empty()
+    {
+        return Ok(Blocked::new());
+    }
     let exchange = exchange(scope, plan, &remaining, predict_run)?;
     // The giver of a port goes first. A taker pulls before that, so that the port is not dead
     // meanwhile.
@@ -132,6 +139,14 @@ pub fn negotiate(
         queue.run_partner_next(name, taker);
     }
     Ok(impossible)
+}
+
+/// Returns true if there are starts among `actions`, all of them as in the release, and no other steps.
+fn only_heals(plan: &Plan, actions: &[Action]) -> bool {
+    let comparison = Comparison::new(plan, &plan.observation.record);
+    let mut steps = actions.iter().filter(|action| action.step != Step::Nothing).peekable();
+    steps.peek().is_some()
+        && steps.all(|it| it.step == Step::Start && comparison.repeats_release(it) == Some(true))
 }
 
 /// Predicts the result of [`negotiate`], assuming that pulls succeed and every service gets its

@@ -13,7 +13,8 @@ use crate::state::Record;
 pub fn secure(scope: RunScope<'_>, plan: &mut Plan, record: &mut LockedRecord<'_>) {
     replace_dropped(scope, plan, record);
     let tags = SecondTags::of(scope.cx.clients, &scope.cx.state, scope.name());
-    if plan.actions.iter().any(Action::makes) || tags.are_incomplete(record, &plan.observation) {
+    let makes = plan.actions.iter().any(Action::makes);
+    if makes && !tags.cover_release(record) || tags.are_incomplete(record, &plan.observation) {
         tags.update(scope.service, record);
         plan.observation.record.images.made_here.extend(record.images.made_here.iter().cloned());
     }
