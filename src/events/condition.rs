@@ -57,7 +57,13 @@ impl Lasting {
     /// Returns true if this is still the state that was reported as `known`.
     pub fn continues(&self, known: &ReportedProblem) -> bool {
         let other_target = self.undone.is_some() && self.undone != known.undone;
-        !other_target && goes_on(&known.gist, &gist(&self.message))
+        // Its message quotes that of the old version, which may be the known one.
+        let is_worse = self.has_failed_rollback() && self.reason != known.reason;
+        !other_target && !is_worse && goes_on(&known.gist, &gist(&self.message))
+    }
+
+    fn has_failed_rollback(&self) -> bool {
+        matches!(Cause::from_key(&self.reason), Cause::RollbackFailed | Cause::RollbackImpossible)
     }
 
     /// The record of its first report.
@@ -70,5 +76,22 @@ impl Lasting {
             since: now,
             reported_at: now,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chrono::DateTime;
+
+    use super::{EventName, Lasting};
+
+    #[test]
+    fn a_failed_rollback_is_news_even_if_it_quotes_the_known_problem() {
+        let lasting = |reason, message| Lasting::new(EventName::Failed, reason, message, "");
+        let known = lasting("exited", "web exited").reported(DateTime::UNIX_EPOCH);
+        let worse = lasting("rollback_failed", "db exited; the rollback failed too: web exited");
+        assert!(!worse.continues(&known));
+        assert!(worse.continues(&worse.reported(DateTime::UNIX_EPOCH)));
+        assert!(lasting("quarantined", "it failed before: web exited").continues(&known));
     }
 }

@@ -179,6 +179,11 @@ impl History {
                 Part::Uploads => stack["web"]["volumes"] = json!(["./uploads:/uploads"]),
             }
         }
+        // Such a `web` gets no snapshot, so its old version has to work on the new schema.
+        if self.parts.is_superset(&[Part::StartFirst, Part::Database].into()) {
+            let steps = stack["web"]["command"].as_array_mut().expect("its steps");
+            steps.retain(|step| step != "check");
+        }
         if !stack["entrance"].is_null() {
             stack["web"]["ports"] = json!([]);
         }
