@@ -28,10 +28,10 @@ fn marker_path(git: &Git<'_>) -> Option<PathBuf> {
 /// Marks the start of a checkout of `target`. An earlier marker is kept, because its time
 /// identifies the files that the earlier checkout left.
 pub(super) fn mark_started(git: &Git<'_>, target: &Commit) {
-    if let Some(marker) = marker_path(git).filter(|marker| !marker.exists()) {
-        if let Err(cause) = replace(&marker, target.id.as_bytes()) {
-            log::warn!("cannot note the checkout in {}: {cause}", marker.display());
-        }
+    if let Some(marker) = marker_path(git).filter(|marker| !marker.exists())
+        && let Err(cause) = replace(&marker, target.id.as_bytes())
+    {
+        log::warn!("cannot note the checkout in {}: {cause}", marker.display());
     }
 }
 

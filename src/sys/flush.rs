@@ -1,6 +1,8 @@
 //! Writes chosen files to the disk, so that they outlast a power cut. Never flushes a whole file
 //! system, which may be busy with a download.
 
+#![expect(clippy::disallowed_methods, reason = "opens folders to flush them, and reads nothing")]
+
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;

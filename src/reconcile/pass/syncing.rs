@@ -16,6 +16,7 @@ use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::{Outcome, Report};
 use crate::reconcile::resolve::reuse;
+use crate::reconcile::source::fetch::Fetched;
 use crate::reconcile::source::open::{awaits_first_push, open_or_clone};
 use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
@@ -87,6 +88,24 @@ struct Running {
     report: Report,
     /// The silent registries as they were stored at the beginning.
     silent: Silences,
+}
+
+/// Publishes how the poll went. A pass that did not ask its remote cannot tell if the problems there
+/// have ended, and publishes nothing.
+fn publish_poll(
+    clients: &Clients<'_>,
+    config: &Config,
+    choice: &TargetChoice,
+    fetched: &Fetched,
+    report: &Report,
+) {
+    let has_skipped_fetch = (clients.trigger == PUSH_TRIGGER || clients.is_healing())
+        && pushed::has_upstream(config, &choice.position);
+    if has_skipped_fetch || clients.awaits_download.get() {
+        return;
+    }
+    let missed = fetched.outcome.as_ref().err().filter(|_| fetch::is_new_poll(clients, fetched));
+    publish::poll(clients, config, report, missed);
 }
 
 impl Pass {
@@ -272,14 +291,7 @@ impl Pass {
         });
         // The list of all files can be large, and is rarely needed after the first turn.
         running.choice.listing = None;
-        // A pass that did not ask its remote cannot tell if the problems there have ended.
-        let has_skipped_fetch = (clients.trigger == PUSH_TRIGGER || clients.is_healing())
-            && pushed::has_upstream(config, &choice.position);
-        if !has_skipped_fetch && !clients.awaits_download.get() {
-            let is_new = fetch::is_new_poll(clients, &fetched);
-            let missed = fetched.outcome.err().filter(|_| is_new);
-            publish::poll(clients, config, &running.report, missed.as_ref());
-        }
+        publish_poll(clients, config, &choice, &fetched, &running.report);
         clients.remember_silence(running.silent.clone());
         if let (Some(round), [service]) = (&request.round, &request.services[..])
             && let Err(halt) = round.give_way(clients, service)
