@@ -58,6 +58,7 @@ groups:
         expr: >-
           renew_needs_human{service=""}
           unless on (job, instance) (renew_fetch_ok == 0 or renew_config_ok == 0)
+          or renew_needs_human{reason="disk_read_only"}
         for: 15m
         labels: {severity: warning}
         annotations:

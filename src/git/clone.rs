@@ -216,7 +216,7 @@ fn run_clone(
     let problem = unreachable::problem(git, &redact(source.url), source.branch, &done);
     let resolution = match (&problem.cause, &git.credentials.hint) {
         (Cause::GitFetch, _) => git
-            .lack_of_space(&done.complaint())
+            .disk_remedy(&done.complaint())
             .unwrap_or_else(|| "check repo.url, the network and the git server".to_owned()),
         (Cause::GitAuth, None) => format!(
             "let `git ls-remote {}` work without a prompt as the user that renew runs as, or \

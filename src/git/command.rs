@@ -9,7 +9,7 @@ use super::handle::Git;
 use super::login::{self, Login};
 use super::{packs, redact};
 use crate::problem::foreign::git::GitMessage;
-use crate::problem::{Cause, Problem, Trouble, free_space};
+use crate::problem::{Cause, MEND_DISK, Problem, Trouble, free_space};
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::{Done, ExecError, Exit, Job, Output, Progress};
@@ -149,7 +149,14 @@ impl Git<'_> {
             let has_failed = !done.as_ref().is_ok_and(Done::ok);
             packs::remove_unfinished(self, if has_failed { began } else { i64::MAX });
         }
-        done.map_err(|error| exec_problem(&error, &verb))
+        done.map_err(|error| match (exec_problem(&error, &verb), error) {
+            (problem, ExecError::Deadline(_, limit, _))
+                if job.progress.is_some() && limit < DOWNLOAD_MAX =>
+            {
+                problem.with_message(format!("git {verb} got no data for {} s", limit.as_secs()))
+            }
+            (problem, _) => problem,
+        })
     }
 
     /// Describes the process for a command.
@@ -284,7 +291,7 @@ impl Git<'_> {
         Problem::setup(
             Cause::GitFailed,
             format!("git {verb} in {top} failed ({exit}): {complaint}"),
-            self.lack_of_space(&complaint)
+            self.disk_remedy(&complaint)
                 .unwrap_or_else(|| format!("try `git -C {top} {verb}` by hand")),
         )
     }
@@ -297,8 +304,11 @@ impl Git<'_> {
         problem
     }
 
-    /// The resolution for a command that failed on a full disk. Git does not always say so.
-    pub(super) fn lack_of_space(&self, complaint: &str) -> Option<String> {
+    /// The resolution for a command that failed on a read-only or full disk. Git does not always say so.
+    pub(super) fn disk_remedy(&self, complaint: &str) -> Option<String> {
+        if sys::mount_table::is_read_only(&self.top) {
+            return Some(MEND_DISK.to_owned());
+        }
         let is_full = GitMessage::NoSpace.is_in(complaint) || sys::fs::is_full(&self.top);
         is_full.then(|| free_space(&self.top))
     }

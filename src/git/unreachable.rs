@@ -78,7 +78,7 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
              server may give the same answer when read access is missing"
         ),
         false => git
-            .lack_of_space(&complaint)
+            .disk_remedy(&complaint)
             .unwrap_or_else(|| "check the network and the git server".to_owned()),
     };
     Problem::setup(

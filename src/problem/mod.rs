@@ -151,6 +151,10 @@ impl std::error::Error for Problem {}
 pub(crate) const SET_VARIABLES: &str =
     "set them in `.env` or env_file: renew does not see the variables of a shell";
 
+/// The resolution for a read-only disk.
+pub(crate) const MEND_DISK: &str =
+    "`journalctl -k` shows if the disk has failed; repair or replace it, and mount it writable";
+
 /// The resolution for a lack of space on the disk that holds `dir`.
 pub(crate) fn free_space(dir: &Path) -> String {
     format!("free space on the disk that `df -h {}` shows", shell_word(dir))

@@ -37,8 +37,9 @@ pub(crate) fn resting(state: &StateDir, commit: &str, now: DateTime<Utc>) -> Opt
     let last = File::load_or_default(&state.root().join(NAME));
     let until = last.at.checked_add_signed(DOWNLOAD.after(last.failures))?;
     let resolution = format!(
-        "{}; renew tries again within the hour, and at once for a new commit or a typed `renew sync`",
-        last.resolution
+        "{}; renew tries again from {} on, and at once for a new commit or a typed `renew sync`",
+        last.resolution,
+        until.format("%H:%M UTC")
     );
     (last.commit == commit && (last.at..until).contains(&now))
         .then(|| Problem::setup(Cause::from_key(&last.reason), last.message, resolution))

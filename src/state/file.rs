@@ -7,9 +7,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{checksum, read_cache};
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, MEND_DISK, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::{read_own, replace};
+use crate::sys::mount_table::is_read_only;
 
 /// A JSON state file with a `format` field. An empty `impl` gives a type `load` and `save`.
 pub trait StateFile: Default + Serialize + DeserializeOwned {
@@ -145,9 +146,13 @@ pub fn unreadable(path: &Path, cause: &io::Error) -> Problem {
 
 /// The problem of a file that cannot be written.
 pub fn not_written(path: &Path, cause: &io::Error) -> Problem {
+    let remedy = match is_read_only(path) {
+        true => MEND_DISK,
+        false => "free space or make the state directory writable",
+    };
     Problem::setup(
         Cause::StateWrite,
         format!("cannot write {}: {cause}", path.display()),
-        "free space or make the state directory writable; nothing was lost",
+        format!("{remedy}; nothing was lost"),
     )
 }

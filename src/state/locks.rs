@@ -111,7 +111,6 @@ impl StateDir {
     }
 }
 
-/// Translates the failure to lock a service.
 fn take_if_free(path: &Path, subject: &str) -> Result<Option<Lock>, Problem> {
     match Lock::try_take(path) {
         Err(LockError::Busy(_)) => Ok(None),
@@ -119,6 +118,7 @@ fn take_if_free(path: &Path, subject: &str) -> Result<Option<Lock>, Problem> {
     }
 }
 
+/// Translates the failure to lock a service.
 fn busy(service: &str, error: &LockError) -> Problem {
     match error {
         LockError::Busy(holder) => Problem::new(

@@ -26,7 +26,7 @@ use serde::Serialize;
 
 use crate::config::{Config, risks};
 use crate::events::{self, Concern, OpenProblem};
-use crate::problem::{Cause, Problem, free_space};
+use crate::problem::{Cause, MEND_DISK, Problem, free_space};
 use crate::state::history::ProblemSince;
 use crate::state::last_run::LastRun;
 use crate::state::slot_dir::SlotDir;
@@ -266,9 +266,7 @@ fn unwritable_disks(config: &Config) -> Vec<Attention> {
     let mut parts = Vec::new();
     for (dir, consequence) in dirs {
         let (cause, condition, resolution) = if is_read_only(dir) {
-            let resolution = "`journalctl -k` shows if it has failed; repair or replace it, and \
-                              mount it writable";
-            (Cause::DiskReadOnly, "read-only", resolution.to_owned())
+            (Cause::DiskReadOnly, "read-only", MEND_DISK.to_owned())
         } else {
             (Cause::DiskFull, "full", free_space(dir))
         };

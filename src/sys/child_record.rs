@@ -67,7 +67,7 @@ impl ChildRecord {
     /// Writes `text` for the run that follows a kill. A failure is only logged.
     pub fn note(path: &Path, text: &[u8]) {
         if let Err(cause) = fs::write(path, text) {
-            log::warn!("cannot note the running child in {}: {cause}", path.display());
+            log::warn!("cannot write {}: {cause}", path.display());
         }
     }
 

@@ -180,7 +180,12 @@ pub(crate) fn make_place_for(copy: &Path) -> io::Result<()> {
     if inode(holder).is_none() || holder.metadata()?.uid() != env::effective_uid() {
         return Err(io::Error::other(format!("{} is not a folder of renew's", holder.display())));
     }
-    Files::OWN.write(&holder.join(".gitignore"), b"*\n")?;
+    // If a power cut emptied it, git would list the copies, and `git clean` would remove them.
+    let (ignore, all) = (Path::new(".gitignore"), b"*\n");
+    if !Files::OWN.read(&holder.join(ignore), 16).is_ok_and(|content| content == all) {
+        Files::OWN.write(&holder.join(ignore), all)?;
+    }
+    flush::paths(Files::OWN, holder, &[ignore])?;
     fs::create_dir(copy)?;
     Files::OWN.set_mode(copy, 0o700)?;
     exchange_in(copy)

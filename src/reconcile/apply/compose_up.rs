@@ -6,9 +6,10 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::launch::open_view;
-use super::work::StackWork;
+use super::work::{Apply, StackWork};
 use super::{from_worktree, leftovers, networks, outgoing};
-use crate::decide::plan::{Action, Parent, Reason, Shared, Step};
+use crate::config::value::choice::OnFailure;
+use crate::decide::plan::{Action, Lifetime, Parent, Reason, Shared, Step};
 use crate::docker::compose::{Existing, Launch, Scope, Up};
 use crate::docker::engine::{Container, State, ViewRules, signal_times};
 use crate::docker::temporary_name::{is_temporary, temporary_name};
@@ -144,6 +145,9 @@ pub(super) fn up(
 
 /// Starts those of the `old` containers that a compose has stopped `since` that time, and has not lived
 /// to replace. The engine may still be waiting for one of them to exit.
+///
+/// One whose mounted files have moved would start as a mix of two commits. It is left down, so that the
+/// rollback restores its files first.
 fn start_again(
     work: &StackWork<'_>,
     old: &[Container],
@@ -159,12 +163,32 @@ fn start_again(
             }
             Some(_) | None => continue,
         };
+        if awaits_old_files(work, old) {
+            clients.engine()?.stop(&old.id, work.apply.stop_grace(&old.key()))?;
+            continue;
+        }
         match work.launcher().launch(old, launch) {
             Ok(()) => log::info!("started the old container {} again", old.name),
             Err(problem) => log::warn!("cannot start {} again: {problem}", old.name),
         }
     }
     Ok(())
+}
+
+/// Returns true if the mounted files of a container have moved, and a rollback is sure to restore them.
+fn awaits_old_files(work: &StackWork<'_>, old: &Container) -> bool {
+    let Apply { service, observation, desired, .. } = *work.apply;
+    let past = observation.record.service(&old.key()).filter(|past| past.is_known());
+    let Some((past, new)) = past.zip(work.services.get(&old.compose_service)) else { return false };
+    let may_migrate = |action: &Action| {
+        let lifetime = desired.service(&action.key()).map(|it| it.lifetime);
+        action.makes() && action.key() != old.key() && lifetime == Some(Lifetime::OneShot)
+    };
+    let goes_back = match service.for_compose_service(&old.compose_service).on_failure {
+        Some(on_failure) => on_failure != OnFailure::Keep,
+        None => !work.actions.iter().any(may_migrate),
+    };
+    goes_back && past.files.iter().any(|(path, id)| new.files.get(path) != Some(id))
 }
 
 /// The error of a compose that has failed. It is never empty, which would stand for a success.

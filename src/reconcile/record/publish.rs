@@ -6,6 +6,7 @@ use crate::events::{self, Event, RunEvent};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::report::{Outcome, Report};
+use crate::sys::mount_table::is_read_only;
 
 /// Publishes an event of the pass that `clients` serve.
 pub fn event(clients: &Clients<'_>, config: &Config, event: Event<'_>) {
@@ -33,7 +34,8 @@ pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
 }
 
 /// Like [`pass`], for one that may have `missed` its poll of the remote. People hear of the second miss
-/// in a row. After a webhook they hear of the first, since no poll may follow for a long time.
+/// in a row. After a webhook they hear of the first, since no poll may follow for a long time. So they
+/// do if the state is read-only, where no miss can be counted.
 pub(crate) fn poll(
     clients: &Clients<'_>,
     config: &Config,
@@ -43,7 +45,9 @@ pub(crate) fn poll(
     let tell = || missed.inspect(|it| event(clients, config, Event::StillUnreachable(it)));
     tell();
     pass(clients, config, report);
-    if clients.trigger == Trigger::Wanted.name() {
+    if clients.trigger == Trigger::Wanted.name()
+        || missed.is_some() && is_read_only(&config.state_dir)
+    {
         tell();
     }
 }

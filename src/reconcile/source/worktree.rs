@@ -289,8 +289,8 @@ impl<'a> Worktree<'a> {
             && !change.is_denied
     }
 
-    /// Restores `paths` from an earlier commit, except paths that another service uses and
-    /// that is neither torn nor one that this service has failed with.
+    /// Restores `paths` from an earlier commit, except those that another service uses. A torn file,
+    /// and one that this service has failed with, is restored all the same.
     ///
     /// # Errors
     /// As [`Worktree::follow_branch`], or the commit is not there any more.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::json;
 
-use crate::support::{Freeze, Running, Sandbox, run, wait_for};
+use crate::support::{Freeze, Front, Running, Sandbox, Turn, run, wait_for};
 use crate::{SLOW, THREE, slow_running, three_running};
 
 /// A small tmpfs, mounted on a folder until it is dropped.
@@ -114,11 +114,30 @@ fn a_full_or_read_only_state_directory_blocks_changes_but_not_healing() {
     heals_without_writing(&sandbox, "3");
     sandbox.renew(["status", "--check"]).expect(2).shows(&["(disk_read_only)"]);
     let series = r#"renew_needs_human{service="",reason="disk_read_only"} 1"#;
-    sandbox.renew(["status", "--metrics"]).shows(&[series, "renew_fetch_ok 0"]);
+    sandbox.renew(["metrics"]).shows(&[series, "renew_fetch_ok 0"]);
     disk.remount("rw");
     sandbox.plan_then_sync(0).result("app", "changed");
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
+}
+
+#[test]
+fn people_hear_that_a_read_only_disk_keeps_commits_away() {
+    let Some(sandbox) = three_running() else { return };
+    let ok = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+    let people = Front::tcp("", move |_, _| Turn::Answer(ok.to_owned()));
+    let url = format!("http://{}/topic", people.address);
+    sandbox.amend_config(|config| config["notify"] = json!([{ "kind": "ntfy", "url": url }]));
+    let state = SmallDisk::under(&sandbox, sandbox.state(), 2048);
+    fs::remove_dir_all(sandbox.root().join("aside")).expect("the copy");
+    let clone = SmallDisk::under(&sandbox, sandbox.host.clone(), 2048);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.commit(&[("README", "Another line.\n")], "Explain");
+    [&state, &clone].into_iter().for_each(|disk| disk.remount("ro"));
+    let synced = sandbox.renew(["sync"]).expect(1);
+    let advice = &synced.stderr;
+    assert!(advice.contains("mount it writable") && !advice.contains("network"), "{synced}");
+    wait_for("a notice", 60, || (!people.asked().is_empty()).then_some(()));
 }
 
 #[test]

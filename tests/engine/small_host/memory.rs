@@ -38,6 +38,41 @@ fn a_killed_compose_is_called_so_and_the_old_container_runs_again() {
 }
 
 #[test]
+fn after_a_killed_compose_the_old_container_starts_on_its_old_files() {
+    let Some(sandbox) = three_running() else { return };
+    let stack = format!("{THREE}    volumes: [./app.conf:/app.conf:ro]\n");
+    sandbox.commit(&[("compose.yaml", &stack), ("app.conf", "old")], "Settings");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.publish("web:2");
+    let stack = stack.replace("web:1", "web:2");
+    sandbox.commit(&[("compose.yaml", &stack), ("app.conf", "new")], "web 2");
+    let before = sandbox.ids();
+    let mounted = || sandbox.docker(["exec", &sandbox.fill("SANDBOX-web-1"), "cat", "/app.conf"]);
+
+    kill_compose_at(&sandbox, "up", "docker stop SANDBOX-web-1");
+    let report = sandbox.renew(["sync", "--json"]).expect(2).json();
+    assert_eq!(report["services"][0]["error"]["reason"], "killed", "{report:#}");
+    sandbox.only_changed(&before, &[]);
+    assert_eq!(mounted(), "old");
+    // The change only rests, and is not taken for a bad one.
+    let record = sandbox.record();
+    assert!(record["quarantine"].to_string().contains("until"), "{record:#}");
+
+    kill_compose_at(&sandbox, "nothing", ":");
+    sandbox.renew(["retry", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(mounted(), "new");
+
+    // Without a rollback to wait for, it starts on the files that are there.
+    sandbox.amend_config(|config| config["services"][0]["on_failure"] = "keep".into());
+    let stack = stack.replace("web:2", "web:1");
+    sandbox.commit(&[("compose.yaml", &stack), ("app.conf", "newer")], "web 1");
+    kill_compose_at(&sandbox, "up", "docker stop SANDBOX-web-1");
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.runs(&["cache", "db", "web"]);
+}
+
+#[test]
 fn a_large_file_arrives_without_being_held_in_memory() {
     let Some(sandbox) = three_running() else { return };
     let _server = GitServer::start(&sandbox);
