@@ -10,7 +10,7 @@ usage() {
 usage: packaging/build-deb.sh [--out DIR] [--binary FILE] [amd64] [arm64] [armhf]
 
 Builds a Debian package, a tarball, the static binary and its SBOM for each
-architecture. Without any it builds all, armhf only if rustup has that target.
+architecture. Without any it builds all.
 
   --out DIR      the folder for the files; default: dist
   --binary FILE  package this binary instead of building one
@@ -44,12 +44,7 @@ if [[ $given ]]; then
     [ ${#arches[@]} -le 1 ] || fail "a given binary has one architecture"
     arches=("${arches[0]:-$own}")
 elif [ ${#arches[@]} = 0 ]; then
-    arches=(amd64 arm64)
-    if rustup target add "${targets[armhf]}" >/dev/null 2>&1; then
-        arches+=(armhf)
-    else
-        echo "build-deb: leaving armhf out: rustup cannot add ${targets[armhf]}" >&2
-    fi
+    arches=(amd64 arm64 armhf)
 fi
 
 missing_packages() {

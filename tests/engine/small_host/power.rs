@@ -68,7 +68,7 @@ fn a_cut_after_a_change_loses_neither_a_file_nor_the_branch() {
 fn a_few_cuts_of_the_kill_matrix() {
     for points in [
         ["change:checkout.write:1:before:power", "undo:engine:3:after:power"].as_slice(),
-        &["restore:call.renameat2:2:before:power"],
+        &["restore:call.renameat2:4:before:power"],
     ] {
         let points: Vec<Point> = points.iter().map(|it| it.parse().expect("a point")).collect();
         let Some(mut world) = World::begin(points[0].route, Victim::Power) else { return };
