@@ -1,6 +1,6 @@
 //! A host so busy that its engine learns late of an exit.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -21,16 +21,19 @@ fn an_exit_that_the_engine_reports_late_passes_no_soak() {
         return needs::left_out("the engine's processes cannot be seen from here");
     }
     let (socket, old) = (sandbox.engine_socket(), sandbox.ids());
-    let (engine, first) = (socket.clone(), Mutex::new(None));
+    let repeated = Arc::new(Mutex::new(None));
+    let (engine, first) = (socket.clone(), Arc::clone(&repeated));
     let front =
         Front::unix(&sandbox.root().join("slow.sock"), socket.as_ref(), move |line, head| {
             let is_new = !old.values().flatten().any(|id| line.contains(id.as_str()));
-            let is_inspection = line.contains("/containers/") && line.contains("/json ");
+            let is_inspection = line.ends_with("/json")
+                && line.contains("/containers/")
+                && !line.ends_with("/containers/json");
             if !(is_new && is_inspection && head.contains("agent: renew")) {
                 return Turn::Pass;
             }
             let stream = std::os::unix::net::UnixStream::connect(&engine).expect("the engine");
-            let request = format!("{}\r\n\r\n", line.trim_end().replace("HTTP/1.1", "HTTP/1.0"));
+            let request = format!("{line} HTTP/1.0\r\n\r\n");
             let (now, mut first) =
                 (Answer::exchange(stream, &request).body, first.lock().expect("a look"));
             if first.is_none() && now.contains(r#""Running":true"#) {
@@ -51,4 +54,5 @@ fn an_exit_that_the_engine_reports_late_passes_no_soak() {
     let exits = format!("{THREE}    command: [sh, -c, 'sleep 4; exit 1']\n");
     sandbox.commit(&[("compose.yaml", &exits)], "A web that exits");
     sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back"]);
+    assert!(repeated.lock().expect("a look").is_some(), "no inspection was repeated");
 }
