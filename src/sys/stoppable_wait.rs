@@ -1,6 +1,7 @@
 //! A wait that another thread can end by dropping a handle. It uses no processor time meanwhile.
 
 use std::io;
+use std::net::Shutdown;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -11,8 +12,14 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 /// The controlling side. Dropping it ends all waits.
 #[derive(Debug)]
 pub struct WaitStopper {
-    #[expect(dead_code, reason = "closing it is the message")]
     stream: UnixStream,
+}
+
+impl Drop for WaitStopper {
+    /// Closing would not do: a child that another thread is starting has a copy of the descriptor.
+    fn drop(&mut self) {
+        let _ = self.stream.shutdown(Shutdown::Both);
+    }
 }
 
 /// The waiting side.
@@ -86,6 +93,8 @@ mod tests {
         assert_eq!(ending.wait(Some(here.as_fd()), soon).unwrap(), Woken::Time);
         there.write_all(b"x").unwrap();
         assert_eq!(ending.wait(Some(here.as_fd()), None).unwrap(), Woken::Ready);
+        // A child has such a copy between its fork and its exec.
+        let _inherited = end.stream.try_clone().unwrap();
         drop(end);
         assert_eq!(ending.wait(Some(here.as_fd()), None).unwrap(), Woken::End);
         assert_eq!(ending.clone().wait(None, None).unwrap(), Woken::End);
