@@ -144,7 +144,7 @@ setup: setup-rest
 setup-rest:
 	scripts/setup rest
 	packaging/image/base
-	@packaging/image/sops || echo "setup: the tests with real sops will be left out"
+	@packaging/image/tools || echo "setup: the tests with real sops or the compose of the image will be left out"
 
 setup-test:
 	scripts/setup test

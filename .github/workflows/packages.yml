@@ -106,15 +106,15 @@ jobs:
           path: dist
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
-      - name: Gather the released files and sops
+      - name: Gather the released files and the tools
         run: |
           for pair in amd64:x86_64 arm64:aarch64; do
             arch=${pair%:*}
             mkdir -p "context/$arch"
             tar -C "context/$arch" --strip-components=1 --wildcards -xzf dist/renew-*-"${pair#*:}".tar.gz \
               '*/bin/renew' '*/share/doc'
-            packaging/image/sops "$arch"
-            cp "target/image/sops-$arch" "context/$arch/bin/sops"
+            packaging/image/tools "$arch"
+            cp -r "target/image/tools-$arch/." "context/$arch"
           done
       - if: inputs.publish
         uses: docker/login-action@v3

@@ -1,8 +1,9 @@
-# The image of renew. `make image` gathers the context: renew and sops, in a folder for each architecture.
+# The image of renew. `make image` gathers the context: renew and the programs of `tools`, in a folder for each
+# architecture.
 ARG BASE=debian:trixie-slim
 FROM ${BASE}
 
-ARG PACKAGES="age ca-certificates coreutils curl docker-buildx docker-cli docker-compose git git-lfs gpg openssh-client tzdata"
+ARG PACKAGES="age ca-certificates coreutils curl docker-cli git git-lfs gpg gpg-agent jq openssh-client tzdata"
 # A base that has the packages needs no network. /etc/localtime is a link, so the host's file would be
 # mounted over the zone that it leads to.
 RUN if ! dpkg --status $PACKAGES >/dev/null 2>&1; then \
@@ -13,7 +14,7 @@ RUN if ! dpkg --status $PACKAGES >/dev/null 2>&1; then \
 
 ARG TARGETARCH VERSION REVISION SOURCE
 COPY ${TARGETARCH}/ /usr/local/
-RUN renew --version
+RUN renew --version && docker compose version
 
 LABEL org.opencontainers.image.title="renew" \
       org.opencontainers.image.description="Keeps the docker compose stacks of one Linux host in step with a git repository" \

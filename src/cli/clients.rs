@@ -8,6 +8,7 @@ use crate::config::{Config, Docker};
 use crate::docker::context;
 use crate::docker::credentials::default_config_dir;
 use crate::reconcile::{Clients, DockerPlace, EngineAddress};
+use crate::secrets::{self, Secrets};
 use crate::state::StateDir;
 use crate::sys;
 use crate::sys::clock::SystemClock;
@@ -18,7 +19,19 @@ use crate::sys::stop::Stop;
 pub fn clients<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Clients<'c> {
     let mut clients = clients_at(clock, &config.docker, stop);
     clients.fallback.state = Some(StateDir::at(&config.state_dir));
+    spare_own_folders(config);
     clients
+}
+
+/// Keeps the paths of renew's own folders visible, though a variable of some stack has a part of them.
+fn spare_own_folders(config: &Config) {
+    let mut own = Secrets::default();
+    let mounts = sys::container::own().into_iter().flat_map(|own| &own.mounts);
+    let folders = [&config.path, &config.repo.dir, &config.state_dir].into_iter();
+    for folder in folders.chain(mounts.map(|it| &it.on_host)) {
+        own.spare_place(&folder.to_string_lossy());
+    }
+    secrets::know(own);
 }
 
 /// The clients of a command that has no configuration.

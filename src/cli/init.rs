@@ -1,6 +1,6 @@
 //! `renew init`: writes a first renew.json, and says what it could not know.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::clients::default_clients;
 use super::command::{Args, Command, Flag, Operands, Usage};
@@ -9,7 +9,7 @@ use super::screen::Screen;
 use super::signals::Signals;
 use crate::config::ConfigFile;
 use crate::git::redact;
-use crate::init::{self, CloneRequest, Draft, OwnStack, Selection};
+use crate::init::{self, CloneRequest, Draft, Earlier, Keys, OwnStack, Selection};
 use crate::problem::Problem;
 use crate::reconcile::Clients;
 use crate::sys;
@@ -21,7 +21,18 @@ pub(super) const COMMAND: Command = Command {
     name: "init",
     summary: "write a first renew.json, from what runs here or from git",
     help: HELP,
-    options: &[ONLY, FILE, PROFILE, DIR, BRANCH, SSH_KEY, HOST_KEY, TOKEN_FILE],
+    options: &[
+        ONLY,
+        FILE,
+        PROFILE,
+        DIR,
+        BRANCH,
+        SSH_KEY,
+        HOST_KEY,
+        TOKEN_FILE,
+        REPLACE,
+        HOST_COMMAND,
+    ],
     operands: Operands::Word,
     run,
 };
@@ -62,8 +73,12 @@ const HOST_KEY: Flag = Flag::with_value(
 );
 const TOKEN_FILE: Flag =
     Flag::with_value("--token-file", "FILE", "a file", "the access token for an https address");
+const REPLACE: Flag =
+    Flag::switch("--replace", "start over; each file that is in the way is kept as NAME.old");
+const HOST_COMMAND: Flag =
+    Flag::switch("--command", "in the daemon's container: write only the command for the host");
 
-const HELP: &str = "Usage: renew [--config PATH] init [--only PATH] [--file NAME]
+const HELP: &str = "Usage: renew [--config PATH] init [OPTIONS]
        renew [--config PATH] init GIT-URL [OPTIONS]
 
 Writes renew.json in this folder, or at the path of --config, and lists what it
@@ -81,7 +96,8 @@ Sibling folders become one \"discover\" entry, which also deploys those that you
 push later. Env files of sops get a \"decrypt_command\".
 
 In renew's image it also writes the compose file that runs the daemon, with the
-mounts that the stacks need. See docs/container.md.
+mounts that the stacks need, and a script `renew` that passes commands from the
+host to that container. See docs/container.md.
 
 {options}
 
@@ -96,25 +112,44 @@ const DATA: &str = "a rollback leaves it as it is. To have it copied before each
 const NEXT: &str = "`renew doctor`, `renew plan`, then `renew sync`";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
-    let of_clone = args.options.iter().find(|(flag, _)| ![ONLY, FILE, PROFILE].contains(flag));
+    let of_clone = args.options.iter().find(|(flag, _)| [DIR, BRANCH].contains(flag));
     if let (None, Some((flag, _))) = (args.operand(), of_clone) {
         return Err(format!("{} goes with an address: `renew init GIT-URL`", flag.name));
+    }
+    if args.has(HOST_COMMAND) {
+        if args.operand().is_some() || args.options.len() > 1 {
+            return Err(format!("{} goes with nothing else", HOST_COMMAND.name));
+        }
+        return Ok(match init::write_command() {
+            Ok(script) => output::print_text(&wrote_command(&script), Vec::new()),
+            Err(problem) => output::print_text("", vec![problem]),
+        });
     }
     let (signals, clock, cwd) =
         (Signals::listen(), SystemClock::default(), sys::env::current_dir());
     let file = file.filter(|file| file.is_named).cloned().unwrap_or(ConfigFile::in_folder(&cwd));
     let clients = default_clients(&clock, signals.stop.clone());
     let mut draft = Draft::new(&file.path, clients.docker_host());
-    draft.selection = selection(&file, args);
-    let written = write(&clients, &file, args, &mut draft);
+    draft.selection = selection(&file, args.operand(), args, &[REPLACE]);
+    draft.earlier = if args.has(REPLACE) { Earlier::MovesAside } else { Earlier::Stays };
+    draft.keys = Keys {
+        ssh_key_file: args.value(SSH_KEY).map(PathBuf::from),
+        token_file: args.value(TOKEN_FILE).map(PathBuf::from),
+        host_key: args.value(HOST_KEY),
+    };
+    let written = write(&clients, &file, args, &mut draft).inspect_err(|_| draft.abandon());
     let notes = section("Please check:", &draft.notes);
     let code = match written {
         Ok(own) => {
             let mut wrote =
                 section(&format!("Wrote {} with:", draft.path.display()), &draft.summary());
-            wrote.extend(
-                own.iter().map(|it| format!("Wrote {}, which runs renew.\n\n", it.path.display())),
-            );
+            wrote.extend(own.iter().map(|it| {
+                format!(
+                    "Wrote {}, which runs renew.\n{}\n",
+                    it.path.display(),
+                    wrote_command(it.command())
+                )
+            }));
             let data = Screen::of_stdout().item("Data: ", DATA);
             let next = own.map_or(NEXT.to_owned(), |it| it.next());
             output::print_text(
@@ -127,6 +162,16 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     Ok(signals.exit_code().unwrap_or(code))
 }
 
+fn wrote_command(script: &Path) -> String {
+    let text = format!(
+        "Wrote {}, which is renew's command on this host. To type it in any folder, link it: `ln -s {} \
+         /usr/local/bin/renew`.",
+        script.display(),
+        shell_word(script)
+    );
+    Screen::of_stdout().item("", &text)
+}
+
 /// Fills the draft and writes it. In a container, also writes the stack that runs renew.
 fn write(
     clients: &Clients<'_>,
@@ -134,25 +179,36 @@ fn write(
     args: &Args,
     draft: &mut Draft,
 ) -> Result<Option<OwnStack>, Problem> {
-    Draft::check_place(file)?;
-    let own = OwnStack::beside(clients, &draft.path)?;
+    Draft::check_place_for(file, draft.earlier)?;
+    let own = OwnStack::beside(clients, draft)?;
     match args.operand() {
-        Some(url) => init::from_url(clients.exec.as_ref(), &clone_request(url, args), draft)?,
+        Some(url) => {
+            init::from_url(clients.exec.as_ref(), &clone_request(url, args, draft), draft)?;
+            // On a host the takeover is typed in the other clone.
+            let file = if own.is_some() { file.clone() } else { ConfigFile::named(&draft.path) };
+            let takeover = selection(&file, None, args, &[REPLACE, DIR, BRANCH]);
+            init::note_other_clones(clients, &takeover, draft);
+        }
         None => init::from_host(clients, &sys::env::current_dir(), draft)?,
     }
     own.iter().try_for_each(|it| it.write(clients, draft))?;
     draft.write().map(|()| own)
 }
 
-fn selection(file: &ConfigFile, args: &Args) -> Selection {
+/// The choices of the command line, and that line with this `url` and without the flags that are `left_out`.
+fn selection(file: &ConfigFile, url: Option<&str>, args: &Args, left_out: &[Flag]) -> Selection {
     let mut words = vec!["renew".to_owned()];
     if file.is_named {
         words.extend(["--config".to_owned(), shell_word(&file.path)]);
     }
     words.push(COMMAND.name.to_owned());
-    words.extend(args.operand().map(|url| shell_word(redact(url))));
-    for (flag, value) in &args.options {
-        words.extend([flag.name.to_owned()].into_iter().chain(value.as_ref().map(shell_word)));
+    words.extend(url.map(|url| shell_word(redact(url))));
+    for (flag, value) in args.options.iter().filter(|(flag, _)| !left_out.contains(flag)) {
+        let word = |value: &String| match [SSH_KEY, TOKEN_FILE].contains(flag) {
+            true => shell_word(sys::env::current_dir().join(value)),
+            false => shell_word(value),
+        };
+        words.extend([flag.name.to_owned()].into_iter().chain(value.as_ref().map(word)));
     }
     let paths = |flag| args.values(flag).into_iter().map(PathBuf::from).collect();
     Selection {
@@ -164,14 +220,15 @@ fn selection(file: &ConfigFile, args: &Args) -> Selection {
     }
 }
 
-fn clone_request<'a>(url: &'a str, args: &Args) -> CloneRequest<'a> {
+fn clone_request<'a>(url: &'a str, args: &Args, draft: &Draft) -> CloneRequest<'a> {
+    let Keys { ssh_key_file, token_file, host_key } = draft.keys.clone();
     CloneRequest {
         url,
         dir: args.value(DIR).map(PathBuf::from),
         branch: args.value(BRANCH),
-        ssh_key_file: args.value(SSH_KEY).map(PathBuf::from),
-        token_file: args.value(TOKEN_FILE).map(PathBuf::from),
-        host_key: args.value(HOST_KEY),
+        ssh_key_file,
+        token_file,
+        host_key,
     }
 }
 

@@ -72,7 +72,9 @@ fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<Strin
         }
     }
     let (subject, path) = (name.unwrap_or("every service"), config.path.display());
-    let program = container::own().map_or("renew".to_owned(), |own| own.command_in_new("renew"));
+    let program = container::own().map_or("renew".to_owned(), |own| {
+        own.script().unwrap_or_else(|| own.command_in_new(&[], "renew"))
+    });
     let again = [program.as_str(), "leave"].into_iter().chain(name).collect::<Vec<_>>().join(" ");
     let mut end = match &runner {
         Some(runner) => format!(

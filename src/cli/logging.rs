@@ -133,6 +133,12 @@ pub fn has_terminal() -> bool {
     io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal()
 }
 
+/// Returns true if a person is taken to wait for the answer. Beside the daemon in its container no timer
+/// starts a command, and `docker exec` passes a terminal only if it is told to.
+pub fn is_typed() -> bool {
+    has_terminal() || crate::sys::container::own().is_some_and(|own| own.runs_daemon)
+}
+
 /// Returns true if a stream leads to the journal: `JOURNAL_STREAM` names its device and inode
 /// (systemd.exec(5)).
 fn is_journal(stream: &impl AsFd) -> bool {

@@ -8,11 +8,12 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::{load, logging};
+use super::{clients, load, logging};
 use crate::config::{Config, ConfigFile};
 use crate::events::{self, Audience, EventLine, EventName, Novelty};
 use crate::notices::{Outbox, is_behind, is_wanted, keeps_state};
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::container::{self, Lifetime};
 use crate::sys::env;
 use crate::sys::exec::detached::{self, Detached};
 use crate::sys::mutex::locked;
@@ -115,6 +116,7 @@ pub fn serve_if_asked(mut args: impl Iterator<Item = OsString>) -> bool {
         return false;
     };
     detached::let_go();
+    clients::learn_own_container();
     let Ok(usable) = load::load(Some(&ConfigFile::named(path))) else { return true };
     let outbox = Outbox::new(Arc::new(SystemClock::default()));
     for text in io::stdin().lock().lines().map_while(Result::ok) {
@@ -139,7 +141,10 @@ fn hand_over(config: &Config, line: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns true in a systemd service (systemd.exec(5)) and as the main process of a container.
+/// Returns true in a systemd service (systemd.exec(5)) and as the main process of a container. Among the
+/// host's processes that one has any id.
 fn exit_kills_children() -> bool {
-    env::text("INVOCATION_ID").is_some() && !logging::has_terminal() || std::process::id() == 1
+    env::text("INVOCATION_ID").is_some() && !logging::has_terminal()
+        || std::process::id() == 1
+        || container::own().is_some_and(|own| own.lifetime == Lifetime::OneCommand)
 }

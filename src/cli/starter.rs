@@ -12,7 +12,7 @@ const ANCESTORS_MAX: usize = 5;
 
 /// The starter of a `renew sync`.
 pub fn of_this_process() -> Runner {
-    if logging::has_terminal() {
+    if logging::is_typed() {
         return Runner::Hand;
     }
     let ancestors: Vec<String> = env::ancestors().take(ANCESTORS_MAX).collect();

@@ -21,6 +21,7 @@ use crate::state::StateDir;
 use crate::state::last_run::Runner;
 use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::container;
 
 /// The `sync` command.
 pub(super) const COMMAND: Command = Command {
@@ -31,6 +32,7 @@ pub(super) const COMMAND: Command = Command {
         SERVICE,
         DRY_RUN,
         NOW,
+        WAIT,
         JSON,
         VERBOSE.described("list every service; with --dry-run, everything"),
     ],
@@ -41,14 +43,17 @@ pub(super) const COMMAND: Command = Command {
 const DRY_RUN: Flag =
     Flag::switch("--dry-run", "show what would be done, change nothing (as `renew plan`)");
 
+const WAIT: Flag =
+    Flag::switch("--wait", "wait for another run of a service to end, instead of skipping it");
+
 /// Acts past windows and back-offs.
 pub const NOW: Flag = Flag::switch(
     "--now",
     "wait for no window, back-off or image_min_age; a pause, a hold, a quarantine and the health gate still count",
 );
 
-const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--now] [--json]
-                                  [--verbose]
+const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--now] [--wait]
+                                  [--json] [--verbose]
 
 Brings the stacks in step with the repository, once: fetches, compares what
 runs with what git declares, and changes only what differs. All other
@@ -56,8 +61,9 @@ containers are left alone. Run it from cron or a systemd timer.
 
 {options}
 
-Without a terminal it prints nothing when there was nothing to do. On a terminal
-it does not wait for the back-off of a pull or a start that failed before.
+Without a terminal it prints nothing when there was nothing to do. On a terminal,
+and beside the daemon in its container, it always answers, and does not wait for
+the back-off of a pull or a start that failed before.
 
 Exit codes:
   0    every service is now as declared, or its changes are pending on
@@ -95,6 +101,8 @@ pub struct SyncArgs {
     pub detail: Detail,
     /// Act past windows and back-offs.
     pub now: bool,
+    /// Wait for other runs.
+    pub wait: bool,
     /// Report by the exit code whether something would change.
     pub exit_code: bool,
     /// Report known problems again even without a terminal, because an operator caused this sync.
@@ -111,6 +119,7 @@ impl From<&Args> for SyncArgs {
             services: args.services(),
             dry_run: args.has(DRY_RUN),
             now: args.has(NOW),
+            wait: args.has(WAIT),
             json: args.has(JSON),
             detail: Detail::from(args),
             ..SyncArgs::default()
@@ -187,9 +196,12 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
     let clock = SystemClock::default();
     let mut clients = clients(&clock, &first.config, signals.stop.clone());
     clients.trigger = args.trigger.unwrap_or(clients.trigger);
-    let is_asked_for = args.now || args.attended || logging::has_terminal();
-    clients.urgency =
-        Urgency { asked_at: is_asked_for.then(|| clock.now()), ignores_windows: args.now };
+    let is_asked_for = args.now || args.attended || logging::is_typed();
+    clients.urgency = Urgency {
+        asked_at: is_asked_for.then(|| clock.now()),
+        ignores_windows: args.now,
+        awaits_other_runs: args.wait,
+    };
     match args.dry_run {
         true => plan(&clients, first, args),
         false => {
@@ -413,7 +425,7 @@ pub fn exit_code(report: &Report) -> u8 {
 /// otherwise only if it has news, since cron mails all output. Returns the exit code.
 fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -> u8 {
     let now = SystemClock::default().now();
-    let attended = args.json || args.attended || logging::has_terminal();
+    let attended = args.json || args.attended || logging::is_typed();
     let audience = if attended { Audience::Attended } else { Audience::Unattended };
     let output = match args.dry_run {
         true => SyncOutput::All(Vec::new()),
@@ -424,9 +436,10 @@ fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -
         return print_json(&render::document(report, code), code);
     }
     let mut out = io::stdout().lock();
+    let is_read = out.is_terminal() || container::own().is_some_and(|own| own.runs_daemon);
     let written = if args.dry_run {
         render::plan(&mut out, report, args.detail)
-    } else if out.is_terminal() || !resolved.is_empty() || has_news(report) {
+    } else if is_read || !resolved.is_empty() || has_news(report) {
         render::sync(
             &mut out,
             report,

@@ -10,8 +10,10 @@ use super::stack::may_be_folder;
 use crate::config::risks::{self, MOUNT_LESS, Sensitive};
 use crate::config::value::{ValueError, name};
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service};
+use crate::docker::dotenv;
 use crate::problem::Cause;
 use crate::sys::fs;
+use crate::sys::path::normal;
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
 pub const OVERRIDES: &[&str] = &default_files::OVERRIDE;
@@ -165,10 +167,14 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
             continue;
         }
         let env = file.with_file_name(".env");
-        let files = value_of(&dir.join(&env), "COMPOSE_FILE=").unwrap_or_default();
-        let names = files.split([':', ',']).map(|name| name.trim_start_matches("./"));
-        let mut paths = names.map(|name| file.with_file_name(name));
-        if !files.is_empty() && !paths.all(|path| named.contains(path.as_path())) {
+        let text = text_of(&dir.join(&env)).unwrap_or_default();
+        let own = loaded.config.services[place.service].stacks.concat();
+        let is_listed = |name: &String| own.contains(&normal(&file.with_file_name(name)));
+        // A later file of a stack may lie in a folder that has a stack of its own.
+        let is_first =
+            loaded.config.services[place.service].stacks.iter().any(|it| it.first() == Some(file));
+        if is_first && !dotenv::compose_files(&text).iter().all(is_listed) {
+            let files = dotenv::value_of(&text, "COMPOSE_FILE").unwrap_or_default();
             let message = format!("{} says COMPOSE_FILE={files}, which is not used", env.display());
             let hint = "list these files here to use them: compose reads that variable only when it \
                         is given no files";

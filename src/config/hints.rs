@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use super::load::{ConfigFile, SYSTEM_FILE};
+use crate::sys::identity::Identity;
 use crate::sys::path::normal;
 use crate::sys::{container, env};
 use crate::text::sanitize::shell_word;
@@ -32,11 +33,28 @@ pub fn with_path(text: &str, path: &Path) -> String {
     for_host(&with_option(text, &option(&path.to_string_lossy())))
 }
 
-/// In a container, puts docker before the commands whose program the host may lack.
+/// In a container, gives each command the form in which it reaches that container from the host.
 pub(crate) fn for_host(text: &str) -> String {
     let Some(own) = container::own() else { return text.to_owned() };
-    text.replace("`renew ", &format!("`{} ", own.command("renew")))
-        .replace("`git -C ", &format!("`{} -C ", own.command("git")))
+    let command = |(index, part): (usize, &str)| match part.split_once(' ').filter(|_| index > 0) {
+        Some(("renew", rest)) => format!("{} {rest}", own.renew()),
+        Some(("docker", rest)) if rest.starts_with("login") => {
+            format!("{} {rest}", own.command(&["-it"], "docker"))
+        }
+        Some(("git", rest)) if rest.starts_with("-C ") => {
+            let user = owner_of_tree(&rest["-C ".len()..]);
+            format!("{} {rest}", own.command(&Vec::from_iter(user.as_deref()), "git"))
+        }
+        _ => part.to_owned(),
+    };
+    text.split('`').enumerate().map(command).collect::<Vec<_>>().join("`")
+}
+
+/// The option of docker for the user who owns the folder at the start of some `words`, unless that is root.
+fn owner_of_tree(words: &str) -> Option<String> {
+    let meta = Path::new(words.split(' ').next()?).metadata().ok()?;
+    let Identity { uid, gid } = Identity::of_owner(&meta);
+    (uid != 0).then(|| format!("-u {uid}:{gid}"))
 }
 
 fn is_found(path: &Path) -> bool {

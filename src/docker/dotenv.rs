@@ -19,6 +19,19 @@ pub fn assignments(text: &str) -> Vec<Assignment> {
     std::iter::from_fn(|| reader.next()).collect()
 }
 
+/// The last value that an env file gives a name, unless that is empty.
+pub(crate) fn value_of(text: &str, name: &str) -> Option<String> {
+    let last = assignments(text).into_iter().rfind(|variable| variable.key == name)?;
+    Some(last.value).filter(|value| !value.is_empty())
+}
+
+/// The files in the `COMPOSE_FILE` of an env file, as it names them.
+pub(crate) fn compose_files(text: &str) -> Vec<String> {
+    let separator = value_of(text, "COMPOSE_PATH_SEPARATOR").unwrap_or_else(|| ":".to_owned());
+    let list = value_of(text, "COMPOSE_FILE").unwrap_or_default();
+    list.split(&separator).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
 /// The unread rest of a file, and its line number.
 struct Reader<'t> {
     rest: &'t str,

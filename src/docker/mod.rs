@@ -8,6 +8,7 @@ pub mod digest;
 pub(crate) mod dockerfile;
 pub mod dotenv;
 pub mod engine;
+pub(crate) mod login;
 pub(crate) mod own_container;
 pub mod reference;
 pub mod registry;

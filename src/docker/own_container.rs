@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use crate::problem::{Cause, Problem};
-use crate::sys::container::{self, Access, Namespace, OwnMount, Sight};
+use crate::sys::container::{self, Access, Grant, Namespace, OwnMount, Sight};
 use crate::text::sanitize::shell_word;
 
 /// The folders of a system's programs and devices. The image needs its own.
@@ -127,6 +127,23 @@ pub(crate) fn require_namespace(namespace: Namespace, consequence: &str) -> Resu
         message,
         add(&format!("`{}`", namespace.line()), &namespace.option()),
     ))
+}
+
+/// Checks that renew has a right over the processes of others, and else names the `consequence`.
+pub(crate) fn require_grant(grant: Grant, consequence: &str) -> Result<(), Problem> {
+    if container::own().is_none_or(|own| own.granted.contains(&grant)) {
+        return Ok(());
+    }
+    let message = format!("renew's container may not look into all processes, so {consequence}");
+    let resolution = add(&format!("`{}`", grant.line()), grant.option());
+    Err(Problem::setup(Cause::NamespaceMissing, message, resolution))
+}
+
+/// The advice to give renew's container a variable.
+pub(crate) fn add_variable(name: &str, value: &str) -> String {
+    let line =
+        format!("`{name}: {}` under `environment`", serde_json::json!(value.replace('$', "$$")));
+    add(&line, &format!("-e {name}={}", shell_word(value)))
 }
 
 fn covered(place: &Path) -> (String, String) {

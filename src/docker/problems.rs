@@ -2,6 +2,7 @@
 
 use super::credentials::CredentialsError;
 use super::engine::{EngineError, PullError, PullFailure};
+use super::login::{as_renews_user, login_for};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 
@@ -25,6 +26,9 @@ impl From<EngineError> for Problem {
 impl From<PullError> for Problem {
     fn from(error: PullError) -> Problem {
         let message = error.to_string();
+        let (login, as_renew) = (login_for(&error.reference), as_renews_user());
+        let denied = format!("check the name, or log in with {login}{as_renew}");
+        let limited = format!("renew tries again by itself; {login} may raise the limit");
         let (cause, resolution) = match error.failure {
             PullFailure::Cancelled => return Problem::interrupted(),
             PullFailure::Engine(error) => return error.into(),
@@ -34,14 +38,8 @@ impl From<PullError> for Problem {
             PullFailure::OtherPlatform(_) => {
                 (Cause::ImagePlatform, "push the image for this host's processor too")
             }
-            PullFailure::Denied(_) => (
-                Cause::PullDenied,
-                "check the name, or log in with `docker login` as the user that renew runs as",
-            ),
-            PullFailure::RateLimited(_) => (
-                Cause::PullRateLimited,
-                "renew tries again by itself; `docker login` may raise the limit",
-            ),
+            PullFailure::Denied(_) => (Cause::PullDenied, denied.as_str()),
+            PullFailure::RateLimited(_) => (Cause::PullRateLimited, limited.as_str()),
             PullFailure::Network(_) => (
                 Cause::PullNetwork,
                 "check the network and the registry; renew tries again by itself",

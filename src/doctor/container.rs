@@ -4,17 +4,26 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::finding::{Finding, Host};
-use crate::docker::own_container::{is_mountable, require_namespace, require_sight};
+use crate::docker::own_container::{is_mountable, require_grant, require_namespace, require_sight};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::StackFacts;
-use crate::sys::container::{self, Access, Lifetime, Namespace, OwnContainer};
+use crate::sys::container::{self, Access, Grant, Lifetime, Namespace, OwnContainer};
 
-/// Checks the namespaces and the engine's volumes. Says nothing on a host.
+/// Checks the namespaces, the rights, the command for the host and the engine's volumes. Says nothing on a host.
 pub(super) fn check(host: Host<'_>) -> Vec<Finding> {
     let Some(own) = container::own() else { return Vec::new() };
     let mut problems = Vec::from_iter(
         Namespace::ALL.into_iter().filter_map(|it| require_namespace(it, cost_of(it)).err()),
     );
+    problems
+        .extend(Grant::ALL.into_iter().filter_map(|it| require_grant(it, cost_without(it)).err()));
+    if own.runs_daemon && own.compose.is_some() && own.script().is_none() {
+        problems.push(Problem::setup(
+            Cause::CommandMissing,
+            "the host has no command for renew, and a plain `docker exec` passes no input",
+            "`renew init --command` writes one",
+        ));
+    }
     if let Some(info) = host.clients.info()
         && let Err(problem) =
             require_sight(&Path::new(&info.root_dir).join("volumes/*/_data"), Access::Write)
@@ -41,6 +50,17 @@ fn cost_of(namespace: Namespace) -> &'static str {
             "changes with verify.ports or a signal are refused, and renew sees neither compose run by hand nor a disk that is mounted later"
         }
         Namespace::Uts => "`hosts`, leases and notices may go by another name",
+    }
+}
+
+fn cost_without(grant: Grant) -> &'static str {
+    match grant {
+        Grant::Ptrace => {
+            "verify.ports may not see a port in a shared network, a slow migration may look idle, and a stale lock of git stays while any program named git runs"
+        }
+        Grant::Unconfined => {
+            "a signal to a privileged container ends its restart policy, and renew does not see where compose or git runs on the host"
+        }
     }
 }
 

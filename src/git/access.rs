@@ -41,14 +41,14 @@ pub fn with_credentials<'a>(
     remote: &str,
     access: &CredentialFiles,
 ) -> Result<Git<'a>, Problem> {
-    let mut url = String::new();
-    if access.token_file.is_some() {
-        // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
-        let output = git.check(&["ls-remote", "--get-url", "--", remote])?;
-        url = output.text().trim_end().to_owned();
-    }
+    let url = if access.token_file.is_some() { url_of(&git, remote)? } else { String::new() };
     git.credentials = credentials_for(&git, &url, access)?;
     Ok(git)
+}
+
+/// The address of a remote, with the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
+pub(crate) fn url_of(git: &Git<'_>, remote: &str) -> Result<String, Problem> {
+    Ok(git.check(&["ls-remote", "--get-url", "--", remote])?.text().trim_end().to_owned())
 }
 
 /// Checks the credential files, and builds the settings with which git reaches `url`.

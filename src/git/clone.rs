@@ -14,9 +14,9 @@ use super::moves::{Move, Moves};
 use super::open::open;
 use super::remote_url::{BareUser, check_url};
 use super::settings::check_tree_path;
-use super::unreachable::{self, no_such_branch};
+use super::unreachable::{self, no_such_branch, trust_authority};
 use super::{checkout, differences, position, redact, tree};
-use crate::problem::foreign::git::{GitMessage, lacks_branch};
+use crate::problem::foreign::git::{GitMessage, has_unknown_authority, lacks_branch};
 use crate::problem::{Cause, Problem};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::{Cancel, Exec};
@@ -215,6 +215,7 @@ fn run_clone(
     }
     let problem = unreachable::problem(git, &redact(source.url), source.branch, &done);
     let resolution = match (&problem.cause, &git.credentials.hint) {
+        (Cause::GitFetch, _) if has_unknown_authority(&done.complaint()) => trust_authority(),
         (Cause::GitFetch, _) => git
             .disk_remedy(&done.complaint())
             .unwrap_or_else(|| "check repo.url, the network and the git server".to_owned()),
@@ -235,10 +236,10 @@ pub(super) fn staging_dir(dir: &Path, exists: bool, files: Files) -> io::Result<
     files.create_dirs(parent)?;
     // A folder that is there may be a file system of its own.
     let around = if exists { dir } else { parent };
-    TempDir::create_with_parent(
-        files,
-        &around.join(format!(".{}.renew-clone", name.to_string_lossy())),
-    )
+    let staging = around.join(format!(".{}.renew-clone", name.to_string_lossy()));
+    let temp = TempDir::create_with_parent(files, &staging)?;
+    files.drop_default_acl(temp.path());
+    Ok(temp)
 }
 
 /// Renames a folder once everything in it is on the disk.

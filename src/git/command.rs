@@ -96,22 +96,6 @@ const READING: &[&str] =
 const SSH: &str = "f() { ssh=$(git config --get core.sshCommand || echo ssh); \
                    eval \"$ssh -o BatchMode=yes -o ConnectTimeout=20 \\\"\\$@\\\"\"; }; f";
 
-/// The variables for proxies and certificate authorities (curl(1), git-config(1)), which are passed
-/// on to git unchanged.
-const NETWORK: &[&str] = &[
-    "http_proxy",
-    "https_proxy",
-    "HTTPS_PROXY",
-    "all_proxy",
-    "ALL_PROXY",
-    "no_proxy",
-    "NO_PROXY",
-    "SSL_CERT_FILE",
-    "SSL_CERT_DIR",
-    "GIT_SSL_CAINFO",
-    "GIT_SSL_CAPATH",
-];
-
 impl Git<'_> {
     /// Runs git. A non-zero exit is a result; death by a signal is an error.
     pub(super) fn run<S: AsRef<OsStr>>(&self, args: &[S]) -> Result<Done, Problem> {
@@ -252,7 +236,7 @@ impl Git<'_> {
             .env("GIT_NO_REPLACE_OBJECTS", "1")
             .env("GIT_LITERAL_PATHSPECS", "1")
             .env("GIT_LFS_SKIP_SMUDGE", "1");
-        for name in NETWORK {
+        for name in sys::env::NETWORK {
             if let Some(value) = sys::env::var(name) {
                 job = job.env(name, value);
             }

@@ -39,6 +39,8 @@ pub(super) fn owner_of(top: &Path) -> Result<(Option<Identity>, PathBuf), Proble
     if ours != 0 || meta.uid() == 0 {
         return Ok((None, sys::trust::home()));
     }
+    let identity = Identity::of_owner(&meta);
+    sys::container::provide_account(identity);
     let home = sys::env::account(meta.uid()).map_or_else(|| "/".into(), |account| account.home);
-    Ok((Some(Identity::of_owner(&meta)), home))
+    Ok((Some(identity), home))
 }

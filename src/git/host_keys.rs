@@ -1,5 +1,6 @@
 //! Finds the host keys of an ssh remote, with OpenSSH's own tools. Writes no file.
 
+use std::path::Path;
 use std::time::Duration;
 
 use crate::problem::{Cause, Problem};
@@ -52,9 +53,17 @@ impl SshServer<'_> {
     /// # Errors
     /// Fails if ssh-keygen cannot be run.
     pub fn known_keys(&self, exec: &dyn Exec) -> Result<Vec<HostKey>, Problem> {
+        self.keys_of_file(&sys::trust::home().join(".ssh/known_hosts"), exec)
+    }
+
+    /// The same of any known-hosts file.
+    pub(crate) fn keys_of_file(
+        &self,
+        file: &Path,
+        exec: &dyn Exec,
+    ) -> Result<Vec<HostKey>, Problem> {
         let SshServer { host, port } = *self;
         let name = if port == DEFAULT_PORT { host.to_owned() } else { format!("[{host}]:{port}") };
-        let file = sys::trust::home().join(".ssh/known_hosts");
         keys_in(
             &output(exec, Job::new("ssh-keygen", DEADLINE).args(["-F", &name, "-f"]).arg(file))?,
             exec,

@@ -1,18 +1,18 @@
 //! Runs commands that contact a remote, and explains their failures to an operator. Never retries.
 
+use super::access::url_of;
 use super::handle::Git;
 use super::redact;
-use crate::problem::foreign::git::GitMessage;
+use crate::docker::own_container::add_variable;
+use crate::problem::foreign::git::{GitMessage, has_unknown_authority};
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
+use crate::sys::{container, env};
 
 /// Returns the name and the redacted URL of a remote, for messages.
 pub(super) fn remote_label(git: &Git<'_>, remote: &str) -> String {
-    // With the rewriting that the owner's configuration asks for (`url.*.insteadOf`).
-    match git.run(&["ls-remote", "--get-url", "--", remote]) {
-        Ok(done) if done.ok() && done.text().trim_end() != remote => {
-            format!("{remote} ({})", redact(done.text().trim_end()))
-        }
+    match url_of(git, remote) {
+        Ok(url) if url != remote => format!("{remote} ({})", redact(&url)),
         Ok(_) | Err(_) => remote.to_owned(),
     }
 }
@@ -77,6 +77,7 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
             "check the address (`git -C {top} remote set-url {name} URL` corrects it); a \
              server may give the same answer when read access is missing"
         ),
+        false if has_unknown_authority(&complaint) => trust_authority(),
         false => git
             .disk_remedy(&complaint)
             .unwrap_or_else(|| "check the network and the git server".to_owned()),
@@ -85,6 +86,21 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
         Cause::GitFetch,
         format!("cannot fetch {branch} from {remote}: {complaint}"),
         format!("{resolution}; the last fetched target stays in use"),
+    )
+}
+
+/// The advice for a server whose certificate no known authority has signed.
+pub(super) fn trust_authority() -> String {
+    if !container::is_inside() {
+        return "if a private authority signed its certificate, add that authority to this host's"
+            .to_owned();
+    }
+    let file = env::current_dir().join("ca.crt");
+    format!(
+        "renew's container lacks the host's authorities; if a private one signed that certificate, save \
+         its own as {}, and {}",
+        file.display(),
+        add_variable("GIT_SSL_CAINFO", &file.to_string_lossy())
     )
 }
 

@@ -1,13 +1,13 @@
-//! Clones a repository for a draft, and pins the host key of its server. Needs no engine.
+//! Clones a repository for a draft. Needs no engine.
 
 use std::path::{Path, PathBuf};
 
+use super::access::{self, Keys};
 use super::discover;
-use super::draft::{Draft, GIT_DEADLINE, absolute, write_new};
+use super::draft::{Draft, GIT_DEADLINE, absolute};
 use super::tree::Tree;
 use crate::config::load::FILE_NAME;
 use crate::config::value::git::repository_url;
-use crate::git::host_keys::SshServer;
 use crate::git::{self, CloneSource, CredentialFiles, Git, Listing, redact};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::refuse_state;
@@ -34,8 +34,8 @@ pub struct CloneRequest<'a> {
 /// Clones the repository and fills the draft with its stacks.
 ///
 /// # Errors
-/// Fails if the host key is not the expected one, the clone fails, or it has no stack. No clone
-/// stays then.
+/// Fails if the host key is not the expected one, the clone fails, or it has no stack. No new
+/// clone stays then.
 pub fn from_url(
     exec: &dyn Exec,
     request: &CloneRequest<'_>,
@@ -50,28 +50,53 @@ pub fn from_url(
     let name = url.trim_end_matches('/').trim_end_matches(".git").trim_end_matches('/');
     let name = name.rsplit(['/', ':']).next().unwrap_or_default();
     let dir = absolute(request.dir.as_deref().unwrap_or(name.as_ref()));
-    if Files::OWN.list(&dir).is_ok_and(|content| !content.is_empty()) {
-        let resolution = "name another folder with --dir, or run `renew init` in that one";
-        return Err(Problem::setup(
+    let earlier = earlier_clone(exec, &url, request.branch.as_deref(), &dir)?;
+    let existed = dir.exists();
+    let keys = Keys {
+        ssh_key_file: request.ssh_key_file.clone(),
+        token_file: request.token_file.clone(),
+        host_key: request.host_key.clone(),
+    };
+    let filled = keys.enter(exec, &url, draft).and_then(|access| {
+        if let Some(git) = earlier {
+            return fill(&git, &url, name, draft);
+        }
+        let git = clone(exec, &url, request.branch.clone(), &dir, &access)?;
+        fill(&git, &url, name, draft).inspect_err(|_| discard(&git, existed))
+    });
+    filled.inspect_err(|_| draft.abandon())
+}
+
+/// The clone of this address and `branch` that an earlier `init` has left in a folder.
+///
+/// # Errors
+/// Fails if the folder has anything else.
+fn earlier_clone<'e>(
+    exec: &'e dyn Exec,
+    url: &str,
+    branch: Option<&str>,
+    dir: &Path,
+) -> Result<Option<Git<'e>>, Problem> {
+    if Files::OWN.list(dir).unwrap_or_default().is_empty() {
+        return Ok(None);
+    }
+    let is_the_same = |git: &Git<'_>| -> Result<bool, Problem> {
+        let (remote, followed) = git::position::followed(git)?;
+        let head = git.commit("HEAD")?;
+        let changes = head.map(|head| git::differences::list(git, &head)).transpose()?;
+        Ok(git.top() == real(dir)
+            && git::access::url_of(git, &remote)? == url
+            && branch.is_none_or(|branch| branch == followed)
+            && changes.is_some_and(|all| all.iter().all(|it| !it.changes_file())))
+    };
+    match git::open(dir, GIT_DEADLINE, exec) {
+        Ok(git) if is_the_same(&git).unwrap_or(false) => Ok(Some(git)),
+        _ => Err(Problem::setup(
             Cause::RepoDir,
             format!("{} is not empty", dir.display()),
-            resolution,
-        ));
+            "name another folder with --dir, or leave the address out to take that one over",
+        )),
     }
-    let existed = dir.exists();
-    let access = CredentialFiles {
-        ssh_key_file: request.ssh_key_file.as_deref().map(absolute),
-        token_file: request.token_file.as_deref().map(absolute),
-        known_hosts_file: pin(exec, &url, request.host_key.as_deref(), draft)?,
-    };
-    let cloned = clone(exec, &url, request.branch.clone(), &dir, &access);
-    let filled = cloned.and_then(|git| {
-        fill(&git, &url, name, &access, draft).inspect_err(|_| discard(&git, existed))
-    });
-    filled.inspect_err(|_| {
-        // Otherwise the next try would refuse to overwrite it.
-        let _ = access.known_hosts_file.as_deref().map(|file| Files::OWN.remove(file));
-    })
 }
 
 /// Removes a new clone, so that the next try can make it again. A folder that `existed` stays.
@@ -83,48 +108,6 @@ fn discard(git: &Git<'_>, existed: bool) {
     if !existed {
         let _ = files.remove_dir(git.top());
     }
-}
-
-/// Writes the host keys of an ssh remote beside the configuration, and returns that file.
-fn pin(
-    exec: &dyn Exec,
-    url: &str,
-    expected: Option<&str>,
-    draft: &mut Draft,
-) -> Result<Option<PathBuf>, Problem> {
-    let Some(server) = SshServer::of(url) else {
-        let misplaced = Problem::setup(
-            Cause::GitHostKey,
-            "only an ssh address has a host key",
-            "leave out --host-key",
-        );
-        return if expected.is_some() { Err(misplaced) } else { Ok(None) };
-    };
-    let known = server.known_keys(exec)?;
-    let (mut keys, origin) = match expected {
-        Some(_) => (server.scan(exec)?, "it is the one that you named"),
-        None if !known.is_empty() => (known, "it comes from your own known_hosts"),
-        None => (server.scan(exec)?, "compare it with the published one before the first sync"),
-    };
-    let presented: Vec<String> = keys.iter().map(|key| key.fingerprint.clone()).collect();
-    keys.retain(|key| expected.is_none_or(|expected| key.fingerprint == expected));
-    if keys.is_empty() {
-        return Err(Problem::setup(
-            Cause::GitHostKey,
-            format!("{} has another host key: {}", server.host, presented.join(", ")),
-            "check --host-key with the server's operator; this could be an attack",
-        ));
-    }
-    let file = draft.path.with_extension("known_hosts");
-    write_new(&file, &keys.iter().map(|key| key.line.clone() + "\n").collect::<String>())?;
-    let shown: Vec<_> =
-        keys.iter().map(|key| format!("`{} {}`", key.kind, key.fingerprint)).collect();
-    draft.notes.push(format!(
-        "the host key pinned for {} is {}; {origin}",
-        server.host,
-        shown.join(" or ")
-    ));
-    Ok(Some(file))
 }
 
 fn clone<'e>(
@@ -144,35 +127,16 @@ fn clone<'e>(
     let (source, top) = (CloneSource { url, remote: "origin", branch: &branch }, real(dir));
     let check = |listing: &Listing| refuse_state(&top.join(".renew"), &top, listing);
     git::clone::create(&source, dir, access, &check, GIT_DEADLINE, exec).map_err(|problem| {
-        // The usual resolutions name fields of a file that does not exist yet.
-        let resolution = match problem.cause {
-            Cause::GitAuth => {
-                "name a key or token that may read it, with --ssh-key or --token-file"
-            }
-            Cause::NoSuchBranch => "name a branch with --branch",
-            Cause::GitFetch => "check the address, the network and the git server",
-            _ => return problem,
-        };
-        problem.with_resolution(resolution.to_owned())
+        match access::advice(&problem) {
+            Some(advice) => problem.with_resolution(advice.to_owned()),
+            None => problem,
+        }
     })
 }
 
-fn fill(
-    git: &Git<'_>,
-    url: &str,
-    name: &str,
-    access: &CredentialFiles,
-    draft: &mut Draft,
-) -> Result<(), Problem> {
+fn fill(git: &Git<'_>, url: &str, name: &str, draft: &mut Draft) -> Result<(), Problem> {
     draft.follow(git, &[])?;
     draft.repo.insert("url", url.into());
-    for (key, path) in [
-        ("ssh_key_file", &access.ssh_key_file),
-        ("known_hosts_file", &access.known_hosts_file),
-        ("token_file", &access.token_file),
-    ] {
-        draft.repo.extend(path.iter().map(|path| (key, path.to_string_lossy().into())));
-    }
     let own = git.top().join(FILE_NAME);
     if own.exists() {
         draft

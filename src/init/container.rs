@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::draft::{Draft, refuse_existing, write_new};
+use super::command;
+use super::draft::Draft;
+use super::output::Output;
 use super::tree::default_files;
 use crate::config::Config;
 use crate::config::load::FILE_NAME;
@@ -14,8 +16,11 @@ use crate::docker::own_container::{folder_for, is_mountable, require_same, volum
 use crate::docker::registry::CERTS_DIR;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{Clients, host_paths};
-use crate::sys::container::{self, Access, Namespace, OwnContainer, OwnMount};
+use crate::sys::container::{
+    self, Access, ComposeOrigin, Grant, Namespace, OF_INIT, OwnContainer, OwnMount,
+};
 use crate::sys::exec::Job;
+use crate::sys::fs::real;
 use crate::sys::{env, trust};
 use crate::text::sanitize::shell_word;
 
@@ -38,6 +43,8 @@ pub(crate) struct OwnStack {
     name: String,
     folder: PathBuf,
     pub path: PathBuf,
+    /// The command for the host.
+    script: Output,
 }
 
 impl OwnStack {
@@ -45,17 +52,23 @@ impl OwnStack {
     ///
     /// # Errors
     /// Fails if the engine does not answer, or the files would not end up at the same path of the host.
-    pub fn beside(clients: &Clients<'_>, config: &Path) -> Result<Option<OwnStack>, Problem> {
+    pub fn beside(clients: &Clients<'_>, draft: &Draft) -> Result<Option<OwnStack>, Problem> {
         if !container::is_inside() {
             return Ok(None);
         }
-        let others = clients.engine()?.lasting_containers()?;
+        let config = &draft.path;
+        let folder = config.parent().unwrap_or(config).to_path_buf();
+        let mut others = clients.engine()?.lasting_containers()?;
+        // The daemon of an earlier `init` in this folder keeps its name.
+        others.retain(|it| {
+            !it.is_renew()
+                || it.working_dir.as_ref().map(|it| real(it.as_ref())) != Some(real(&folder))
+        });
         let mut names =
             [NAME.to_owned()].into_iter().chain((2..).map(|number| format!("{NAME}-{number}")));
         let name = names
             .find(|name| others.iter().all(|it| it.name != *name && it.project != *name))
             .unwrap_or_default();
-        let folder = config.parent().unwrap_or(config).to_path_buf();
         let message = format!("in a container, init writes {FILE_NAME} into a folder of the host");
         if !config.ends_with(FILE_NAME) {
             return Err(Problem::setup(Cause::Config, message, "leave out --config"));
@@ -68,10 +81,19 @@ impl OwnStack {
             ));
         }
         require_same("the working directory", &folder)?;
-        let is_taken = !default_files(&folder, &Path::is_file).is_empty();
+        let is_taken =
+            default_files(&folder, &Path::is_file).iter().any(|it| !container::is_of_init(it));
         let path = folder.join(if is_taken { "renew.compose.yaml" } else { "compose.yaml" });
-        refuse_existing(&path)?;
-        Ok(container::own().map(|own| OwnStack { own, name, folder, path }))
+        let files = vec![path.to_string_lossy().into_owned()];
+        let origin = ComposeOrigin { project: name.clone(), service: NAME.to_owned(), files };
+        let script = command::script(&folder, &name, &origin);
+        [&path, &script.path].into_iter().try_for_each(|it| draft.earlier.check(it))?;
+        Ok(container::own().map(|own| OwnStack { own, name, folder, path, script }))
+    }
+
+    /// The path of the command for the host.
+    pub fn command(&self) -> &Path {
+        &self.script.path
     }
 
     /// The commands that start renew and check it.
@@ -81,10 +103,10 @@ impl OwnStack {
         } else {
             format!(" -f {}", shell_word(&self.path))
         };
-        format!("`docker compose{file} up -d`, then `docker exec {} renew doctor`", self.name)
+        format!("`docker compose{file} up -d`, then `{} doctor`", shell_word(self.command()))
     }
 
-    /// Writes the file for the stacks of a draft.
+    /// Writes the file for the stacks of a draft, and the command for the host.
     ///
     /// # Errors
     /// Fails if compose is missing, or the file cannot be written.
@@ -97,6 +119,7 @@ impl OwnStack {
             ["restart: unless-stopped", "stop_grace_period: 2m", "init: true"].map(str::to_owned),
         );
         lines.extend(Namespace::ALL.map(|it| it.line().to_owned()));
+        lines.extend(Grant::ALL.map(|it| it.line().to_owned()));
         lines.extend([
             format!("working_dir: {}", scalar(&self.folder)),
             "environment:".to_owned(),
@@ -109,14 +132,24 @@ impl OwnStack {
                 .iter()
                 .map(|host| format!("  DOCKER_HOST: {}", scalar(host.as_ref()))),
         );
+        let kept = container::kept_variables();
+        lines.extend(
+            kept.iter().map(|(name, value)| format!("  {name}: {}", scalar(value.as_ref()))),
+        );
         lines.push("volumes:".to_owned());
         lines.extend(
             self.volumes(clients, &config)?.iter().map(|it| format!("  {}", volume_line(it))),
         );
-        write_new(
-            &self.path,
-            &format!("name: {}\nservices:\n  {NAME}:\n    {}\n", self.name, lines.join("\n    ")),
-        )
+        let text = format!(
+            "{OF_INIT}\nname: {}\nservices:\n  {NAME}:\n    {}\n",
+            self.name,
+            lines.join("\n    ")
+        );
+        // The address of a proxy may have a password.
+        let has_secret = kept.iter().any(|(_, value)| value.contains('@'));
+        let mode = if has_secret { 0o600 } else { 0o644 };
+        Output { path: self.path.clone(), text, mode }.write(draft.earlier)?;
+        self.script.write(draft.earlier)
     }
 
     /// The mounts that `init` itself was given, then those of the stacks, then the files of the host.
@@ -139,10 +172,7 @@ impl OwnStack {
                 && self.can_mount(clients, &mount.on_host, ",bind-propagation=rslave");
             volumes.push(mount.text() + if follows { ":rslave" } else { "" });
         }
-        // git runs as the owner of the tree, and ssh refuses a user without an account.
-        let accounts =
-            trust::check(&config.repo.dir, trust::Owners::Root).is_err().then_some("/etc/passwd");
-        let files = OF_HOST.into_iter().chain(accounts).map(Path::new);
+        let files = OF_HOST.into_iter().map(Path::new);
         let files = files.filter(|it| is_new(it) && self.can_mount(clients, it, ""));
         volumes.extend(files.map(|it| OwnMount::same(it, Access::Read).text()));
         Ok(volumes)

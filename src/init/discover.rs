@@ -7,14 +7,14 @@ use super::doco_cd::{self, Deployment};
 use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
-use super::tree::{PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
+use super::tree::{DEVELOPMENT, PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
 use super::{builds, hosts, inactive, old_tool, patterns, profiles, sops, variables};
 use crate::config::disk::OVERRIDES;
 use crate::config::value::name::{compose_project, normalised_project};
 use crate::init::tree::is_hidden;
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::path::is_yaml;
 
 /// The compose files that are asked for, and how they refer to each other.
 struct Survey<'t> {
@@ -132,6 +132,8 @@ fn add(
         old_tool::examine(tree, &mut service, &mut draft.notes).map_or(Ok(()), Err)?;
     }
     let by_folder = tree.project(&folder, &files);
+    draft.projects.insert(service.main().to_owned(), project.clone().unwrap_or(by_folder.clone()));
+    note_listed_files(tree, &service, draft);
     if project.is_none() && folder.parent().is_none() && by_folder != service.name {
         draft.notes.push(format!(
             "{}: compose calls its project {by_folder}, after the folder of the clone. If `docker \
@@ -157,6 +159,33 @@ fn add(
     }
     draft.services.push(service);
     Ok(())
+}
+
+/// Says that the files of a stack come from a sample, or that one of them looks like a developer's.
+fn note_listed_files(tree: &Tree, service: &DraftService, draft: &mut Draft) {
+    let (name, files) = (&service.name, service.compose_files.concat());
+    if files != tree.listed_files(service.folder()) {
+        return;
+    }
+    let env = tree.env_or_sample(service.folder());
+    if name_of(&env) != ".env" {
+        draft.notes.push(format!(
+            "{name}: its files are the COMPOSE_FILE of the sample {}",
+            env.display()
+        ));
+    }
+    for file in files.iter().filter(|file| is_called(file, DEVELOPMENT)) {
+        let beside = tree.files.iter().filter(|it| it.parent() == file.parent() && is_yaml(it));
+        let others = beside.filter(|it| is_called(it, PRODUCTION)).filter_map(|it| it.to_str());
+        let advice = match &Vec::from_iter(others)[..] {
+            [] => "take it out of compose_files".to_owned(),
+            others => format!("start over with {}", draft.selection.offer("--file", others)),
+        };
+        draft.notes.push(format!(
+            "{name}: COMPOSE_FILE names {}. If that is only for development, {advice}",
+            file.display()
+        ));
+    }
 }
 
 /// Offers the `choices` of files in each folder.
@@ -282,6 +311,11 @@ impl<'t> Survey<'t> {
             let own = tree.default_files(folder_of(file)).into_iter().next();
             let named = tree.named_by(file).into_iter().filter(|it| Some(it) != own.as_ref());
             parts.extend(named.map(|part| (part, *file)));
+            let folder = folder_of(file);
+            let laid_over =
+                [tree.listed_files(folder), selection.files_in(tree, folder).unwrap_or_default()];
+            let apart = laid_over.concat().into_iter().filter(|it| folder_of(it) != folder);
+            parts.extend(apart.map(|part| (part, *file)));
         }
         Survey { tree, off: inactive::switched_off(tree, &active), files, parts, deployments }
     }
@@ -331,8 +365,9 @@ impl<'t> Survey<'t> {
 
     /// The files that a plain `docker compose` reads in a folder, else a lone one for production.
     fn usual_files(&self, folder: &Path) -> Option<Vec<PathBuf>> {
-        if let Some(named) = self.tree.variable(folder, "COMPOSE_FILE") {
-            return Some(named.split(':').map(|name| normal(&folder.join(name))).collect());
+        let listed = self.tree.listed_files(folder);
+        if !listed.is_empty() {
+            return Some(listed);
         }
         let default = Some(self.tree.default_files(folder)).filter(|files| !files.is_empty());
         default.or_else(|| match self.variants(folder)[..] {

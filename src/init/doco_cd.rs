@@ -1,11 +1,13 @@
 //! Reads the file in which doco-cd is told the project names and files of a repository's stacks.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
-use super::tree::Tree;
+use super::entry::DraftService;
+use super::tree::{Tree, folder_of, name_of};
 use crate::config::value::name::normalised_project;
-use crate::sys::path::normal;
+use crate::sys::path::{is_yaml, normal};
 use crate::text::yaml::Yaml;
 
 const FILES: [&str; 2] = [".doco-cd.yaml", ".doco-cd.yml"];
@@ -31,8 +33,37 @@ pub fn deployments(tree: &Tree) -> Vec<Deployment> {
 
 fn documents(tree: &Tree) -> Vec<Yaml> {
     let file = FILES.iter().map(Path::new).find(|file| tree.files.contains(*file));
-    let text = file.map(|file| tree.text(file)).unwrap_or_default();
+    file.map(|file| documents_in(tree, file)).unwrap_or_default()
+}
+
+fn documents_in(tree: &Tree, file: &Path) -> Vec<Yaml> {
+    let text = tree.text(file);
     text.split("\n---").map(Yaml::read).filter(|yaml| !yaml.keys(&[]).is_empty()).collect()
+}
+
+/// Names the variables that doco-cd supplied, from its files in any folder and for any target.
+pub fn note_variables(tree: &Tree, draft: &mut Draft) {
+    let is_near = |file: &Path| {
+        let mut folders = draft.services.iter().map(DraftService::folder);
+        draft.selection.covers(file) || folders.any(|it| it.starts_with(folder_of(file)))
+    };
+    let files = tree.files.iter().filter(|it| name_of(it).starts_with(".doco-cd") && is_yaml(it));
+    for file in Vec::from_iter(files.filter(|it| is_near(it))) {
+        let mut names = BTreeSet::new();
+        for document in documents_in(tree, file) {
+            for section in ["external_secrets", "environment"] {
+                names.extend(document.keys(&[section]).into_iter().map(str::to_owned));
+            }
+        }
+        if !names.is_empty() {
+            draft.notes.push(format!(
+                "doco-cd supplied {} through {}, and renew does not. Put each into an env_file, or have \
+                 env_command print it. Until then it is blank, or has the default of the compose file",
+                Vec::from_iter(names).join(", "),
+                file.display()
+            ));
+        }
+    }
 }
 
 /// Carries `remove_orphans` over, which doco-cd has on by default (its `config/deploy/deploy.go`).

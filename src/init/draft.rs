@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::access::Keys;
 use super::entry::{DraftService, Entry, Fields, Pattern};
+use super::output::{Earlier, Output};
 use super::selection::Selection;
 use super::tree::listed;
 use crate::config::discover::with_working_tree;
@@ -38,6 +40,15 @@ pub struct Draft {
     /// The part of the repository that it is to describe.
     #[serde(skip)]
     pub(crate) selection: Selection,
+    /// What becomes of the files of an earlier `init`.
+    #[serde(skip)]
+    pub(crate) earlier: Earlier,
+    /// The way to the remote of a clone that exists.
+    #[serde(skip)]
+    pub(crate) keys: Keys,
+    /// The files that were made for it, and are of no use without it.
+    #[serde(skip)]
+    pub(super) made: Vec<PathBuf>,
     pub(super) repo: BTreeMap<&'static str, serde_json::Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     state_dir: Option<PathBuf>,
@@ -52,6 +63,9 @@ pub struct Draft {
     /// All stacks, also those that a pattern stands for.
     #[serde(skip)]
     pub(super) services: Vec<DraftService>,
+    /// The compose project of each stack that was found by name, by its first file.
+    #[serde(skip)]
+    pub(super) projects: BTreeMap<PathBuf, String>,
     #[serde(skip)]
     pub(super) patterns: Vec<Pattern>,
 }
@@ -80,15 +94,23 @@ impl Draft {
     /// # Errors
     /// Fails if it exists, or another user could replace it.
     pub fn check_place(file: &ConfigFile) -> Result<(), Problem> {
-        refuse_existing(&file.path)?;
+        Draft::check_place_for(file, Earlier::Stays)
+    }
+
+    /// The same, where an `earlier` file may give way.
+    pub(crate) fn check_place_for(file: &ConfigFile, earlier: Earlier) -> Result<(), Problem> {
+        earlier.check(&file.path)?;
         file.check_place().map_err(|distrust| {
             let message =
                 format!("root would not trust {}: it {}", file.path.display(), distrust.why);
-            let resolution = match container::is_inside() {
-true => "run this in a folder that only root can write, such as one from `sudo mkdir -m 755 /srv/renew`".to_owned(),
-false => format!("add `--config {SYSTEM_FILE}`"),
-};
-Problem::setup(Cause::Config, message, resolution)
+            let resolution = if container::is_inside() {
+                "run this in a folder that only root can write, such as one from \
+                 `sudo mkdir -m 755 /srv/renew`"
+                    .to_owned()
+            } else {
+                format!("add `--config {SYSTEM_FILE}`")
+            };
+            Problem::setup(Cause::Config, message, resolution)
         })
     }
 
@@ -140,7 +162,14 @@ Problem::setup(Cause::Config, message, resolution)
     /// # Errors
     /// Fails if it exists by now, or cannot be written.
     pub fn write(&self) -> Result<(), Problem> {
-        write_new(&self.path, &self.text())
+        Output::public(&self.path, self.text()).write(self.earlier)
+    }
+
+    /// Removes the files that were made for it.
+    pub(crate) fn abandon(&mut self) {
+        for file in self.made.drain(..) {
+            let _ = Files::OWN.remove(&file);
+        }
     }
 
     /// Sets the working tree and its branch, and a state directory that none of `running` mounts.
@@ -238,29 +267,4 @@ fn in_words(finding @ Diagnostic { message, hint, .. }: &Diagnostic) -> String {
 /// Resolves a path of the command line against the current directory.
 pub fn absolute(path: &Path) -> PathBuf {
     sys::path::normal(&sys::env::current_dir().join(path))
-}
-
-/// Writes a file that holds no secret and does not exist yet.
-pub fn write_new(path: &Path, text: &str) -> Result<(), Problem> {
-    refuse_existing(path)?;
-    Files::OWN
-        .create_dirs(path.parent().unwrap_or(path))
-        .and_then(|()| sys::fs::replace(path, text.as_bytes()))
-        .and_then(|()| Files::OWN.set_mode(path, 0o644))
-        .map_err(|cause| {
-            let message = format!("cannot write {}: {cause}", path.display());
-            Problem::setup(Cause::Config, message, "name another place with --config")
-        })
-}
-
-pub fn refuse_existing(path: &Path) -> Result<(), Problem> {
-    if path.symlink_metadata().is_err() {
-        return Ok(());
-    }
-    let message = format!("{} exists already, and is not overwritten", path.display());
-    let resolution = match container::is_inside() {
-        true => "edit it, or start over in an empty folder",
-        false => "move it away, or name a new file with --config",
-    };
-    Err(Problem::setup(Cause::Config, message, resolution))
 }

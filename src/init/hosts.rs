@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
+use super::entry::DraftService;
 use super::tree::{Tree, folder_of, listed, name_of};
+use crate::docker::dotenv;
 
 /// The folders in these are hosts.
 const OF_HOSTS: &[&str] = &["hosts", "machines"];
@@ -18,21 +20,24 @@ pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
     of_variants(tree, hostname, draft);
 }
 
-/// Finds sibling folders that are one stack for different hosts: they share project and compose service.
+/// Finds sibling folders that are one stack for different hosts. They share the project, and either a
+/// compose service or the folder that is named after the project. A folder that is named after its own
+/// compose service, as in `media/sonarr`, is only a part of its project.
 fn of_variants(tree: &Tree, hostname: &str, draft: &mut Draft) {
     let mut twins: BTreeMap<(PathBuf, String, String), BTreeSet<PathBuf>> = BTreeMap::new();
-    for service in
-        draft.services.iter().filter(|it| it.hosts.is_empty() && it.compose_project_name.is_none())
-    {
+    for service in draft.services.iter().filter(|it| it.hosts.is_empty()) {
         let (folder, files) = (service.folder(), service.compose_files.concat());
-        let Some(project) = tree.declared_project(&files).filter(|it| !it.contains('$')) else {
-            continue;
-        };
-        for name in tree.yaml(&files[0]).keys(&["services"]) {
-            twins
-                .entry((folder_of(folder).to_owned(), project.clone(), name.to_owned()))
-                .or_default()
-                .insert(folder.to_owned());
+        let Some(project) = meant_project(tree, service) else { continue };
+        let mut shared = BTreeSet::new();
+        for file in tree.with_named_yaml(files) {
+            shared.extend(tree.yaml(&file).keys(&["services"]).into_iter().map(str::to_owned));
+        }
+        if name_of(folder_of(folder)) == project && !shared.contains(name_of(folder)) {
+            shared.insert(String::new());
+        }
+        for name in shared {
+            let key = (folder_of(folder).to_owned(), project.clone(), name);
+            twins.entry(key).or_default().insert(folder.to_owned());
         }
     }
     twins.retain(|_, folders| folders.len() > 1);
@@ -54,6 +59,22 @@ fn of_variants(tree: &Tree, hostname: &str, draft: &mut Draft) {
         draft.notes.push(format!("{} look like one stack for different hosts, so each runs only on the host of its folder's name. This \
              one is {hostname}; to run one of them here, remove its \"hosts\"", listed(&variants)));
     }
+}
+
+/// The project that a stack is told to have, also by a sample of its `.env` or by the default of a variable.
+fn meant_project(tree: &Tree, service: &DraftService) -> Option<String> {
+    let sample = || tree.text(&tree.env_or_sample(service.folder()));
+    let name = (service.compose_project_name.clone())
+        .or_else(|| tree.declared_project(&service.compose_files.concat()))
+        .or_else(|| dotenv::value_of(&sample(), "COMPOSE_PROJECT_NAME"))?;
+    let variable = name.strip_prefix("${").and_then(|it| it.strip_suffix('}'));
+    let name = match variable.and_then(|it| it.split_once('-')) {
+        Some((variable, default)) => tree
+            .variable(service.folder(), variable.trim_end_matches(':'))
+            .unwrap_or_else(|| default.to_owned()),
+        None => name,
+    };
+    Some(name).filter(|it| !it.contains('$'))
 }
 
 fn is_named_after(folder: &Path, hostname: &str) -> bool {

@@ -1,12 +1,15 @@
 //! Drafts a first renew.json, from running containers or from a repository. Changes no container
 //! and overwrites no file.
 
+mod access;
 mod builds;
 mod clone;
+mod command;
 mod container;
 mod discover;
 mod doco_cd;
 mod draft;
+mod elsewhere;
 mod entry;
 #[cfg(test)]
 pub(crate) mod fuzz;
@@ -14,6 +17,7 @@ mod hosts;
 mod inactive;
 mod layout;
 mod old_tool;
+mod output;
 mod patterns;
 mod profiles;
 mod running;
@@ -26,9 +30,13 @@ mod variables;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+pub(crate) use access::Keys;
 pub use clone::{CloneRequest, from_url};
+pub(crate) use command::write_own as write_command;
 pub(crate) use container::OwnStack;
 pub use draft::Draft;
+pub(crate) use elsewhere::note_other_clones;
+pub(crate) use output::Earlier;
 pub(crate) use selection::Selection;
 
 use crate::config::tree_top;
@@ -73,6 +81,7 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
     let runs_here = count_in(&all, &top) > 0;
     let usable = running::usable(all, Some(&top), draft);
     draft.follow(&git, &containers)?;
+    draft.keys.clone().enter_for(clients.exec.as_ref(), &git, draft)?;
     if runs_here {
         if !draft.selection.files.is_empty() {
             draft.notes.push("--file is not used: running containers name their files".to_owned());

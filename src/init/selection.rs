@@ -101,9 +101,12 @@ impl Selection {
         let main = tree.default_files(folder).into_iter().next();
         let mut files = Vec::new();
         for wanted in &self.files {
-            let file = folder.join(name_of(wanted));
+            let is_part = tree.files.contains(wanted) && folder_of(wanted) != Path::new("");
+            let file = if is_part { wanted.clone() } else { folder.join(name_of(wanted)) };
             let is_new = !files.contains(&file) && main.as_ref() != Some(&file);
-            if is_new && is_meant(wanted, &file) && tree.files.contains(&file) {
+            let is_here =
+                if is_part { tree.home_of(&file) == folder } else { is_meant(wanted, &file) };
+            if is_new && is_here && tree.files.contains(&file) {
                 files.push(file);
             }
         }
@@ -117,9 +120,15 @@ impl Selection {
         files.filter(|file| folder_of(file) == folder).cloned().collect()
     }
 
-    /// The command line once for each of the `values` of an option.
+    /// The command line that writes the files of this one anew.
+    pub(super) fn again(&self) -> String {
+        format!("{} --replace", self.command)
+    }
+
+    /// That command line once for each of the `values` of an option.
     pub(super) fn offer(&self, option: &str, values: &[&str]) -> String {
-        let command = |value: &&str| format!("`{} {option} {}`", self.command, shell_word(value));
+        let command =
+            |value: &&str| format!("`{} {option} {} --replace`", self.command, shell_word(value));
         let mut commands: Vec<String> = values.iter().take(OFFERS_MAX).map(command).collect();
         commands.extend((values.len() > OFFERS_MAX).then(|| "the like".to_owned()));
         commands.join(" or ")

@@ -20,7 +20,17 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
     {
         first = plan(clients, draft)?;
     }
-    draft.note_all(first.problems);
+    for problem in first.problems {
+        let problem = match problem.cause {
+            Cause::GitAuth if !draft.keys.has_secret() => problem.with_resolution(format!(
+                "start over with {} or {}",
+                draft.selection.offer("--ssh-key", &["FILE"]),
+                draft.selection.offer("--token-file", &["FILE"])
+            )),
+            _ => problem,
+        };
+        draft.note_all([problem]);
+    }
     let (mut has_work, mut undecrypted) = (false, None);
     for report in first.services {
         let name = &report.name;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::default_files::compose_files_among;
 use crate::config::value::name::normalised_project;
-use crate::docker::dotenv::assignments;
+use crate::docker::dotenv;
 use crate::git::{self, EntryKind, Git};
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
@@ -15,6 +15,12 @@ use crate::text::yaml::Yaml;
 
 /// Words in the name of a compose file for a server.
 pub const PRODUCTION: &[&str] = &["prod", "production", "deploy"];
+
+/// Words in the name of a compose file for a developer's machine.
+pub const DEVELOPMENT: &[&str] = &["dev", "devel", "development", "local", "debug", "test"];
+
+/// Words in the name of a file that shows what to write.
+pub const SAMPLES: &[&str] = &["example", "sample", "template", "tmpl", "tpl", "dist", "j2"];
 
 /// Larger compose files and scripts are not searched.
 pub const TEXT_BYTES_MAX: u64 = 1 << 20;
@@ -66,9 +72,40 @@ impl Tree {
 
     /// A variable in the `.env` of a folder, unless it is encrypted.
     pub fn variable(&self, folder: &Path, name: &str) -> Option<String> {
-        let all = assignments(&self.text(&folder.join(".env")));
-        let value = all.into_iter().rfind(|variable| variable.key == name)?.value;
-        Some(value).filter(|value| !value.is_empty() && !is_encrypted(value))
+        dotenv::value_of(&self.text(&folder.join(".env")), name).filter(|it| !is_encrypted(it))
+    }
+
+    /// The `.env` of a folder, or the sample that people copy to it.
+    pub fn env_or_sample(&self, folder: &Path) -> PathBuf {
+        let own = folder.join(".env");
+        let below = self.files.range(folder.to_owned()..).take_while(|it| it.starts_with(folder));
+        let mut beside = below.filter(|it| folder_of(it) == folder && !is_yaml(it));
+        let sample = beside.find(|it| is_called(it, &["env"]) && is_called(it, SAMPLES));
+        sample.filter(|_| !self.top.join(&own).exists()).cloned().unwrap_or(own)
+    }
+
+    /// The files in the `COMPOSE_FILE` of that file.
+    pub fn listed_files(&self, folder: &Path) -> Vec<PathBuf> {
+        let env = self.env_or_sample(folder);
+        let names = dotenv::compose_files(&self.text(&env));
+        let names = names.iter().filter(|_| !names.iter().any(|it| is_encrypted(it)));
+        let files: Vec<PathBuf> = names.map(|name| normal(&folder.join(name))).collect();
+        // A sample may name a file that each host is to write.
+        let is_real = |file: &PathBuf| name_of(&env) == ".env" || self.files.contains(file);
+        files.into_iter().filter(is_real).collect()
+    }
+
+    /// The folder of the stack that a compose file belongs to. That is one above, if the file is laid over
+    /// the default file there.
+    pub fn home_of<'f>(&self, file: &'f Path) -> &'f Path {
+        let own = folder_of(file);
+        let with_main = |it: &'f Path| Some((it, self.default_files(it).into_iter().next()?));
+        let Some((home, main)) = own.ancestors().find_map(with_main) else { return own };
+        let (above, yaml) = (self.yaml(&main), self.yaml(file));
+        let amends = |name: &&str| !yaml.has_image(name) && above.has_image(name);
+        let is_laid_over = yaml.keys(&["services"]).iter().any(amends)
+            || self.listed_files(home).iter().any(|it| folder_of(it) == own);
+        if is_laid_over { home } else { own }
     }
 
     /// The project that the files of a stack name. Variables are not expanded.

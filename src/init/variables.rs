@@ -3,19 +3,18 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::doco_cd;
 use super::draft::Draft;
 use super::entry::DraftService;
 use super::sops::{self, NOT_FOR_USE};
-use super::tree::{PRODUCTION, Tree, folder_of, is_called, listed, name_of};
+use super::tree::{PRODUCTION, SAMPLES, Tree, folder_of, is_called, listed, name_of};
 use crate::config::value::path::FOLDER;
 use crate::docker::dotenv::assignments;
 use crate::sys::path::is_yaml;
 
-/// Words in the name of a file that shows what to write.
-const SAMPLES: &[&str] = &["example", "sample", "template", "tmpl", "tpl", "dist", "j2"];
-
 /// Sets up decryption and `variable_files`.
 pub fn configure(tree: &Tree, draft: &mut Draft) {
+    doco_cd::note_variables(tree, draft);
     let mut unread = sops::configure(tree, draft);
     let candidates: Vec<&PathBuf> = tree
         .files

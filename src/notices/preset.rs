@@ -163,7 +163,7 @@ impl Notice {
             | NotifyKind::Apprise
             | NotifyKind::Alertmanager => (body, 8000),
         };
-        let disarm = |value: &str| self.markup().disarm(value);
+        let disarm = |value: &str| self.markup().disarm(&hints::for_host(value));
         match &self.receiver.template {
             Some(template) => cut(&text::fill(template, &self.line, disarm), bytes_max),
             None => cut(&standard, bytes_max),
@@ -180,9 +180,15 @@ impl Notice {
         };
         let shape = serde_json::from_str::<Value>(template);
         if shape.is_ok_and(|shape| shape.is_object() || shape.is_array()) {
-            return Body::Verbatim(JSON, text::fill(template, &self.line, escape_json));
+            return Body::Verbatim(
+                JSON,
+                text::fill(template, &self.line, |it| escape_json(&hints::for_host(it))),
+            );
         }
-        Body::Verbatim("text/plain; charset=utf-8", text::fill(template, &self.line, str::to_owned))
+        Body::Verbatim(
+            "text/plain; charset=utf-8",
+            text::fill(template, &self.line, hints::for_host),
+        )
     }
 
     /// A `TextRun` has no Markdown. A template may, so it stays in a `TextBlock`.

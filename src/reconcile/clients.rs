@@ -106,6 +106,8 @@ pub struct Urgency {
     pub asked_at: Option<DateTime<Utc>>,
     /// True if changes are made outside their windows too, and with images of any age.
     pub ignores_windows: bool,
+    /// True if a run waits for another one that has its service.
+    pub awaits_other_runs: bool,
 }
 
 impl Urgency {

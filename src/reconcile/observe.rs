@@ -132,7 +132,9 @@ pub fn observe(
         let declared =
             desired.service(&container.key()).filter(|it| it.definition == goal.definition_sha256);
         let joins = declared.and_then(|_| joins.for_container(container).ok());
-        joins.map_or(Definition::Known, |joins| made_from(cx, stacks, container, &joins))
+        joins.map_or(Definition::Known, |joins| {
+            made_from(cx, stacks, record.service(&container.key()), container, &joins)
+        })
     };
     let (mut record, mut unproven) =
         interrupted::apply_attempts(record, &containers, &models, &files, origin);
@@ -261,7 +263,7 @@ fn definition_of(
     joins: &[Join],
 ) -> Definition {
     if record.awaits_first_start(&container.key()) {
-        return made_from(cx, stacks, container, joins);
+        return made_from(cx, stacks, None, container, joins);
     }
     let Some(known) = record.service(&container.key()) else {
         return Definition::Known;
@@ -273,5 +275,5 @@ fn definition_of(
     if known.labels.contains(label) && opened::are_mounted(&known.definition, &container.mounts) {
         return Definition::Known;
     }
-    made_from(cx, stacks, container, joins)
+    made_from(cx, stacks, Some(known), container, joins)
 }

@@ -81,7 +81,7 @@ fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock
     if let Some(problem) = carry_over(config, &state).remove(service) {
         return Err(problem);
     }
-    let lock = state.lock(service)?;
+    let lock = state.lock_between_ticks(service)?;
     Ok((state, lock))
 }
 

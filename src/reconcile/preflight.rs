@@ -77,6 +77,7 @@ impl Preflight<'_> {
             return Ok(obstacle);
         }
         for check in [
+            drivers::check_dropped,
             images::check_platform,
             networks::check,
             networks::check_volumes,

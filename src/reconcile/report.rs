@@ -302,12 +302,13 @@ impl ServiceReport {
 
     /// Returns true if the result and the actions do not say enough without the notes.
     pub(crate) fn needs_explanation(&self) -> bool {
-        let is_placeholder =
-            |it: &Problem| matches!(it.cause, Cause::SealedFile | Cause::UnresolvedReference);
+        let is_misread = |it: &Problem| {
+            matches!(it.cause, Cause::SealedFile | Cause::UnresolvedReference | Cause::KeyIgnored)
+        };
         matches!(self.result, Some(Outcome::Paused | Outcome::Unverified | Outcome::Failed))
             || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)
             || self.starts_by_hand().is_some()
-            || !self.tried.is_empty() && self.warnings.iter().any(is_placeholder)
+            || !self.tried.is_empty() && self.warnings.iter().any(is_misread)
     }
 }
 

@@ -261,6 +261,7 @@ impl<'a> Resolver<'a> {
         let services = self.services(&detour.scope, &model)?;
         let all_texts = [self.compose_texts(export, spec), texts.clone()].concat();
         let unset = unset_variables(&format!("{warnings}\n{more}"), &all_texts);
+        let compose_text = export.compose_text(&opened);
         Ok(Resolved {
             key,
             spec: spec.key_text(),
@@ -278,10 +279,12 @@ impl<'a> Resolver<'a> {
             linked: self.linked_paths(export, view),
             is_redirected: detour.is_taken(),
             settings: self.settings_places(export, spec, &opened, &named),
-            hides_label_files: hides_label_files(&export.compose_text(&opened), view),
+            hides_label_files: hides_label_files(&compose_text, view),
+            names_gw_priority: names_key(&compose_text, "gw_priority"),
             recipes,
             default_platform: env.default_platform(&spec.folder_in(self.git.top()), &texts),
             secrets: secrets::in_model(&model, &texts, &spec.variables_in(self.git.top())),
+            places: secrets::places(view),
             unset: self.unset_uses(spec, &detour, view, &all_texts, &unset)?,
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
             encrypted: encrypted::by_service(view, &all_texts),
@@ -457,9 +460,13 @@ impl<'a> Resolver<'a> {
     }
 }
 
-/// Returns true if the `text` of the compose files has that key outside comments, and the model not.
+/// Returns true if the `text` of compose files has a key outside comments.
+fn names_key(text: &str, key: &str) -> bool {
+    text.lines().filter_map(|line| line.split('#').next()).any(|line| line.contains(key))
+}
+
+/// Returns true if the compose files have that key, and the model not.
 fn hides_label_files(text: &str, model: Model<'_>) -> bool {
-    let mut lines = text.lines().filter_map(|line| line.split('#').next());
-    lines.any(|line| line.contains("label_file"))
+    names_key(text, "label_file")
         && model.services().all(|(_, service)| service["label_file"].is_null())
 }

@@ -289,7 +289,7 @@ fn is_overtaken(cx: &Context<'_>, record: &Record, chosen_at: DateTime<Utc>) -> 
         && commits::head(&cx.state).is_some_and(|(newest, _)| newest != cx.target.id)
 }
 
-/// Takes the lock of a service. Only a partner in a handover waits for it.
+/// Takes the lock of a service. Only a partner in a handover waits for it, and a run that is told to.
 fn take_lock(cx: &Context<'_>, service: &Service, wait: &mut LockWait) -> Resumable<ServiceLock> {
     let name = service.name.as_str();
     match cx.state.lock(name) {
@@ -298,7 +298,9 @@ fn take_lock(cx: &Context<'_>, service: &Service, wait: &mut LockWait) -> Resuma
             Ok(lock)
         }
         Err(busy) if busy.trouble == Trouble::Busy => {
-            if cx.queue.has_partner(name) {
+            if cx.clients.urgency.awaits_other_runs {
+                wait.retry(service.longest_wait(), (cx.clients.clock, &cx.clients.cancel))?;
+            } else if cx.queue.has_partner(name) {
                 wait.retry(handover::PARTNER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel))?;
             }
             let now = cx.clients.clock.now();

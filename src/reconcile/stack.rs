@@ -3,6 +3,7 @@
 pub mod builds;
 pub mod containment;
 pub mod desired;
+pub mod ignored_keys;
 pub mod overlaps;
 pub mod own;
 pub mod policy;
@@ -25,6 +26,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::decide::plan::ServiceKey;
+use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::Model;
 use crate::reconcile::resolve::encrypted::encrypted_values;
@@ -75,6 +77,11 @@ impl Stack {
     /// Returns true if the stack's compose is older than this major and minor version.
     pub fn compose_is_before(&self, version: (u32, u32)) -> bool {
         is_before(&self.resolved.compose_version, version)
+    }
+
+    /// Returns true unless the stack's version of compose is known to have created a container.
+    pub fn is_other_compose_than(&self, container: &Container) -> bool {
+        bare_version(container.compose_version()) != bare_version(&self.resolved.compose_version)
     }
 
     /// Returns true if compose uses a network with the declared name as it is, whoever made it. Older
@@ -143,8 +150,13 @@ impl Stack {
         Some(encrypted_values(&format!("new containers of project {}", self.project()), &files))
     }
 
+    /// Warns of what containers will not get as the files mean it.
+    pub fn misreadings(&self) -> Vec<Problem> {
+        [self.unresolved_references(), ignored_keys::warnings(self)].concat()
+    }
+
     /// Warns of each compose service whose variables have a reference in place of a secret.
-    pub fn unresolved_references(&self) -> Vec<Problem> {
+    fn unresolved_references(&self) -> Vec<Problem> {
         let mut warnings = Vec::new();
         for (name, service) in self.model().services() {
             let all = service["environment"].as_object().into_iter().flatten();
@@ -187,6 +199,12 @@ pub(crate) fn runs_renew(model: Model<'_>) -> bool {
 pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack, &'s Value)> {
     let mut of_project = stacks.iter().filter(|stack| stack.project() == key.project);
     of_project.find_map(|stack| Some((stack, stack.model().service(&key.service)?)))
+}
+
+/// A version without its leading `v` and its pre-release or build suffix.
+pub(crate) fn bare_version(version: &str) -> &str {
+    let end = version.find(['-', '+']).unwrap_or(version.len());
+    version[..end].trim_start_matches('v')
 }
 
 /// Returns true if `version` is older than `other`. An unknown version counts as new.

@@ -8,9 +8,10 @@ mod likeness;
 pub mod origin;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use crate::config::Service;
-use crate::decide::plan::{Desired, Lifetime, ServiceKey};
+use crate::decide::plan::{Desired, Lifetime, ServiceKey, Shared};
 use crate::docker::engine::{Container, State};
 use crate::docker::reference::Reference;
 use crate::docker::temporary_name::is_temporary;
@@ -26,7 +27,7 @@ use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord, Unlike, commits};
 use crate::sys::sha256::sha256;
-use likeness::{as_decrypted, describe_origin, resembles, visible_difference};
+use likeness::{as_decrypted, describe_origin, resembles, shown_difference};
 use origin::{Origin, Unrecorded, definition_from_labels};
 
 /// The number of commits to a stack that are searched for the definition of its containers.
@@ -115,7 +116,13 @@ fn find_unrecorded(
         let Some(container) = containers.first() else { continue };
         let Some(first) = engine.inspect(&container.id)? else { continue };
         let joins = joins.for_container(container)?;
-        all_unrecorded.push(Unrecorded { name: name.clone(), first, joins, containers });
+        let is_comparable = stack.is_other_compose_than(container)
+            && !container.compose_version().starts_with("1.")
+            && container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()))
+            && joins.iter().all(|join| join.shared != Shared::Volumes)
+            && stack.unhashable_key(name).is_none();
+        let shown = if is_comparable { engine.shown(container)? } else { None };
+        all_unrecorded.push(Unrecorded { name: name.clone(), first, joins, containers, shown });
     }
     Ok(all_unrecorded)
 }
@@ -187,8 +194,10 @@ impl StackTakeover<'_> {
             }
         }
         let stack = &self.target.stack;
-        let has_hash = all_unrecorded.iter().any(|it| it.incomparable_reason(stack, top).is_none());
-        if !has_hash && self.knows_files_on_disk() {
+        let can_tell =
+            |it: &Unrecorded| it.shown.is_some() || it.incomparable_reason(stack, top).is_none();
+        let is_telling = all_unrecorded.iter().any(can_tell);
+        if !is_telling && self.knows_files_on_disk() {
             return Ok(());
         }
         let n_checked_out = self.others.len();
@@ -197,15 +206,15 @@ impl StackTakeover<'_> {
         let files: BTreeSet<String> =
             listed.chain(read.keys().chain(self.files_behind()).cloned()).collect();
         for commit in cx.git.last_changes(target, &files, COMMITS_MAX)? {
-            if self.knows_files_on_disk() && (!has_hash || self.explains_all(all_unrecorded)) {
+            if self.knows_files_on_disk() && (!is_telling || self.explains_all(all_unrecorded)) {
                 break;
             }
             if tried.insert(commit.id.clone()) {
                 self.add(&commit, all_unrecorded)?;
             }
         }
-        // Neither a hash nor the working tree speaks for any of these commits.
-        if !has_hash && self.on_disk.is_none() {
+        // Neither the containers nor the working tree speak for any of these commits.
+        if !is_telling && self.on_disk.is_none() {
             self.others.truncate(n_checked_out);
         }
         Ok(())
@@ -231,7 +240,11 @@ impl StackTakeover<'_> {
     }
 
     fn explains_all(&self, all_unrecorded: &[Unrecorded]) -> bool {
-        all_unrecorded.iter().all(|unrecorded| self.origin_of(unrecorded).is_some())
+        let is_shown_by = |it: &Unrecorded| {
+            let mut candidates = std::iter::once(&self.target).chain(&self.others);
+            it.shown.is_some() && candidates.any(|origin| resembles(origin, it))
+        };
+        all_unrecorded.iter().all(|it| self.origin_of(it).is_some() || is_shown_by(it))
     }
 
     /// The first candidate whose hash matches the containers.
@@ -355,7 +368,7 @@ impl StackTakeover<'_> {
         let definition = definition_from_labels(self.cx, stack, unrecorded);
         let keys = match &definition {
             Some(definition) => difference(definition, &record.definition),
-            None => visible_difference(&record.definition["service"], &unrecorded.first),
+            None => shown_difference(&record.definition, unrecorded),
         };
         let how = describe_origin(&self.target, unrecorded, &keys, self.cx.git.top());
         let unlike = Unlike { how, declared_sha256: record.definition_sha256.clone() };

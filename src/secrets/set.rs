@@ -1,6 +1,8 @@
 //! A set of secret values, and the hiding of them in a text. It has no global state.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::Path;
 
 use super::reading::{self, cover};
 use super::{address, setting};
@@ -16,6 +18,10 @@ pub struct Secrets {
     values: BTreeSet<String>,
     /// Names that are public in git. They stay visible even if a password equals one.
     names: BTreeSet<String>,
+    /// Those of the values whose variable has the name of a secret. The others only look like one.
+    certain: BTreeSet<String>,
+    /// Paths and names that advice has to show whole, whatever they have in them.
+    places: BTreeSet<String>,
 }
 
 impl Secrets {
@@ -47,7 +53,20 @@ impl Secrets {
     pub fn add_variable(&mut self, name: &str, value: &str) {
         if !setting::is_setting(name, value) {
             self.add(value);
+            let is_certain = setting::names_secret(name) && self.has(value.trim());
+            self.certain.extend(is_certain.then(|| value.trim().to_owned()));
         }
+    }
+
+    /// Keeps a path of the host visible, and so the folders above it, or the name of a network or volume.
+    pub(crate) fn spare_place(&mut self, place: &str) {
+        let steps = Path::new(place).ancestors().filter_map(Path::to_str);
+        self.places.extend(steps.filter(|it| it.len() > 1).map(str::to_owned));
+    }
+
+    /// Returns true if a text has the value of a variable with the name of a secret.
+    pub(crate) fn has_certain_in(&self, text: &str) -> bool {
+        self.certain.iter().any(|value| !self.names.contains(value) && text.contains(value))
     }
 
     /// Adds the secrets of a URL that renew requests: the credentials, the query values, and path
@@ -72,6 +91,8 @@ impl Secrets {
     pub fn join(&mut self, others: Secrets) {
         self.values.extend(others.values);
         self.names.extend(others.names);
+        self.certain.extend(others.certain);
+        self.places.extend(others.places);
     }
 
     /// Hides the values of this set, and credentials in URLs.
@@ -83,6 +104,7 @@ impl Secrets {
     /// fragment occurs in `public`.
     pub fn hide_all_pieces(&self, complaint: &str, public: &str) -> String {
         let places = reading::places(complaint, &to_hide(&[self]), &|piece| public.contains(piece));
+        let places = outside_spared(&[self], complaint, places);
         cover(complaint, places.into_iter().chain(address::places(complaint)).collect())
     }
 }
@@ -103,7 +125,21 @@ pub(super) fn hide_by(sets: &[&Secrets], text: &str) -> String {
     let values = to_hide(sets);
     if !values.is_empty() {
         let is_ordinary = |piece: &str| setting::is_ordinary(piece, |word| is_name(sets, word));
-        places.extend(reading::places(text, &values, &is_ordinary));
+        places.extend(outside_spared(sets, text, reading::places(text, &values, &is_ordinary)));
     }
     cover(text, places)
+}
+
+/// Drops those ranges of a text that lie within a spared path or name.
+fn outside_spared(
+    sets: &[&Secrets],
+    text: &str,
+    mut found: Vec<Range<usize>>,
+) -> Vec<Range<usize>> {
+    found.retain(|range| {
+        let places = sets.iter().flat_map(|set| &set.places);
+        let mut spared = places.flat_map(|place| text.match_indices(place.as_str()));
+        !spared.any(|(at, place)| at <= range.start && range.end <= at + place.len())
+    });
+    found
 }

@@ -78,6 +78,12 @@ pub struct Resolved {
     /// True if the compose files name a `label_file` and the model does not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hides_label_files: bool,
+    /// The paths and names of the model that messages show whole.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub places: BTreeSet<String>,
+    /// True if the compose files name a `gw_priority`, which an older compose leaves out of the model.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub names_gw_priority: bool,
     /// The sources of each compose service that has a `build:` section.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub recipes: BTreeMap<String, Recipe>,

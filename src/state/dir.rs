@@ -88,6 +88,7 @@ impl StateDir {
             if folder.is_empty() || !trust::is_closed_folder(&path) {
                 if !path.is_dir() {
                     Files::OWN.create_private_dirs(&path).map_err(fail)?;
+                    Files::OWN.drop_default_acl(&path);
                 }
                 // Under a world-writable parent, another user may have created the folder first.
                 trust::check(&path, Owners::Root)

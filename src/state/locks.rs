@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use super::dir::StateDir;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::sys::clock::Clock;
+use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
 use crate::sys::files::Files;
 use crate::sys::lock::{Lock, LockError};
+
+/// The time that a run without work takes on a slow host.
+const IDLE_RUN_MAX: Duration = Duration::from_secs(5);
 
 /// The lock of one service. Its holder may write the state of that service.
 #[derive(Debug)]
@@ -54,6 +57,14 @@ impl StateDir {
             Lock::take(&self.root().join("locks").join(service), Files::OWN, patience, waits);
         lock.map(|lock| ServiceLock { lock, service: service.to_owned() })
             .map_err(|error| busy(service, &error))
+    }
+
+    /// Takes the lock of a service for a person's command. It outwaits a tick that finds nothing to do.
+    ///
+    /// # Errors
+    /// Fails like [`StateDir::lock`].
+    pub(crate) fn lock_between_ticks(&self, service: &str) -> Result<ServiceLock, Problem> {
+        self.lock_within(service, IDLE_RUN_MAX, (&SystemClock::default(), &Cancel::default()))
     }
 
     /// Takes the lock that allows one build at a time. Returns `None` if it is taken.

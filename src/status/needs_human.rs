@@ -152,9 +152,13 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
     parts.extend(unasked(name, &status.history.unasked));
     for (compose_service, how) in status.record.unlike() {
         let message = format!("{compose_service} was made {how}: not as git declares");
+        let is_own = status.history.warnings.iter().any(|it| it.reason == Cause::OwnStack.key());
+        let remedy = match is_own {
+            true => "the update of this stack".to_owned(),
+            false => format!("`renew accept {name}`"),
+        };
         let resolution = format!(
-            "commit the settings that you want to keep; `renew accept {name}` recreates it as git \
-             declares"
+            "commit the settings that you want to keep; {remedy} recreates it as git declares"
         );
         parts.push(Attention::new(Some(name), "made_otherwise", message, resolution));
     }

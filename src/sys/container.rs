@@ -7,13 +7,24 @@ use std::sync::{LazyLock, OnceLock};
 use chrono::{DateTime, Utc};
 
 use super::env;
-use super::fs::real;
+use super::files::Files;
+use super::fs::{real, text_or_empty};
+use super::identity::Identity;
 use super::mount_table::{self, MountEntry};
 use super::path::follow_links;
 use crate::text::sanitize::shell_word;
 
 /// The variable that renew's image sets.
 const MARK: &str = "RENEW_IN_CONTAINER";
+
+/// The variable in which the command for the host says how it can be typed.
+const TYPED: &str = "RENEW_COMMAND";
+
+/// The line by which the compose file and the command that `init` has written are known.
+pub(crate) const OF_INIT: &str = "# Written by `renew init`.";
+
+/// The names of that command. A clone may have the first.
+pub(crate) const SCRIPT_NAMES: [&str; 2] = ["renew", "renew.sh"];
 
 /// The engine's answer about the container; `None` if it does not know it.
 static OWN: OnceLock<Option<OwnContainer>> = OnceLock::new();
@@ -30,6 +41,11 @@ pub(crate) struct OwnContainer {
     pub mounts: Vec<OwnMount>,
     /// The namespaces that it shares with the host.
     pub shared: Vec<Namespace>,
+    pub granted: Vec<Grant>,
+    /// The folder in which its commands begin, as the host names it.
+    pub working_dir: PathBuf,
+    /// True if its own command is the daemon.
+    pub runs_daemon: bool,
 }
 
 /// The call of compose that has made a container.
@@ -84,6 +100,15 @@ pub(crate) enum Namespace {
     Uts,
 }
 
+/// A right to look into the processes of others, and to signal them, that a container lacks by default.
+/// It adds no power, since docker's socket gives all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Grant {
+    Ptrace,
+    /// Docker's profile of AppArmor shields the processes of the host and of privileged containers.
+    Unconfined,
+}
+
 /// What a path inside stands for.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Sight {
@@ -128,31 +153,77 @@ impl Namespace {
     }
 }
 
+impl Grant {
+    pub const ALL: [Grant; 2] = [Grant::Ptrace, Grant::Unconfined];
+
+    /// The line of a compose file that gives it.
+    pub fn line(self) -> &'static str {
+        match self {
+            Grant::Ptrace => "cap_add: [SYS_PTRACE]",
+            Grant::Unconfined => "security_opt: [apparmor=unconfined]",
+        }
+    }
+
+    /// The same as an option of `docker run`.
+    pub fn option(self) -> &'static str {
+        match self {
+            Grant::Ptrace => "--cap-add SYS_PTRACE",
+            Grant::Unconfined => "--security-opt apparmor=unconfined",
+        }
+    }
+}
+
 impl OwnContainer {
     pub fn project(&self) -> Option<&str> {
         self.compose.as_ref().map(|it| it.project.as_str())
     }
 
-    /// The command with which a person on the host runs `program` as this container would.
-    pub fn command(&self, program: &str) -> String {
+    /// The script that `init` has written for the host, as a person there types it. The `docker run`
+    /// that writes it goes on without it.
+    pub fn script(&self) -> Option<String> {
+        self.compose.as_ref()?;
+        let mut places = SCRIPT_NAMES.iter().map(|name| self.working_dir.join(name));
+        env::text(TYPED).or_else(|| places.find(|it| is_of_init(it)).map(shell_word))
+    }
+
+    /// The command with which a person on the host runs renew as this container would.
+    pub fn renew(&self) -> String {
+        self.script().unwrap_or_else(|| self.command(&[], "renew"))
+    }
+
+    /// The same for any `program`, with `options` that `docker exec` and `docker run` both take.
+    pub fn command(&self, options: &[&str], program: &str) -> String {
         match self.lifetime {
-            Lifetime::OneCommand => self.command_in_new(program),
+            Lifetime::OneCommand => self.command_in_new(options, program),
             Lifetime::UntilExit | Lifetime::Restarted => {
-                format!("docker exec {} {program}", self.name)
+                [&["docker exec"], options, &[&self.name, program]].concat().join(" ")
             }
         }
     }
 
     /// The same in a new container, which also works while this one is stopped.
-    pub fn command_in_new(&self, program: &str) -> String {
-        let mut words = vec!["run --rm".to_owned()];
-        words.extend((program != "renew").then(|| format!("--entrypoint {program}")));
-        if let Some(compose) = &self.compose {
-            return compose.command(&format!("{} {}", words.join(" "), compose.service));
+    pub fn command_in_new(&self, options: &[&str], program: &str) -> String {
+        let entrypoint = (program != "renew").then(|| format!("--entrypoint {program}"));
+        let options = [options, &Vec::from_iter(entrypoint.as_deref())].concat();
+        match &self.compose {
+            Some(compose) => compose
+                .command(&[&["run --rm"], &options[..], &[&compose.service]].concat().join(" ")),
+            None => self.docker_run(&options),
         }
+    }
+
+    /// The `docker run` of a container like this one, with further `options`.
+    pub fn docker_run(&self, options: &[&str]) -> String {
+        let mut words = vec!["docker run --rm".to_owned()];
         words.extend(self.shared.iter().map(|it| it.option()));
         words.extend(self.mounts.iter().map(|it| format!("-v {}", shell_word(it.text()))));
-        format!("docker {} -w {} {}", words.join(" "), shell_word(env::current_dir()), self.image)
+        // One with a password is taken from the shell.
+        words.extend(kept_variables().into_iter().map(|(name, value)| match value.contains('@') {
+            true => format!("-e {name}"),
+            false => format!("-e {name}={}", shell_word(value)),
+        }));
+        words.extend(options.iter().map(|it| (*it).to_owned()));
+        format!("{} -w {} {}", words.join(" "), shell_word(&self.working_dir), self.image)
     }
 
     /// `disk` is the place of a mount of the host over the path, which the container lacks.
@@ -248,12 +319,45 @@ pub(crate) fn lacks(namespace: Namespace) -> bool {
     own().is_some_and(|own| !own.shared.contains(&namespace))
 }
 
-/// Returns true if a mount of the container lies below `folder`, on the way to `path`.
+/// Returns true if a mount of the container lies below `folder`, on the way to `path`. A link on that way
+/// may lead to it, as in a share of Unraid.
 pub(super) fn has_mount_between(folder: &Path, path: &Path) -> bool {
-    let is_between = |it: &MountEntry| {
-        it.place != folder && it.place.starts_with(folder) && path.starts_with(&it.place)
+    if !is_inside() {
+        return false;
+    }
+    let table = mount_table::own();
+    let mut between = path.ancestors().filter(|it| *it != folder && it.starts_with(folder));
+    between.any(|step| table.iter().any(|it| it.place == step || it.place == real(step)))
+}
+
+/// Returns true for a file that `init` has written for the host.
+pub(crate) fn is_of_init(file: &Path) -> bool {
+    text_or_empty(file, 1 << 16).lines().take(2).any(|line| line == OF_INIT)
+}
+
+/// The variables of this process that its daemon needs too: the zone, proxies and authorities.
+pub(crate) fn kept_variables() -> Vec<(&'static str, String)> {
+    let names = env::NETWORK.iter().copied().chain(["HTTP_PROXY", "TZ"]);
+    names.filter_map(|name| Some((name, env::text(name)?))).collect()
+}
+
+/// Gives a user of the host an account in renew's image, without which ssh refuses to run. An `/etc/passwd`
+/// that is mounted from the host stays as it is.
+pub(crate) fn provide_account(Identity { uid, gid }: Identity) {
+    let accounts = Path::new("/etc/passwd");
+    let is_own = || {
+        mount_table::own()
+            .iter()
+            .all(|it| !accounts.starts_with(&it.place) || it.place == Path::new("/"))
     };
-    is_inside() && mount_table::own().iter().any(is_between)
+    if is_marked() && env::account(uid).is_none() && is_own() {
+        let text =
+            format!("{}user{uid}:x:{uid}:{gid}::/:/bin/sh\n", text_or_empty(accounts, 1 << 20));
+        let written = super::fs::replace(accounts, text.as_bytes());
+        if let Err(cause) = written.and_then(|()| Files::OWN.set_mode(accounts, 0o644)) {
+            log::debug!("cannot add user {uid} to {}: {cause}", accounts.display());
+        }
+    }
 }
 
 /// Returns true if the engine has made a new socket, as at a restart with `live-restore`. The container

@@ -115,6 +115,12 @@ impl Files {
         self.work(|| fs::DirBuilder::new().recursive(true).mode(0o700).create(dir))
     }
 
+    /// Keeps a new folder from passing on the ACL that it has inherited. That would override the umask, and
+    /// let others write all that is made in it (acl(5)). Most folders have none.
+    pub(crate) fn drop_default_acl(self, dir: &Path) {
+        let _ = self.work(|| Ok(rustix::fs::lremovexattr(dir, "system.posix_acl_default")?));
+    }
+
     /// Sets the permission bits.
     pub fn set_mode(self, path: &Path, mode: u32) -> io::Result<()> {
         self.work(|| fs::set_permissions(path, Permissions::from_mode(mode)))

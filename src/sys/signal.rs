@@ -6,7 +6,8 @@
 use std::fs;
 use std::io::{ErrorKind, Result};
 
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
 /// Sends a signal, named without `SIG`, to a process if one of its control groups has `cgroup` in
 /// its path.
@@ -16,13 +17,17 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 pub fn send(pid: i32, cgroup: &str, signal: &str) -> Result<()> {
     let signal = named(signal).ok_or(ErrorKind::InvalidInput)?;
     // Open the process before the check, so that its id cannot be reused in between
-    // (pidfd_open(2)).
-    let process = pidfd_open(Pid::from_raw(pid).ok_or(ErrorKind::NotFound)?, PidfdFlags::empty())?;
+    // (pidfd_open(2)). Linux before 5.3 lacks that call, and an older filter of seccomp denies it.
+    let id = Pid::from_raw(pid).ok_or(ErrorKind::NotFound)?;
+    let process = match pidfd_open(id, PidfdFlags::empty()) {
+        Err(Errno::NOSYS | Errno::PERM) => None,
+        opened => Some(opened?),
+    };
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup"))?;
     if cgroup.is_empty() || !groups.contains(cgroup) {
         return Err(ErrorKind::NotFound.into());
     }
-    Ok(pidfd_send_signal(process, signal)?)
+    Ok(process.map_or_else(|| kill_process(id, signal), |it| pidfd_send_signal(it, signal))?)
 }
 
 fn named(signal: &str) -> Option<Signal> {

@@ -41,6 +41,7 @@ mod container {
     mod main_path;
     #[allow(dead_code, reason = "as above")]
     mod nas;
+    mod postgresql;
 }
 mod crossings;
 mod daemon {
@@ -120,6 +121,7 @@ mod parity {
     pub mod all_keys;
     pub mod checkout;
     pub mod newer_compose;
+    pub mod two_composes;
 }
 mod push {
     pub mod main_path;
@@ -133,6 +135,7 @@ mod rollback {
     pub mod restore;
 }
 mod secrets {
+    pub mod advice;
     #[allow(dead_code, reason = "as above")]
     pub mod canary;
     pub mod decrypt;

@@ -48,7 +48,9 @@ mod contained {
     pub mod outside_files;
 }
 mod container {
+    mod command;
     mod features;
+    mod first_init;
     mod lifecycle;
     mod nas;
     mod paths;

@@ -15,6 +15,7 @@ pub mod http;
 pub mod image;
 mod loop_disk;
 mod machine;
+pub mod markdown;
 pub mod needs;
 mod parity;
 pub mod port;

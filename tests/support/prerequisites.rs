@@ -50,11 +50,29 @@ pub fn static_busybox() -> Option<&'static Path> {
     FOUND.get_or_init(|| find_program("busybox").filter(is_static)).as_deref()
 }
 
-/// The sops that `packaging/image/sops` has fetched.
-pub fn fetched_sops() -> Option<PathBuf> {
+/// The folder that `packaging/image/tools` has filled.
+pub fn fetched_tools() -> Option<PathBuf> {
     let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("target/image/sops-{arch}"));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("target/image/tools-{arch}"));
     path.exists().then_some(path)
+}
+
+/// The sops of renew's image.
+pub fn fetched_sops() -> Option<PathBuf> {
+    Some(fetched_tools()?.join("bin/sops"))
+}
+
+/// The compose of renew's image, if this machine's own is another. Else the test is left out.
+pub fn newer_compose() -> Option<PathBuf> {
+    let version = |plugin: &Path| Some(Command::new(plugin).arg("version").output().ok()?.stdout);
+    let newer =
+        fetched_tools().map(|tools| tools.join("libexec/docker/cli-plugins/docker-compose"));
+    let newer =
+        newer.filter(|it| installed_compose().is_some_and(|own| version(&own) != version(it)));
+    if newer.is_none() {
+        needs::left_out("it needs the compose of the image, and an older one: make setup-rest");
+    }
+    newer
 }
 
 /// Most tests read volumes, mount, or clear up after a container. `main_features.txt` has those that

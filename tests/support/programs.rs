@@ -18,6 +18,8 @@ const NOTES: &str = include_str!("../programs/notes.sh");
 pub enum Program {
     /// `/bin/database`, which starts PostgreSQL, and `psql`.
     Postgres,
+    /// The same as its makers' image starts it, with `pg_isready` and `pg_dumpall`.
+    PostgresWithPassword,
     /// `/bin/nginx`, which by default reads `/etc/nginx/conf.d`.
     Nginx,
     /// `/bin/caddy`.
@@ -45,6 +47,13 @@ impl Program {
         files.text("/etc/group", "root:x:0:\npostgres:x:70:\n");
         match self {
             Program::Postgres => files.postgres(),
+            Program::PostgresWithPassword => {
+                files.postgres();
+                for command in ["pg_isready", "pg_dump", "pg_dumpall"] {
+                    files.command(&postgres_home().join("bin").join(command));
+                }
+                files.text("/bin/database", include_str!("../programs/postgres-password.sh"));
+            }
             Program::Nginx => files.nginx(),
             Program::Caddy => files.command(Path::new("/usr/bin/caddy")),
             Program::Haproxy => files.command(Path::new("/usr/sbin/haproxy")),

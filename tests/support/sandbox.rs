@@ -429,6 +429,11 @@ impl Sandbox {
         self.wrappers.use_compose(self.real_compose());
     }
 
+    /// Gives renew this compose plugin from now on.
+    pub fn use_compose(&self, plugin: &Path) {
+        self.wrappers.use_compose(plugin);
+    }
+
     /// Clears the list of started processes.
     pub fn forget_started(&self) {
         self.wrappers.forget();

@@ -12,10 +12,10 @@ pub(crate) const KEYS: &[&str] = &[
     "quorum_unreachable", "restarts_proxy", "sealed_file",
     "shared_project", "snapshot_with_peers", "starts_by_hand", "state_mounted", "stops_first",
     "unset_variable", "unused_privilege", "window_missed", "own_stack", "path_unseen",
-    "ports_unseen", "unchecked", "unresolved_reference",
+    "ports_unseen", "unchecked", "unresolved_reference", "key_ignored",
     "certificate_due", "clock_behind", "clock_unsynchronized", "clock_wrong", "clone_behind",
     "disk_unknown", "engine_podman", "engine_rootless", "engine_snap", "listen", "new_stack",
-    "namespace_missing", "not_enrolled", "notify_address", "old_timer",
+    "namespace_missing", "command_missing", "not_enrolled", "notify_address", "old_timer",
     "remote_unprotected", "repo_missing", "rival_updater", "service_removed",
     "swarm_stack", "unit_inactive", "unit_missing", "unit_restart", "update_bad", "update_halted",
     "update_source", "update_toolchain", "webhook_secret",
@@ -30,7 +30,7 @@ const OF_SERVICES: &[Cause] = &[
     Cause::StateMounted, Cause::StopsFirst, Cause::UnsetVariable, Cause::UnusedPrivilege,
     Cause::WindowMissed, Cause::SnapshotWithPeers, Cause::RestartsProxy, Cause::SealedFile,
     Cause::OwnStack, Cause::PathUnseen, Cause::StartsByHand, Cause::PortsUnseen, Cause::Unchecked,
-    Cause::UnresolvedReference,
+    Cause::UnresolvedReference, Cause::KeyIgnored,
 ];
 
 /// Returns true if the list of one service silences this warning for that service only.

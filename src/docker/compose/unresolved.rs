@@ -5,7 +5,8 @@ use std::path::Path;
 
 use super::options::Scope;
 use crate::problem::foreign::compose::{
-    is_remote_refused, missing_env_file, missing_file, unset_variable, without_warnings,
+    is_beyond_schema, is_remote_refused, missing_env_file, missing_file, unset_variable,
+    without_warnings,
 };
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::text_or_empty;
@@ -57,6 +58,12 @@ pub(super) fn problem(scope: &Scope, output: &str) -> Problem {
             format!("{message}; nothing sets {}", Vec::from_iter(unset).join(", ")),
             "set that in `.env` or env_file, or fix the compose file in git; until then the running \
              version stays",
+        ),
+        None if is_beyond_schema(complaint) => Problem::setup(
+            Cause::ComposeConfig,
+            message,
+            "fix the compose file in git, or install a newer compose if that is valid for it; until then \
+             the running version stays",
         ),
         None => Problem::setup(
             Cause::ComposeConfig,

@@ -14,7 +14,7 @@ use super::wire::{
 };
 use crate::docker::digest::Digest;
 use crate::sys::container::{
-    self, Access, ComposeOrigin, Lifetime, Namespace, OwnContainer, OwnMount,
+    self, Access, ComposeOrigin, Grant, Lifetime, Namespace, OwnContainer, OwnMount,
 };
 use crate::sys::ports::{Port, Protocol};
 
@@ -161,6 +161,14 @@ impl From<Inspected> for OwnContainer {
     fn from(raw: Inspected) -> OwnContainer {
         let (uts_mode, is_removed) =
             (raw.host_config.uts_mode.clone(), raw.host_config.auto_remove);
+        let may_trace = raw.host_config.privileged
+            || raw.host_config.cap_add.iter().any(|it| {
+                ["SYS_PTRACE", "ALL"].contains(&it.to_uppercase().trim_start_matches("CAP_"))
+            });
+        let is_unconfined = ["", "unconfined"].contains(&raw.app_armor_profile.as_str());
+        let granted = Grant::ALL.into_iter().zip([may_trace, is_unconfined]);
+        let working_dir = raw.config.working_dir.clone().into();
+        let runs_daemon = raw.args.last().is_none_or(|last| last == "run");
         let seen = types::Inspected::from(raw);
         let label = |name: &str| seen.labels.get(&format!("com.docker.compose.{name}")).cloned();
         let modes = Namespace::ALL.into_iter().zip([seen.network_mode, seen.pid_mode, uts_mode]);
@@ -192,6 +200,9 @@ impl From<Inspected> for OwnContainer {
                 _ => Lifetime::UntilExit,
             },
             started_at: seen.started_at,
+            granted: granted.filter(|(_, has)| *has).map(|(it, _)| it).collect(),
+            working_dir,
+            runs_daemon,
             mounts: mounts.collect(),
             shared: modes.filter(|(_, mode)| mode == "host").map(|(it, _)| it).collect(),
         }

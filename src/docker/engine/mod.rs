@@ -17,6 +17,7 @@ mod logs;
 mod outgoing;
 mod pull;
 mod resources;
+mod shown;
 mod stats;
 mod subscription;
 mod types;
@@ -35,6 +36,7 @@ pub use logs::{LogTail, log_tail};
 pub(crate) use outgoing::{Outgoing, usual_name};
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub(crate) use resources::ImageOrigin;
+pub(crate) use shown::Shown;
 pub(crate) use stats::usage;
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{

@@ -195,6 +195,11 @@ impl Container {
         self.paths_in(self.config_files.as_ref())
     }
 
+    /// The version of the compose that created it; empty for a build without one.
+    pub(crate) fn compose_version(&self) -> &str {
+        self.labels.get("com.docker.compose.version").map_or("", String::as_str)
+    }
+
     /// The env files that compose was given.
     pub fn env_files(&self) -> Vec<PathBuf> {
         self.paths_in(self.labels.get("com.docker.compose.project.environment_file"))

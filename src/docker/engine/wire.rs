@@ -139,6 +139,7 @@ wire!(Inspected {
     image: String,
     created: String,
     args: Vec<String>,
+    app_armor_profile: String,
     restart_count: u64,
     state: State,
     config: Config,
@@ -165,6 +166,7 @@ wire!(Probe { start: String, end: String, exit_code: i64 });
 wire!(Config {
     image: String,
     hostname: String,
+    working_dir: String,
     exposed_ports: BTreeMap<String, serde_json::Value>,
     env: Vec<String>,
     labels: BTreeMap<String, String>,
@@ -190,6 +192,8 @@ wire!(HostConfig {
     #[serde(rename = "UTSMode")]
     uts_mode: String,
     auto_remove: bool,
+    privileged: bool,
+    cap_add: Vec<String>,
     volumes_from: Vec<String>,
     port_bindings: BTreeMap<String, Option<Vec<PortBinding>>>,
 });

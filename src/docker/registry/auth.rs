@@ -11,6 +11,7 @@ use super::endpoint::{Endpoint, HUB_HOST};
 use super::error::{RegistryError, check};
 use super::route::{Routes, Scheme, Site, split_url};
 use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
+use crate::docker::login::login_for;
 use crate::docker::reference::Named;
 use crate::sys::exec::ExecError;
 use crate::sys::http::{Head, Method, Request, escape};
@@ -179,8 +180,9 @@ impl TokenServer {
                 return Err(RegistryError::denied(name, &why).uncertain());
             }
             400 | 401 | 403 | 404 => {
-                let why = "the registry's token server refuses us; `docker login` again";
-                return Err(RegistryError::denied(name, why));
+                let login = login_for(&name.to_string());
+                let why = format!("the registry's token server refuses us; {login} again");
+                return Err(RegistryError::denied(name, &why));
             }
             _ => check(name, &self.endpoint.name, &answer.head)?,
         }

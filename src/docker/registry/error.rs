@@ -6,7 +6,9 @@ use std::time::Duration;
 use chrono::{DateTime, FixedOffset};
 
 use crate::docker::credentials::CredentialsError;
+use crate::docker::login::login_for;
 use crate::docker::reference::Named;
+use crate::sys::container;
 use crate::sys::http::{Head, HttpError};
 
 /// The reason why a request to a registry failed.
@@ -115,8 +117,11 @@ impl RegistryError {
     pub fn way_out(&self) -> &'static str {
         match self {
             RegistryError::NotFound(_) => "correct `image:` in git, or push the image",
+            RegistryError::Denied { .. } if container::is_inside() => {
+                "log in with that command, and an account that may read it"
+            }
             RegistryError::Denied { .. } => {
-                "`docker login` as the user that renew runs as, with an account that may read it"
+                "log in with that command as the user that renew runs as, with an account that may read it"
             }
             RegistryError::OtherPlatform { .. } => "push the image for this host's processor too",
             RegistryError::RateLimited { .. } => "wait, or log in for a higher limit",
@@ -138,8 +143,10 @@ pub(super) fn check(name: &Named, registry: &str, head: &Head) -> Result<(), Reg
         200..=299 => Ok(()),
         401 | 403 => Err(RegistryError::denied(
             name,
-            "the registry refuses it; check the name, or `docker login` with an account that may \
-             read it",
+            &format!(
+                "the registry refuses it; check the name, or {}",
+                login_for(&name.to_string())
+            ),
         )),
         404 => Err(RegistryError::NotFound(name.to_string())),
         429 => Err(RegistryError::RateLimited { registry, retry_after: retry_after(head) }),

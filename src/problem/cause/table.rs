@@ -227,6 +227,8 @@ causes! {
         SealedFile = "sealed_file" in Warning: "Set `decrypt_files`, unless the program decrypts the file itself.";
         /// A container gets a [reference to a secret](secrets.md#references), such as `op://…`, in place of its value.
         UnresolvedReference = "unresolved_reference" in Warning: "Print the value with `env_command`, unless the program looks it up itself.";
+        /// This compose [accepts a key and does not act on it](rules/refusals.md#keys-that-compose-ignores).
+        KeyIgnored = "key_ignored" in Warning: "Install a newer compose.";
         /// [`verify.ports`](rules/failures.md#a-version-that-never-listens) cannot see the ports of a container.
         PortsUnseen = "ports_unseen" in Warning: "Rely on a health check there.";
         /// A compose service has neither a health check nor a port that it owes.
@@ -383,6 +385,8 @@ causes! {
         TimeZone = "time_zone" in Refused: "Correct `TZ` or `/etc/localtime`.";
         /// The compose plugin is missing or too old.
         ComposeMissing = "compose_missing", ComposeTooOld = "compose_too_old" in Host: "Install a supported version.";
+        /// A new container would lose a device, since [this compose ignores its key](rules/refusals.md#keys-that-compose-ignores).
+        DeviceDropped = "device_dropped" in Refused: "Install compose 2.30 or newer.";
         /// The address or context names no local Unix socket.
         DockerContext = "docker_context", DockerHost = "docker_host" in Host: "Set `docker.host`.";
         /// The stack runs under another project name, on the same data.
@@ -429,8 +433,10 @@ causes! {
         PathDiffers = "path_differs" in Host: "Mount it at the same path, with the printed line.";
         /// [renew's container](container.md#paths) does not mount a path of the host.
         PathUnseen = "path_unseen" in Host: "Add the printed line to renew's compose file.";
-        /// [renew's container](container.md#the-compose-file) lacks the host's network, processes or name.
+        /// [renew's container](container.md#the-compose-file) lacks the host's network, processes or name, or the right to look into processes.
         NamespaceMissing = "namespace_missing" in Host: "Add the printed line to renew's compose file.";
+        /// The host lacks the [script that passes commands](container.md#run-commands) to renew's container.
+        CommandMissing = "command_missing" in Doctor: "`docker exec renew renew init --command`";
         /// renew does not update itself in a container.
         InContainer = "in_container" in Host: "Remove `self_update`, and pull a newer image.";
         /// The unit would not restart the daemon.

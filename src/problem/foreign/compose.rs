@@ -10,6 +10,13 @@ pub fn is_remote_refused(output: &str) -> bool {
         .any(|phrase| output.contains(phrase))
 }
 
+/// Returns true if a key or a value is not one that this version of compose knows.
+pub(crate) fn is_beyond_schema(output: &str) -> bool {
+    ["dditional propert", "must be one of the following", "unsupported env_file format"]
+        .iter()
+        .any(|phrase| output.contains(phrase))
+}
+
 /// Returns the path in `env file PATH not found` or `Couldn't find env file: PATH`.
 pub fn missing_env_file(output: &str) -> Option<&str> {
     match rest_of_line(output, "env file ").and_then(|rest| rest.split_once(" not found")) {

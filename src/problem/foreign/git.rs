@@ -88,6 +88,18 @@ impl GitMessage {
     }
 }
 
+/// Returns true if no known authority has signed the certificate of an https remote. The words are those
+/// of curl with GnuTLS and with OpenSSL.
+pub(crate) fn has_unknown_authority(output: &str) -> bool {
+    let phrases = [
+        "server certificate verification failed",
+        "certificate signer not trusted",
+        "unable to get local issuer certificate",
+        "self-signed certificate",
+    ];
+    phrases.iter().any(|phrase| output.contains(phrase))
+}
+
 /// Returns true if `git clone` reports that the remote lacks `branch`.
 pub fn lacks_branch(output: &str, branch: &str) -> bool {
     output.contains(&format!("Remote branch {branch} not found"))

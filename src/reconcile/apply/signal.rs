@@ -4,7 +4,7 @@ use super::work::StackWork;
 use crate::decide::plan::{Action, FilesAction};
 use crate::docker::engine::{ContainerId, Inspected};
 use crate::problem::Problem;
-use crate::sys::signal;
+use crate::sys::{container, signal};
 
 /// Sends the signal of `files_action` to the containers. Verification checks that they survive it.
 ///
@@ -32,9 +32,13 @@ fn send_directly(container: &Inspected, name: &str) -> bool {
     match signal::send(container.pid, container.id.as_str(), name) {
         Ok(()) => true,
         Err(cause) => {
+            let advice = match container::is_inside() {
+                true => "`renew doctor` says what renew's container lacks",
+                false => "run renew as root, on the host of the engine",
+            };
             log::warn!(
                 "{} gets its signal from the engine ({cause}), which will not restart it by itself \
-                 any more until it is started again: run renew as root, on the host of the engine",
+                 any more until it is started again: {advice}",
                 container.name
             );
             false

@@ -12,8 +12,9 @@ use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::privileges::paths;
-use crate::reconcile::model::{opened, variables};
+use crate::reconcile::model::{likeness, opened, variables};
 use crate::reconcile::stack::{Stack, Stacks, declared};
+use crate::state::ServiceRecord;
 
 /// Compose computes a hash in tens of milliseconds.
 pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
@@ -21,10 +22,12 @@ pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
 /// Compose's config hashes, by compose service.
 pub type Hashes = BTreeMap<String, String>;
 
-/// Asks compose whether a container that renew did not create has the declared definition.
+/// Asks compose whether a container that renew did not create has the declared definition. One of
+/// another version of compose may also have that of the `release`.
 pub fn made_from(
     cx: &Context<'_>,
     stacks: &Stacks,
+    release: Option<&ServiceRecord>,
     container: &Container,
     joins: &[Join],
 ) -> Definition {
@@ -43,16 +46,46 @@ pub fn made_from(
     }
     let (mut model, _) = variables::for_compose(&stack.resolved.model);
     join(&mut model, name, joins);
-    match hashes_of(cx, stack, model) {
-        Ok(both) if both.iter().any(|all| all.get(name).map_or("", String::as_str) == label) => {
-            Definition::Declared
+    let found = hashes_of(cx, stack, model).and_then(|both| {
+        if both.iter().any(|all| all.get(name).map_or("", String::as_str) == label) {
+            Ok(Definition::Declared)
+        } else if stack.is_other_compose_than(container) {
+            by_likeness(cx, (stack, service), release, container)
+        } else {
+            Ok(Definition::Foreign)
         }
-        Ok(_) => Definition::Foreign,
-        Err(problem) => {
-            log::warn!("cannot tell who made {}: {problem}", container.name);
-            Definition::Known
-        }
-    }
+    });
+    found.unwrap_or_else(|problem| {
+        log::warn!("cannot tell who made {}: {problem}", container.name);
+        Definition::Known
+    })
+}
+
+/// Judges a container by its settings. If those fit both the release and another declared definition, the
+/// two differ in something that no container shows, such as a hook. It counts as the release then, so that
+/// the change is still made.
+fn by_likeness(
+    cx: &Context<'_>,
+    (stack, service): (&Stack, &Value),
+    release: Option<&ServiceRecord>,
+    container: &Container,
+) -> Result<Definition, Problem> {
+    let Some(shown) = cx.clients.engine()?.shown(container)? else { return Ok(Definition::Known) };
+    let has = |definition: &Value, image: &str| {
+        let keys = likeness::differences(definition, &shown);
+        log::debug!("{} differs from a definition in {keys:?}", container.name);
+        keys.is_empty() && shown.image_ref() == image
+    };
+    let declared = stack.model().definition(service);
+    let image = stack.model().image(&container.compose_service, service);
+    let earlier = release.filter(|it| it.definition != declared || it.image != image);
+    Ok(if earlier.is_some_and(|it| has(&it.definition, &it.image)) {
+        Definition::Known
+    } else if has(&declared, &image) {
+        Definition::Declared
+    } else {
+        Definition::Foreign
+    })
 }
 
 /// The hashes of all services of `model`, with their dependencies and as under `--no-deps`. The

@@ -92,7 +92,7 @@ pub fn lost_by(
     // An unrecorded container may come from a definition that never had these networks.
     let is_declared = lost.is_empty()
         || definition == Definition::Declared
-        || made_from(cx, stacks, container, joins) == Definition::Declared;
+        || made_from(cx, stacks, known, container, joins) == Definition::Declared;
     Ok(if is_declared { lost } else { Vec::new() })
 }
 

@@ -83,7 +83,7 @@ fn branch_danger(refused: &Problem) -> Danger {
 /// Fails if no plan can be made, another run has the lock, or the state cannot be written. Fails
 /// with `not_allowed` if the only refusals are of a kind that cannot be accepted.
 fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
-    let lock = cx.state.lock(service.name.as_str())?;
+    let lock = cx.state.lock_between_ticks(service.name.as_str())?;
     let scope = RunScope::preview(cx, service);
     let (mut target, mut record) = resolve_only(scope)?;
     if let Some(problem) = &target.stacks.fallen_back {

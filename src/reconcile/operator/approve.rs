@@ -41,7 +41,7 @@ fn store(
     by: &str,
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let (name, scope) = (service.name.as_str(), RunScope::preview(cx, service));
-    let lock = cx.state.lock(name)?;
+    let lock = cx.state.lock_between_ticks(name)?;
     let (mut target, resolved) = resolve_only(scope)?;
     if let Some(problem) = &target.stacks.fallen_back {
         return Err(problem.clone());

@@ -161,7 +161,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     let covers = has_cover.then(|| cover::of(&surveyor).ok()).flatten().unwrap_or_default();
     // The check of the engine reports if that does not answer.
     let gaps = coverage::gaps(cx.clients, service, &stacks.list).unwrap_or_default();
-    let references = stacks.list.iter().flat_map(Stack::unresolved_references).collect();
+    let references = stacks.list.iter().flat_map(Stack::misreadings).collect();
     Ok(ServiceFacts {
         stacks: facts.collect(),
         exposures,

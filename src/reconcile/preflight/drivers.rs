@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::lookup::Candidate;
+use super::lookup::{Candidate, Preflight};
 use crate::docker::engine::Info;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::devices::{named_devices, reserved};
 use crate::reconcile::model::variables::plain;
+use crate::reconcile::stack::ignored_keys::{CDI_DEVICES, GPUS};
 use crate::sys;
 
 /// The program that the engine looks for at startup to enable NVIDIA GPUs (moby
@@ -34,9 +36,8 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
             "install it and enter it in the engine's `daemon.json`, or leave `runtime:` out",
         ));
     }
-    // Some builds of compose before 2.30 print the key `gpus`, but none acts on it.
     let gpus =
-        if candidate.stack.compose_is_before((2, 30)) { &Value::Null } else { &declared["gpus"] };
+        if GPUS.is_ignored(candidate.stack, declared) { &Value::Null } else { &declared["gpus"] };
     let missing = cdi_devices(declared, gpus).into_iter().find(|device| !has_device(info, device));
     if let Some(device) = missing {
         let why = match info.has_cdi {
@@ -62,6 +63,40 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
     })
 }
 
+/// Refuses a new container for which compose would drop a device. It takes a CDI name for a path, so that
+/// the container cannot start. Without its GPU it does start, which harms only if the present one has it.
+///
+/// # Errors
+/// When the engine does not answer.
+pub(super) fn check_dropped(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Option<Problem>, Problem> {
+    let Candidate { stack, declared, key, .. } = candidate;
+    let mut dropped = Some(CDI_DEVICES).filter(|it| it.is_ignored(stack, declared));
+    if GPUS.is_ignored(stack, declared) {
+        for container in preflight.observation.containers_of(key) {
+            let shown = preflight.clients.engine()?.shown(container)?;
+            if shown.is_some_and(|it| it.device_requests() > reserved(declared).count()) {
+                dropped = Some(GPUS);
+            }
+        }
+    }
+    Ok(dropped.map(|newer| {
+        let message = format!(
+            "{} would lose a device, since compose {} ignores {}",
+            candidate.name(),
+            stack.resolved.compose_version,
+            newer.name
+        );
+        let resolution = format!(
+            "{}, or ask for the device under `deploy.resources.reservations.devices` instead",
+            newer.remedy()
+        );
+        Problem::new(Trouble::Refused, Cause::DeviceDropped, message, resolution)
+    }))
+}
+
 /// Returns true if the engine cannot know a runtime. Besides the configured ones it accepts
 /// containerd's names, such as `io.containerd.runsc.v1`.
 fn lacks(info: &Info, runtime: &str) -> bool {
@@ -71,22 +106,13 @@ fn lacks(info: &Info, runtime: &str) -> bool {
 
 /// Devices of the container device interface, as in `nvidia.com/gpu=all`.
 fn cdi_devices(declared: &Value, gpus: &Value) -> BTreeSet<String> {
-    let mut devices: BTreeSet<String> = device_sources(declared).collect();
-    devices.retain(|name| !name.starts_with('/') && name.contains('='));
+    let mut devices: BTreeSet<String> = named_devices(declared).collect();
     let requests = reserved(declared).chain(gpus.as_array().into_iter().flatten());
     for request in requests.filter(|request| request["driver"] == "cdi") {
         let ids = request["device_ids"].as_array().into_iter().flatten();
         devices.extend(ids.filter_map(Value::as_str).map(plain));
     }
     devices
-}
-
-/// Lists the host side of each entry of `devices`: a path or a CDI name.
-pub(super) fn device_sources(declared: &Value) -> impl Iterator<Item = String> {
-    declared["devices"].as_array().into_iter().flatten().map(|device| {
-        let source = device["source"].as_str().or(device.as_str()).unwrap_or_default();
-        plain(source.split(':').next().unwrap_or_default())
-    })
 }
 
 fn has_device(info: &Info, device: &str) -> bool {
@@ -101,11 +127,6 @@ fn wants_gpu(declared: &Value, gpus: &Value) -> bool {
     // Compose adds that capability to each request under the key `gpus`.
     let mut requests = of_gpus.chain(gpus.as_array().into_iter().flatten());
     requests.any(|request| matches!(request["driver"].as_str(), None | Some("" | "nvidia")))
-}
-
-/// Lists the device requests under the key `deploy`.
-fn reserved(declared: &Value) -> impl Iterator<Item = &Value> {
-    declared["deploy"]["resources"]["reservations"]["devices"].as_array().into_iter().flatten()
 }
 
 #[cfg(test)]

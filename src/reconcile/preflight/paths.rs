@@ -4,9 +4,9 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::drivers::device_sources;
 use super::lookup::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::model::devices::device_sources;
 use crate::reconcile::model::{inside, opened, referred};
 use crate::sys::host_path::may_exist;
 

@@ -64,6 +64,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
                 | Cause::OwnStack
                 | Cause::StartsByHand
                 | Cause::UnresolvedReference
+                | Cause::KeyIgnored
         )
     });
     let (seen, runs_now) =

@@ -8,11 +8,13 @@ use super::export::Export;
 use super::{Resolver, kept_output};
 use crate::config::Service;
 use crate::docker::dotenv::assignments;
+use crate::docker::own_container::require_sight;
 use crate::git::EntryKind;
 use crate::problem::foreign::decrypt::{is_encrypted, lacks_key};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::sys;
+use crate::sys::container::Access;
 use crate::sys::exec::{Done, ExecError, Exit, Job};
 
 /// The exit code of env(1) and of a shell that do not find a program.
@@ -150,6 +152,12 @@ impl EnvPrinter<'_> {
             ExecError::Io(_, cause) => self.failure(&format!("cannot be run: {cause}"), BY_HAND),
             ExecError::TooMuchOutput(_) => self.failure("printed more than 1 MiB", BY_HAND),
         })?;
+        if (!done.ok() || lacks_key(&done.complaint()))
+            && let Some(unseen) = self.unseen_file()
+        {
+            let resolution = format!("keep that file beside renew.json, or {}", unseen.resolution);
+            return Err(self.failure(&format!("has failed: {}", unseen.message), &resolution));
+        }
         let what = match done.exit {
             // A script may go on after one of several files has failed.
             _ if lacks_key(&done.complaint()) => {
@@ -172,6 +180,14 @@ impl EnvPrinter<'_> {
             exit => exit.to_string(),
         };
         Err(self.failure(&what, BY_HAND))
+    }
+
+    /// The problem of a file that the command names, such as its key, and that renew's container lacks.
+    fn unseen_file(&self) -> Option<Problem> {
+        let values =
+            self.words.iter().map(|word| word.split_once('=').map_or(&**word, |(_, it)| it));
+        let mut missing = values.map(Path::new).filter(|it| it.is_absolute() && !it.exists());
+        missing.find_map(|file| require_sight(file, Access::Read).err())
     }
 
     /// A failure of the command, with what it did.

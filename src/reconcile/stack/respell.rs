@@ -8,12 +8,10 @@ use super::{Stack, Stacks};
 use crate::decide::plan::Desired;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::spelling::{CREATE_HOST_PATH, binds, of_compose_2};
 use crate::reconcile::model::{Model, hooks, referred, variables};
 use crate::state::{Record, ServiceRecord};
 use crate::sys::sha256::sha256;
-
-/// The option of a bind that compose 2 omits if it is false, and compose 5 if it is true.
-const CREATE_HOST_PATH: &str = "create_host_path";
 
 /// Respells the entries of a record that differ from the target.
 ///
@@ -53,7 +51,7 @@ fn respell_entry(
     let former = as_earlier_renew(declared, &entry.image);
     let mut spellings = vec![hash(&former)];
     if is_other_compose {
-        spellings.push(hash(&as_compose_2(former)));
+        spellings.extend(of_compose_2(&former).iter().map(hash));
     }
     let is_declared = stack.only_compose_changed(entry)
         || spellings.iter().any(|it| it == entry.compared_sha256());
@@ -140,22 +138,6 @@ fn as_earlier_renew(declared: &Value, image: &str) -> Value {
         hook.entry("image").or_insert(json!(image));
     }
     former
-}
-
-/// A definition with its binds as compose 2 prints their short form.
-fn as_compose_2(mut definition: Value) -> Value {
-    for options in
-        binds(&mut definition["service"]).filter_map(|mount| mount["bind"].as_object_mut())
-    {
-        options.entry(CREATE_HOST_PATH).or_insert(json!(true));
-    }
-    definition
-}
-
-/// The mounts of a service that have options of a bind.
-fn binds(service: &mut Value) -> impl Iterator<Item = &mut Value> {
-    let mounts = service.get_mut("volumes").and_then(Value::as_array_mut);
-    mounts.into_iter().flatten().filter(|mount| mount["bind"].is_object())
 }
 
 /// Gives the object `to` the value that `from` has for a key, or takes the key away.

@@ -53,7 +53,7 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
             for text in [text.as_str(), entry["content"].as_str().unwrap_or_default()] {
                 match is_secret {
                     true => text.lines().chain([text]).for_each(|line| secrets.add(line)),
-                    false => secrets.join(of_env_file(text)),
+                    false => add_config(text, &mut secrets),
                 }
             }
         }
@@ -62,8 +62,18 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
         add_opened(place, &mut secrets);
     }
     stack.resolved.secrets.iter().for_each(|value| secrets.add(value));
+    stack.resolved.places.iter().for_each(|place| secrets.spare_place(place));
     spare_names(stack, top, &mut secrets);
     secrets
+}
+
+/// Adds the values of a config in any format. Its keys, such as `file:`, are no secrets, and would hide
+/// parts of renew's own words.
+fn add_config(text: &str, secrets: &mut Secrets) {
+    let is_key = |line: &&str| line.trim_end().ends_with([':', '{', '[']);
+    let is_word = |it: char| it.is_alphabetic() || "_-. \"':{[".contains(it);
+    let rest = text.lines().filter(|line| !is_key(line) || !line.trim().chars().all(is_word));
+    secrets.join(of_env_file(&rest.collect::<Vec<_>>().join("\n")));
 }
 
 /// Adds the values of a decrypted file in any format of sops, and its name, which is a hash of them.

@@ -10,17 +10,34 @@ use super::origin::{Origin, Unrecorded};
 use crate::docker::engine::Inspected;
 use crate::problem::foreign::decrypt::{ciphertexts, is_metadata};
 use crate::reconcile::model::ports::published;
-use crate::reconcile::model::values;
 use crate::reconcile::model::variables::plain;
+use crate::reconcile::model::{likeness, opened, values};
 
-/// Returns true if `origin` declares the compose service, and neither the containers' environment,
-/// their ports nor their list of compose files contradicts it.
+/// Returns true if `origin` declares the compose service, and neither the containers' settings nor their
+/// list of compose files contradicts it.
 pub fn resembles(origin: &Origin, unrecorded: &Unrecorded) -> bool {
     let Some(declared) = origin.stack.model().service(&unrecorded.name) else { return false };
     // Paths differ in a tree that has moved, and a lone file may have been renamed since.
     let file_count = origin.stack.spec.files.len();
     let has_override = unrecorded.containers.iter().any(|c| c.compose_files().len() > file_count);
-    !has_override && visible_difference(declared, &unrecorded.first).is_empty()
+    let definition = origin.stack.model().definition(declared);
+    !has_override && shown_difference(&definition, unrecorded).is_empty()
+}
+
+/// The keys in which containers differ from a definition, as far as the engine shows that.
+pub fn shown_difference(definition: &Value, unrecorded: &Unrecorded) -> String {
+    let plainly = visible_difference(&definition["service"], &unrecorded.first);
+    let Some(shown) = unrecorded.shown.as_ref().filter(|_| plainly.is_empty()) else {
+        return plainly;
+    };
+    // Compose by hand mounts the sealed files themselves.
+    let mut definition = definition.clone();
+    opened::take_from_mounts(&mut definition, unrecorded.mounts());
+    let mut keys = likeness::differences(&definition, shown);
+    if !opened::are_mounted(&definition, unrecorded.mounts()) {
+        keys.remove("volumes");
+    }
+    Vec::from_iter(keys).join(", ")
 }
 
 /// Describes the origin of containers from their labels, as a phrase that follows "made".
@@ -38,9 +55,8 @@ pub fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top
     format!("from {}{differs}", names.join(" and "))
 }
 
-/// The keys in which an inspected container differs from the declared service. Used if its compose
-/// files are no longer available.
-pub fn visible_difference(declared: &Value, container: &Inspected) -> String {
+/// The declared variables and ports that a container lacks. That holds wherever it was made, and by whatever.
+fn visible_difference(declared: &Value, container: &Inspected) -> String {
     let mut keys = BTreeSet::new();
     for (name, value) in declared["environment"].as_object().into_iter().flatten() {
         let Some(value) = value.as_str() else { continue };

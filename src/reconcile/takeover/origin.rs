@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use crate::config::Service;
 use crate::decide::plan::{Changes, DesiredStack, Join, Shared};
-use crate::docker::compose::Scope;
-use crate::docker::engine::{Container, ContainerMount, Inspected};
+use crate::docker::compose::{Scope, UNVERSIONED};
+use crate::docker::engine::{Container, ContainerMount, Inspected, Shown};
 use crate::git::Commit;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -20,11 +20,8 @@ use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::spec::DEADLINE;
 use crate::reconcile::stack::desired::read_desired;
-use crate::reconcile::stack::{Stack, Stacks};
+use crate::reconcile::stack::{Stack, Stacks, bare_version};
 use crate::state::Resolved;
-
-/// The label with compose's version.
-const VERSION: &str = "com.docker.compose.version";
 
 /// A compose service that has containers and no record.
 pub struct Unrecorded {
@@ -36,6 +33,8 @@ pub struct Unrecorded {
     pub first: Inspected,
     /// The joins of the first container.
     pub joins: Vec<Join>,
+    /// All settings of the first container, if only the version of compose keeps its hash from telling.
+    pub shown: Option<Shown>,
 }
 
 impl Unrecorded {
@@ -52,7 +51,6 @@ impl Unrecorded {
 
     /// The reason, if any, why its hash label cannot be compared with a hash computed here.
     pub fn incomparable_reason(&self, stack: &Stack, top: &Path) -> Option<String> {
-        let made_by = bare_version(self.first.labels.get(VERSION).map_or("", String::as_str));
         let here = bare_version(&stack.resolved.compose_version);
         let folder = stack.folder(top).to_string_lossy().into_owned();
         let from = self.containers.iter().find_map(|c| c.working_dir.as_ref());
@@ -65,7 +63,9 @@ impl Unrecorded {
         if let Some(key) = stack.unhashable_key(&self.name) {
             return Some(format!("docker compose {here} gives no hash for a service with {key}"));
         }
-        if made_by != here {
+        if let Some(other) = self.containers.iter().find(|it| stack.is_other_compose_than(it)) {
+            let made_by = Some(bare_version(other.compose_version())).filter(|it| !it.is_empty());
+            let made_by = made_by.unwrap_or(UNVERSIONED);
             return Some(format!("it was made by docker compose {made_by}, and {here} is here"));
         }
         from.filter(|from| **from != folder).map(|from| format!("it was made in {from}"))
@@ -202,10 +202,4 @@ pub fn definition_from_labels(
     let model = origin.stack.model();
     let service = model.service(&unrecorded.name).filter(|_| origin.matches(unrecorded))?;
     Some(model.definition(service))
-}
-
-/// A version without its leading `v` and its pre-release or build suffix.
-fn bare_version(version: &str) -> &str {
-    let end = version.find(['-', '+']).unwrap_or(version.len());
-    version[..end].trim_start_matches('v')
 }

@@ -121,6 +121,19 @@ fn changed_files_signal_a_running_container_once() {
 }
 
 #[test]
+fn a_kernel_without_pidfd_open_still_gets_the_signal_past_the_engine() {
+    let Some(sandbox) = readers(&json!({ "files_action": "signal:HUP" })) else { return };
+    sandbox.commit(&[("site/colour", "blue\n")], "Blue");
+    let old_kernel =
+        r#"exec strace -f -o /dev/null -e trace=pidfd_open -e inject=pidfd_open:error=ENOSYS "$@""#;
+    let sync = sandbox.renew_by_shell(old_kernel, ["sync"]).expect(0);
+    assert!(!sync.stderr.contains("from the engine"), "{sync}");
+    wait_for_log_end(&sandbox, "reader", "heard\nblue");
+    sandbox.trigger(&sandbox.ids()["reader"][0], "kill -TERM 1");
+    wait_for_log_end(&sandbox, "reader", "blue\nready");
+}
+
+#[test]
 fn a_stopped_container_is_started_and_sees_its_new_files() {
     let Some(sandbox) = readers(&json!({ "files_action": "signal:HUP" })) else { return };
     let before = sandbox.ids();

@@ -51,12 +51,7 @@ fn a_takeover_mounts_the_data_of_a_users_clone_and_does_not_warn_of_it() {
     nas.types("cd ROOT/SANDBOX/stacks/shop; docker compose up -d --wait; chown -R 4321 ROOT/SANDBOX ROOT/remote.git").expect(0);
     let told = nas.init("-v ROOT/SANDBOX:ROOT/SANDBOX", "").expect(0);
     assert!(!told.stdout.contains("snapshot of"), "{told}");
-    // An engine of the matrix has a root without accounts.
-    let accounts = nas.types(
-        "docker run --rm --mount type=bind,src=/etc/passwd,dst=/accounts,ro $IMAGE --version",
-    );
-    let written = nas.types("cat compose.yaml").shows(&["/tank:"]);
-    assert_eq!(written.stdout.contains("/etc/passwd:ro"), accounts.code == 0, "{written}");
+    nas.types("cat compose.yaml").shows(&["/tank:"]);
 }
 
 #[test]

@@ -8,14 +8,16 @@ use std::sync::{Mutex, PoisonError};
 
 use serde_json::{Value, json};
 
-use crate::support::prerequisites::fetched_sops;
+use crate::support::prerequisites::{fetched_tools, installed_compose};
 use crate::support::{Output, Sandbox, needs, run, wait_for};
 
 const PROJECT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// The steps that build the image as `make image` does, with the binary under test.
 const BUILD: [&str; 3] = [
-    r#"mkdir -p context/here/bin; strip -o context/here/bin/renew "$BINARY"; [ -z "$SOPS" ] || cp "$SOPS" context/here/bin/sops"#,
+    r#"mkdir -p context/here/bin; strip -o context/here/bin/renew "$BINARY"
+       if [ "$TOOLS" ]; then cp -r "$TOOLS/." context/here
+       else install -D "$COMPOSE" context/here/libexec/docker/cli-plugins/docker-compose; fi"#,
     r#"docker import "$PROJECT/target/image/base.tar" $IMAGE-base"#,
     r#"docker build --quiet --force-rm --file "$PROJECT/packaging/image/Dockerfile" --network none --tag $IMAGE \
            --build-arg BASE=$IMAGE-base --build-arg TARGETARCH=here context
@@ -87,7 +89,8 @@ impl Nas {
             for mut step in BUILD.map(|step| self.shell(step)) {
                 step.env("PROJECT", PROJECT)
                     .env("BINARY", env!("CARGO_BIN_EXE_renew"))
-                    .env("SOPS", fetched_sops().unwrap_or_default());
+                    .env("TOOLS", fetched_tools().unwrap_or_default())
+                    .env("COMPOSE", installed_compose().unwrap_or_default());
                 run(step).expect(0);
             }
         }
@@ -102,10 +105,14 @@ impl Nas {
     fn shell(&self, script: &str) -> Command {
         let mut shell = Command::new("sh");
         shell.args(["-ec", &self.fill(script)]).current_dir(&self.folder);
+        // A shell keeps the links in the path of its folder.
         shell
+            .env("PWD", &self.folder)
             .env("IMAGE", self.fill("SANDBOX-renew:1"))
             .env("NAME", &self.name)
             .env("SOCKET", self.sandbox.engine_socket());
+        let path = std::env::var("PATH").expect("a PATH");
+        shell.env("PATH", format!("{}:{path}", self.fill("ROOT/linked")));
         shell.env("DOCKER_HOST", format!("unix://{}", self.sandbox.engine_socket()));
         shell
     }
@@ -122,7 +129,7 @@ impl Nas {
 
     #[track_caller]
     pub fn renew(&self, arguments: &str) -> Output {
-        let output = self.types(&format!("docker exec $NAME renew {arguments} 2>&1"));
+        let output = self.types(&format!("./renew {arguments} 2>&1"));
         assert!(!output.stdout.contains("`renew "), "the host has no such command: {output}");
         output
     }
@@ -139,11 +146,33 @@ impl Nas {
     /// Gives the container a name of the sandbox, and leaves it to the test when a sync happens.
     pub fn adapt(&self) {
         self.types(r#"sed -i "s/name: renew.*/name: $NAME/" compose.yaml"#).expect(0);
+        self.types(r#"sed -i "s/^container=.*/container=$NAME/" renew"#).expect(0);
         self.amend(|config| {
             config["disk_floor"] = "1MB".into();
             config["defaults"]["schedule"] = "0 0 29 2 *".into();
             config["defaults"]["verify"] = json!({ "ports": true, "soak": "0s", "timeout": "5m" });
         });
+    }
+
+    /// Makes `renew` a command in any folder, as `init` advises.
+    pub fn link_command(&self) {
+        self.types(r#"mkdir ROOT/linked; ln -s "$PWD/renew" ROOT/linked/renew"#).expect(0);
+    }
+
+    /// Types a command on a terminal, on which somebody then enters some `lines`.
+    pub fn types_on_terminal(&self, command: &str, lines: &[(&str, &str)]) -> Output {
+        self.sandbox.write("typed", command);
+        let mut answers = String::new();
+        for (prompt, line) in lines {
+            answers += &format!(
+                "until grep -qs '{prompt}' ROOT/screen; do sleep 0.1; done; echo '{line}'; "
+            );
+        }
+        // The input stays open until the command has ended.
+        self.types(&format!(
+            "rm -f ROOT/screen; {{ {answers} until grep -qs 'Script done' ROOT/screen; do sleep 0.1; done; }} |
+             script -efc 'sh -e ROOT/typed' ROOT/screen"
+        ))
     }
 
     pub fn amend(&self, change: impl FnOnce(&mut Value)) {

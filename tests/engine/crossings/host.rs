@@ -3,6 +3,7 @@
 
 use std::cell::RefCell;
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -210,7 +211,11 @@ impl Host {
 
     /// Runs compose in the stack's folder, as a backup script would.
     pub fn compose(&self, line: &str) {
-        let mut compose = Command::new(self.sandbox.real_compose());
+        self.compose_with(self.sandbox.real_compose(), line);
+    }
+
+    pub fn compose_with(&self, plugin: &Path, line: &str) {
+        let mut compose = Command::new(plugin);
         let mut folders =
             [self.folder, "shop"].map(|name| self.sandbox.host.join("apps").join(name));
         folders.sort_by_key(|folder| !folder.join("compose.yaml").exists());

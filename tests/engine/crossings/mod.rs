@@ -28,7 +28,8 @@ const SAMPLE: &str = "Settled:Secret:BesideDaemon Window:MovedTag:Pull Approval:
     SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder \
     Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
     Window:MovedTag:RenamedService Refused:GitTag:Removed Job:AllData:Removed \
-    Script:StatelessBuild:RenamedService Download:MovedTag:Removed Window:File:TornFile";
+    Script:StatelessBuild:RenamedService Download:MovedTag:Removed Window:File:TornFile \
+    Approval:GitTag:OtherUp";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;

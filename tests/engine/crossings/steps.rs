@@ -1,6 +1,7 @@
 //! The course of one cell: the change begins to wait, the event happens, and the wait ends.
 
 use std::fs::File;
+use std::path::PathBuf;
 
 use serde_json::json;
 
@@ -8,7 +9,8 @@ use super::host::{Host, NEW, OLD};
 use super::table::{Cell, Event, State};
 use crate::change::asking::closed_window;
 use crate::fixtures::shell;
-use crate::support::{Running, text, wait_for};
+use crate::support::prerequisites::{installed_compose, newer_compose};
+use crate::support::{Running, Sandbox, text, wait_for};
 
 /// The commands of renew that end a wait.
 const REMEDIES: [&str; 5] = ["approve", "accept", "retry", "follow", "resume"];
@@ -149,6 +151,7 @@ fn let_happen(host: &mut Host) {
         Event::Nothing => {}
         Event::Removed => drop(shell(sandbox, "docker rm -f SANDBOX-db-1")),
         Event::Up => host.compose("up -d"),
+        Event::OtherUp => host.compose_with(&other_compose(sandbox), "up -d"),
         Event::Pull => host.compose("pull --ignore-buildable"),
         Event::RenewUp => drop(host.renew("compose shop -- up -d").expect(0)),
         Event::Neighbour => {
@@ -185,6 +188,12 @@ fn let_happen(host: &mut Host) {
         host.starts();
         shell(&host.sandbox, "docker stop -t 30 SANDBOX-db-1");
     }
+}
+
+/// A compose of another version than renew's, if this machine has two.
+fn other_compose(sandbox: &Sandbox) -> PathBuf {
+    let installed = installed_compose().filter(|it| it != sandbox.real_compose());
+    installed.or_else(newer_compose).unwrap_or_else(|| sandbox.real_compose().to_owned())
 }
 
 /// Removes the cause of the wait, and types what renew advises until the target runs.

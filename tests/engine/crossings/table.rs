@@ -76,6 +76,8 @@ axis! {
         Nothing,
         Removed,
         Up,
+        /// The same with another version of compose than renew has.
+        OtherUp,
         Pull,
         RenewUp,
         Neighbour,

@@ -1,14 +1,10 @@
 //! Follows the guides of the documentation on a booted machine. Each script in `tests/walkthroughs`
 //! prepares a host, runs code blocks of the pages unchanged, and checks what the text promises.
 
-#[allow(dead_code, reason = "tests/repo/docs.rs uses the rest")]
-#[path = "../../support/markdown.rs"]
-mod markdown;
-
 use std::fs;
 use std::process::Command;
 
-use crate::support::{Sandbox, run, wait_for};
+use crate::support::{Sandbox, markdown, run, wait_for};
 
 /// Keeps the machine's own copy of the unit from starting; `host.sh` installs renew afresh.
 const NOT_YET: &str = "[Unit]\nConditionPathExists=/nowhere\n";

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::support::{Sandbox, label};
 
 /// Every key of the compose specification that a container can have on any host.
-const EVERY_KEY: &str = "\
+pub const EVERY_KEY: &str = "\
 x-common: &common
   image: IMAGES/web:1
   stop_grace_period: 1s
@@ -132,13 +132,11 @@ services:
     volumes: ['./site:/from-base']
 ";
 
-#[test]
-fn every_portable_key_has_parity_with_compose() {
-    let Some(sandbox) = Sandbox::open() else { return };
+/// Pushes a `stack` like [`EVERY_KEY`] with the files that it names.
+pub fn push_every_key(sandbox: &Sandbox, stack: &str) {
     sandbox.publish("web:1");
-    sandbox.publish("web:2");
     let files = [
-        ("compose.yaml", EVERY_KEY),
+        ("compose.yaml", stack),
         ("common.yml", COMMON),
         (".env", "WORD=hello\nPASSWORD='s3cr$t'\n"),
         ("app.env", "X=1\n"),
@@ -148,6 +146,12 @@ fn every_portable_key_has_parity_with_compose() {
         ("key", "key"),
     ];
     sandbox.commit(&files, "Every key");
+}
+
+#[test]
+fn every_portable_key_has_parity_with_compose() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    push_every_key(&sandbox, EVERY_KEY);
     assert!(sandbox.assert_created_as_by_hand());
     // Changes some compose services, including one that others depend on.
     let moved = EVERY_KEY.replace("working_dir: /work", "working_dir: /other");

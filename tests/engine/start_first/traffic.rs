@@ -1,10 +1,6 @@
 //! An application behind a proxy, set up from the recipes of `docs/start-first.md`, and a steady
 //! load that counts the requests that a change loses.
 
-#[allow(clippy::duplicate_mod, reason = "the walkthroughs read pages too")]
-#[path = "../../support/markdown.rs"]
-mod markdown;
-
 use std::cell::Cell;
 use std::io::{Read, Write};
 use std::net::{SocketAddrV4, TcpStream};
@@ -14,7 +10,7 @@ use std::{fmt, thread};
 
 use serde_json::{Value, json};
 
-use crate::support::{LABEL, Program, Sandbox, free_address, needs, text, wait_for};
+use crate::support::{LABEL, Program, Sandbox, free_address, markdown, needs, text, wait_for};
 
 /// Twenty requests a second.
 const INTERVAL: Duration = Duration::from_millis(50);

@@ -11,7 +11,7 @@ use crate::git::ssh::{Server, key, known_hosts};
 
 /// Runs renew with `dir` as working directory and home. Returns all of its output.
 #[track_caller]
-fn renew(dir: &Path, args: &[&str], code: i32) -> String {
+pub fn renew(dir: &Path, args: &[&str], code: i32) -> String {
     fs::create_dir_all(dir).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_renew"));
     let output = command.current_dir(dir).env("HOME", dir).args(args).output().unwrap();
@@ -120,6 +120,17 @@ pub fn init(world: &World, options: &[&str]) -> Drafted {
 }
 
 impl Drafted {
+    /// Types the offered command that has some `words`, and returns the configuration that it writes.
+    #[track_caller]
+    pub fn follow(&self, world: &World, words: &str) -> Value {
+        let offer = self.said.split('`').find(|it| it.starts_with("renew ") && it.contains(words));
+        let line = offer.expect("an offer").replacen("renew", env!("CARGO_BIN_EXE_renew"), 1);
+        let dir = world.root.path().join("new");
+        let done = Command::new("sh").args(["-c", &line]).current_dir(&dir).output().unwrap();
+        assert!(done.status.success(), "{line}: {done:?}");
+        config(&dir)
+    }
+
     #[track_caller]
     pub fn has(&self, services: Value, words: &[&str]) -> &Drafted {
         assert_eq!(self.config["services"], services, "{}", self.said);
@@ -223,7 +234,7 @@ fn the_folders_of_hosts_keep_their_project_names_and_one_can_be_picked() {
         &[
             "attic/db, cellar/db are all project db",
             "different hosts",
-            "--dir clone --only cellar`",
+            "--dir clone --only cellar --replace`",
         ],
     );
     init(&world, &["--only", "./cellar/"]).has(json!([{ "discover": "cellar/*" }]), &[]);
@@ -239,7 +250,10 @@ fn a_choice_of_files_is_offered_and_doco_cd_makes_it_too() {
     let world = World::with(&[("compose.dev.yml", APP), ("compose.prod.yml", APP)]);
     let said = try_init(&world, &[], 1);
     for name in ["prod", "dev"] {
-        assert!(said.contains(&format!("--dir clone --file compose.{name}.yml`")), "{said}");
+        assert!(
+            said.contains(&format!("--dir clone --file compose.{name}.yml --replace`")),
+            "{said}"
+        );
     }
     let prod = json!([{ "name": "remote", "compose_files": ["compose.prod.yml"] }]);
     init(&world, &["--file", "compose.prod.yml"]).has(prod.clone(), &[]);

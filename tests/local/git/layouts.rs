@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::init::{APP, SEALED, init, repository, try_init};
+use super::init::{APP, SEALED, init, renew, repository, try_init};
 
 const OVERRIDE: &str = "services:\n  web:\n    restart: always\n";
 
@@ -106,4 +106,88 @@ fn profiles_are_named_and_orphans_go_as_before() {
         );
         assert!(try_init(&world, &["--profile", "proxi"], 1).contains("no stack has the profile"));
     }
+}
+
+#[test]
+fn compose_file_is_read_with_its_separator_and_from_a_sample() {
+    let listed = |files: &[&str]| json!([{ "name": "shop", "compose_files": [files] }]);
+    let main = format!("name: shop\n{APP}");
+    let sample = (".env.example", "COMPOSE_FILE=compose.yaml:vault/compose.yaml\n");
+    let world = repository(&["vault"], &[("compose.yaml", &main), sample]);
+    init(&world, &[])
+        .has(listed(&["compose.yaml", "vault/compose.yaml"]), &["sample .env.example"]);
+
+    let env = (
+        ".env",
+        "COMPOSE_PATH_SEPARATOR=;\r\nexport COMPOSE_FILE=\"compose.yaml;./docker/dev.yml\"\r\n",
+    );
+    let files =
+        [("compose.yaml", &*main), env, ("docker/dev.yml", OVERRIDE), ("docker/prod.yml", APP)];
+    let world = repository(&[], &files);
+    let drafted = init(&world, &[]);
+    drafted.has(
+        listed(&["compose.yaml", "docker/dev.yml"]),
+        &["names docker/dev.yml", "--file docker/prod.yml"],
+    );
+    assert!(!drafted.valid.contains("override_unlisted"), "{}", drafted.valid);
+    assert_eq!(
+        drafted.follow(&world, "--file")["services"],
+        listed(&["compose.yaml", "docker/prod.yml"])
+    );
+}
+
+#[test]
+fn a_part_of_compose_file_that_another_service_lists_is_still_missing() {
+    let world = repository(&["vault"], &[("compose.yaml", APP)]);
+    init(&world, &[]);
+    let dir = world.root.path().join("new");
+    std::fs::write(dir.join("clone/.env"), "COMPOSE_FILE=compose.yaml:vault/compose.yaml").unwrap();
+    assert!(renew(&dir, &["validate"], 0).contains("COMPOSE_FILE"));
+}
+
+#[test]
+fn the_variables_of_doco_cd_are_named_from_any_folder() {
+    let doco = "name: a\nexternal_secrets:\n  PORT: op://v/a/port\n---\nname: b\nenvironment: {LEVEL: debug}\n";
+    let world = repository(&["nas/a", "nas/b"], &[("nas/.doco-cd.yaml", doco)]);
+    init(&world, &[])
+        .has(json!([{ "discover": "nas/*" }]), &["supplied LEVEL, PORT", "env_command"]);
+}
+
+#[test]
+fn an_offer_reuses_the_clone_and_keeps_the_earlier_file() {
+    let extra = "services: {extra: {image: x, profiles: [extra]}}";
+    let world = repository(&["a"], &[("b/compose.yaml", extra)]);
+    let drafted = init(&world, &[]);
+    assert_eq!(drafted.follow(&world, "--profile")["defaults"]["profiles"], json!(["extra"]));
+    let dir = world.root.path().join("new");
+    assert!(dir.join("renew.json.old").is_file());
+
+    std::fs::write(dir.join("clone/a/compose.yaml"), "edited").unwrap();
+    let again = ["init", world.remote.to_str().unwrap(), "--dir", "clone", "--replace"];
+    assert!(renew(&dir, &again, 1).contains("is not empty"));
+    assert!(dir.join("renew.json").is_file() && !dir.join("renew.json.old2").exists());
+}
+
+#[test]
+fn two_folders_for_one_project_never_both_run_here() {
+    let named = |service: &str| format!("name: proxy\nservices: {{{service}: {{image: x}}}}\n");
+    let doco =
+        "name: proxy\nworking_dir: proxy/attic\n---\nname: proxy\nworking_dir: proxy/cellar\n";
+    let sample = "COMPOSE_PROJECT_NAME=proxy\n";
+    let included = "name: proxy\ninclude: [../base.yaml]\n";
+    let by_default = named("caddy").replace("proxy", "${PROJECT:-proxy}");
+    for (attic, cellar, more) in [
+        (&*named("caddy"), &*named("traefik"), &[][..]),
+        (&by_default, &by_default, &[]),
+        (included, included, &[("proxy/base.yaml", APP)]),
+        (APP, APP, &[(".doco-cd.yaml", doco)]),
+        (APP, APP, &[("proxy/attic/.env.example", sample), ("proxy/cellar/.env.example", sample)]),
+    ] {
+        let files = [("proxy/attic/compose.yaml", attic), ("proxy/cellar/compose.yaml", cellar)];
+        let drafted = init(&repository(&[], &[&files, more].concat()), &[]);
+        let hosts = [0, 1].map(|index| drafted.config["services"][index]["hosts"].clone());
+        assert_eq!(hosts, [json!(["attic"]), json!(["cellar"])], "{attic}");
+    }
+    let parts = [("proxy/a/compose.yaml", &*named("a")), ("proxy/b/compose.yaml", &named("b"))];
+    init(&repository(&[], &parts), &[]).has(json!([{ "discover": "proxy/*" }]), &[]);
 }

@@ -133,11 +133,10 @@ pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceRepo
     let sealed =
         sealed_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
     let own = own::warning(scope.service, &target.stacks, &scope.cx.config.repo.dir);
-    let references = target.stacks.list.iter().flat_map(Stack::unresolved_references);
-    let references =
-        references.filter(|it| !scope.cx.config.acknowledges(Some(scope.service), &it.cause));
-    for warning in
-        references.chain(sealed).chain(settings::warnings(scope, &target.stacks)).chain(own)
+    let misread = target.stacks.list.iter().flat_map(Stack::misreadings);
+    let misread =
+        misread.filter(|it| !scope.cx.config.acknowledges(Some(scope.service), &it.cause));
+    for warning in misread.chain(sealed).chain(settings::warnings(scope, &target.stacks)).chain(own)
     {
         report.notes.push(warning.to_string());
         report.warnings.push(warning);

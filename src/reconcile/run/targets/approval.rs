@@ -70,8 +70,11 @@ impl Question {
         if asking.is_empty() {
             return Ok(());
         }
+        // The notice with the ID may be older than an upgrade of compose.
+        let ids = at.ids_of(&self.targets);
+        let asked = recorded.request.as_ref().map(|it| &it.id).filter(|id| ids.contains(id));
         let request = found.request.insert(ApprovalRequest {
-            id: at.id_of(&self.targets),
+            id: asked.unwrap_or(&ids[0]).clone(),
             changes: asking.iter().map(|change| hide(&at.describe(change))).collect(),
         });
         for waiter in tied::waiters(at, &asking, &actions)? {

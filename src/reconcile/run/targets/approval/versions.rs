@@ -13,13 +13,14 @@ use crate::decide::plan::{
     is_change, wanted,
 };
 use crate::decide::version::{VersionChange, is_major};
+use crate::reconcile::model::spelling::of_compose_2;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::predecessors::{Predecessor, data_of};
 use crate::reconcile::run::ties;
-use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::desired::read_desired;
+use crate::reconcile::stack::{Stacks, declared};
 use crate::state::ServiceRecord;
 use crate::state::approvals::{Approvals, ExactTarget};
 use crate::sys::fs::text_or_empty;
@@ -58,6 +59,10 @@ impl Versions<'_> {
         let mut given = recorded.given.clone();
         given.retain_mut(|approved| {
             let now = self.exact(&approved.target.key);
+            let mut spellings = self.spellings(std::slice::from_ref(&now)).into_iter().flatten();
+            if spellings.any(|it| it.sha256 == approved.target.sha256) {
+                approved.target.sha256.clone_from(&now.sha256);
+            }
             if approved.target.is(&now) {
                 approved.target.image.extend(now.image);
                 return true;
@@ -196,22 +201,40 @@ impl Versions<'_> {
         let Some((declared, fact)) = self.image(key) else {
             return ExactTarget { key: key.clone(), sha256: String::new(), image: BTreeSet::new() };
         };
-        let DesiredService { definition, image: reference, files, env, replicas, .. } = declared;
+        let reference = &declared.image;
         let image = match (fact.build_for(declared), &fact.local_id, &fact.registry) {
             (Some(build), ..) => [build.key.clone()].into(),
             _ if reference.contains('@') => [reference.clone()].into(),
             (None, None, _) | (None, _, Registry::Newer) => fact.meant.iter().cloned().collect(),
             (None, Some(id), _) => fact.digests.iter().chain([id]).cloned().collect(),
         };
-        ExactTarget {
-            key: key.clone(),
-            sha256: sha256(&json!([definition, reference, files, env, replicas]).to_string()),
-            image,
-        }
+        ExactTarget { key: key.clone(), sha256: hash_of(declared, &declared.definition), image }
+    }
+
+    /// The same `targets` under each older version of compose, so that its upgrade takes no approval back.
+    fn spellings(&self, targets: &[ExactTarget]) -> [Vec<ExactTarget>; 2] {
+        let respell = |target: &ExactTarget, index: usize| {
+            let (stack, service) = declared(&self.stacks.list, &target.key)?;
+            let definition = &of_compose_2(&stack.model().definition(service))[index];
+            Some(hash_of(self.desired.service(&target.key)?, &sha256(&definition.to_string())))
+        };
+        [0, 1].map(|index| {
+            let respelled = targets.iter().map(|it| ExactTarget {
+                sha256: respell(it, index).unwrap_or_else(|| it.sha256.clone()),
+                ..it.clone()
+            });
+            respelled.collect()
+        })
+    }
+
+    /// The ID of `targets`, and those that they had under older versions of compose.
+    pub fn ids_of(&self, targets: &[ExactTarget]) -> [String; 3] {
+        let [later, earlier] = self.spellings(targets);
+        [targets, &later, &earlier].map(|spelling| self.id_of(spelling))
     }
 
     /// A hash that is keyed with what only this host knows: a definition has passwords, and notices have the ID.
-    pub fn id_of(&self, targets: &[ExactTarget]) -> String {
+    fn id_of(&self, targets: &[ExactTarget]) -> String {
         let created = self.scope.cx.git.git_dir().metadata().and_then(|it| it.created()).ok();
         let mut text =
             format!("{} {}", text_or_empty(Path::new("/etc/machine-id"), 64), json!(created));
@@ -228,4 +251,10 @@ impl Versions<'_> {
         }
         format!("{:.ID_CHARS$}", sha256(&text))
     }
+}
+
+/// The hash of all that a person approves beside the image, with this hash of the `definition`.
+fn hash_of(declared: &DesiredService, definition: &str) -> String {
+    let DesiredService { image, files, env, replicas, .. } = declared;
+    sha256(&json!([definition, image, files, env, replicas]).to_string())
 }

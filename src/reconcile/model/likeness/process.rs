@@ -1,0 +1,151 @@
+//! The rules for the process of a container: its command, variables, rights and limits.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::{Sides, Words, entries, items, text, words};
+use crate::decide::duration::parse_ns;
+use crate::reconcile::model::mounts::seccomp_profile;
+
+const NANOS: f64 = 1e9;
+
+/// The times of a health check, each with its field in the engine.
+const CHECK_TIMES: [(&str, &str); 4] = [
+    ("interval", "Interval"),
+    ("timeout", "Timeout"),
+    ("start_period", "StartPeriod"),
+    ("start_interval", "StartInterval"),
+];
+
+/// A list whose order counts.
+fn arguments(list: &Value) -> Vec<String> {
+    let all: Vec<String> = items(list).map(text).collect();
+    if all == [""] { Vec::new() } else { all }
+}
+
+pub(super) fn entrypoint(it: &Sides<'_>) -> bool {
+    let declared = &it.service["entrypoint"];
+    let meant = if declared.is_null() { &it.image["Entrypoint"] } else { declared };
+    arguments(meant) == arguments(it.config("Entrypoint"))
+}
+
+/// The command of an image goes only with its own entrypoint (moby `daemon/commit.go`, `merge`).
+pub(super) fn command(it: &Sides<'_>) -> bool {
+    let inherits = ["command", "entrypoint"].iter().all(|key| items(&it.service[key]).count() == 0);
+    let meant = if inherits { &it.image["Cmd"] } else { &it.service["command"] };
+    arguments(meant) == arguments(it.config("Cmd"))
+}
+
+pub(super) fn environment(it: &Sides<'_>) -> bool {
+    let variables = |list: &Value| -> BTreeMap<String, String> {
+        let pairs = items(list).filter_map(|entry| entry.as_str()?.split_once('='));
+        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    };
+    let (mut meant, mut had) = (variables(&it.image["Env"]), variables(it.config("Env")));
+    for (name, value) in entries(&it.service["environment"]) {
+        meant.remove(name);
+        meant.extend(value.as_str().map(|value| (name.clone(), value.to_owned())));
+    }
+    // Compose adds the proxies of its caller's config.json.
+    had.retain(|name, _| meant.contains_key(name) || !name.to_lowercase().ends_with("_proxy"));
+    meant == had
+}
+
+pub(super) fn labels(it: &Sides<'_>) -> bool {
+    let own = |maps: &[&Value]| -> BTreeMap<String, String> {
+        let all = maps.iter().flat_map(|map| entries(map));
+        let all = all.filter(|(name, _)| !name.starts_with("com.docker.compose."));
+        all.map(|(name, value)| (name.clone(), text(value))).collect()
+    };
+    own(&[&it.image["Labels"], &it.service["labels"]]) == own(&[it.config("Labels")])
+}
+
+/// Each part that is not declared comes from the image.
+pub(super) fn healthcheck(it: &Sides<'_>) -> bool {
+    let (declared, had) = (&it.service["healthcheck"], it.config("Healthcheck"));
+    let agree = |meant: Value, field: &str| {
+        let meant = if words(&meant).is_empty() { &it.image["Healthcheck"][field] } else { &meant };
+        words(meant) == words(&had[field])
+    };
+    let test = if declared["disable"] == true { json!(["NONE"]) } else { declared["test"].clone() };
+    let time = |key: &str| json!(nanoseconds(&declared[key]).map(|it| it.to_string()));
+    agree(test, "Test")
+        && agree(declared["retries"].clone(), "Retries")
+        && CHECK_TIMES.iter().all(|(key, field)| agree(time(key), field))
+}
+
+fn nanoseconds(duration: &Value) -> Option<u128> {
+    parse_ns(duration.as_str()?).ok()
+}
+
+/// Without the key, the engine may enter a default of its own.
+pub(super) fn stop_grace_period(it: &Sides<'_>) -> bool {
+    let meant = nanoseconds(&it.service["stop_grace_period"]).map(|it| it / 1_000_000_000);
+    meant.is_none_or(|meant| it.config("StopTimeout").as_u64().map(u128::from) == Some(meant))
+}
+
+pub(super) fn restart(it: &Sides<'_>) -> bool {
+    let policy = |name: &str, tries: &str| {
+        let name = match name {
+            "" | "none" => "no",
+            "any" => "always",
+            other => other,
+        };
+        (name.to_owned(), tries.parse::<u64>().unwrap_or(0))
+    };
+    let (deployed, short) = (&it.service["deploy"]["restart_policy"], text(&it.service["restart"]));
+    let meant = match short.split_once(':') {
+        _ if deployed.is_object() => {
+            policy(&text(&deployed["condition"]), &text(&deployed["max_attempts"]))
+        }
+        Some((name, tries)) => policy(name, tries),
+        None => policy(&short, ""),
+    };
+    let had = it.host_config("RestartPolicy");
+    meant == policy(&text(&had["Name"]), &text(&had["MaximumRetryCount"]))
+}
+
+/// The engine adds its own driver and options.
+pub(super) fn logging(it: &Sides<'_>) -> bool {
+    let (declared, had) = (&it.service["logging"], it.host_config("LogConfig"));
+    words(&declared["driver"]).is_subset(&words(&had["Type"]))
+        && words(&declared["options"]).is_subset(&words(&had["Config"]))
+}
+
+pub(super) fn capabilities(it: &Sides<'_>, key: &str, field: &str) -> bool {
+    let bare = |all: Words| -> Words {
+        all.iter().map(|name| name.to_uppercase().trim_start_matches("CAP_").to_owned()).collect()
+    };
+    bare(words(&it.service[key])) == bare(it.host(field))
+}
+
+/// The engine has the content of a seccomp profile, adds `label=disable` beside a namespace of the
+/// host, and never gets `systempaths`.
+pub(super) fn security_options(it: &Sides<'_>) -> bool {
+    let comparable = |all: Words| -> Words {
+        let all = all.iter().map(|option| match seccomp_profile(option) {
+            Some(_) => "seccomp".to_owned(),
+            None => option.replace(':', "="),
+        });
+        all.filter(|it| !["label=disable", "systempaths=unconfined"].contains(&&**it)).collect()
+    };
+    comparable(words(&it.service["security_opt"])) == comparable(it.host("SecurityOpt"))
+}
+
+/// The engine adds its own.
+pub(super) fn ulimits(it: &Sides<'_>) -> bool {
+    entries(&it.service["ulimits"]).all(|(name, limit)| {
+        let part = |key: &str| limit.get(key).unwrap_or(limit).as_i64().unwrap_or(0);
+        items(it.host_config("Ulimits")).any(|had| {
+            had["Name"] == **name && had["Soft"] == part("soft") && had["Hard"] == part("hard")
+        })
+    })
+}
+
+/// Compose computes with single precision.
+pub(super) fn cpus(it: &Sides<'_>) -> bool {
+    let number = |all: Words| all.first().and_then(|it| it.parse::<f64>().ok()).unwrap_or(0.0);
+    let had = number(it.host("NanoCpus")) / NANOS;
+    (number(it.limit("cpus", "/limits/cpus")) - had).abs() < 1e-4
+}

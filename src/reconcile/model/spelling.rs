@@ -1,0 +1,32 @@
+//! The ways in which compose 2 prints a definition that compose 5 prints otherwise. Pure.
+
+use serde_json::{Value, json};
+
+/// The option of a bind that compose 2 omits if it is false, and compose 5 if it is true.
+pub const CREATE_HOST_PATH: &str = "create_host_path";
+
+/// A definition as later and as earlier versions of compose 2 print it.
+pub fn of_compose_2(definition: &Value) -> [Value; 2] {
+    let mut later = definition.clone();
+    for options in binds(&mut later["service"]).filter_map(|mount| mount["bind"].as_object_mut()) {
+        if options.remove(CREATE_HOST_PATH) != Some(json!(false)) {
+            options.insert(CREATE_HOST_PATH.to_owned(), json!(true));
+        }
+    }
+    let mut earlier = later.clone();
+    for section in ["configs", "secrets"] {
+        let uses = earlier["service"].get_mut(section).and_then(Value::as_array_mut);
+        for mode in uses.into_iter().flatten().filter_map(|usage| usage.get_mut("mode")) {
+            if let Some(bits) = mode.as_str().and_then(|it| u32::from_str_radix(it, 8).ok()) {
+                *mode = bits.into();
+            }
+        }
+    }
+    [later, earlier]
+}
+
+/// The mounts of a service that have options of a bind.
+pub fn binds(service: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let mounts = service.get_mut("volumes").and_then(Value::as_array_mut);
+    mounts.into_iter().flatten().filter(|mount| mount["bind"].is_object())
+}
