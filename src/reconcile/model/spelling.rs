@@ -22,6 +22,11 @@ pub fn of_compose_2(definition: &Value) -> [Value; 2] {
             }
         }
     }
+    let networks = earlier["service"].get_mut("networks").and_then(Value::as_object_mut);
+    for joined in networks.into_iter().flat_map(|all| all.values_mut()) {
+        // Debian's 2.26 accepts this key, and leaves it out.
+        joined.as_object_mut().map(|keys| keys.remove("gw_priority"));
+    }
     [later, earlier]
 }
 

@@ -115,7 +115,8 @@ fn an_upgrade_of_compose_keeps_a_quarantine_an_approval_and_the_id_of_a_request(
         json!([{ "name": "app", "compose_files": ["compose.yaml"], "approval": "images" }]),
     );
     let push = |web: &str, job: &str| {
-        let keys = "restart: always, volumes: ['./a:/a:ro'], configs: [{source: a, target: /b, mode: 0440}]";
+        let keys = "restart: always, volumes: ['./a:/a:ro'], configs: [{source: a, target: /b, mode: 0440}], \
+                    networks: {default: {gw_priority: 1}}";
         let stack = format!(
             "configs: {{a: {{content: a}}}}\nservices:\n  web: {{{keys}, image: 'IMAGES/web:{web}'}}\n  \
              job: {{{keys}, image: 'IMAGES/web:1'{job}}}\n"
