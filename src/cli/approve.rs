@@ -31,7 +31,8 @@ that the last run has asked for. The next run makes it.
 
 An approval is for one exact target: definition, image, files and env file.
 Any other target asks anew. Windows, the health gate and the lease still apply,
-and a refused change still needs `renew accept`.
+and a refused change still needs `renew accept`. A commit can approve too: see
+docs/updates.md.
 
 {options}
 
@@ -87,7 +88,7 @@ fn approve(
     let (approved, usable) = verb::with_incoming(file, name, stop, |clients, request, service| {
         reconcile::approve(clients, request, service, (id, &actor.name()))
     })?;
-    if let Some(ApprovalRequest { id, changes }) = &approved {
+    if let Some(ApprovalRequest { id, changes, .. }) = &approved {
         actor.record(
             &usable.config,
             "approve",
@@ -100,7 +101,7 @@ fn approve(
 
 fn summary(services: &[ApprovedPart]) -> Vec<String> {
     let line = |ApprovedPart { name, approved }: &ApprovedPart| match approved {
-        Some(ApprovalRequest { id, changes }) => {
+        Some(ApprovalRequest { id, changes, .. }) => {
             format!("{name}: approved {id}: {}", changes.join("; "))
         }
         None => format!("{name}: nothing waits for approval"),

@@ -19,13 +19,16 @@ pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> 
         lines.push(format!("  release {id}{when}, commit {}", short(commit)));
         for KeptImage { compose_service, declared, image_id } in other_images {
             let declared = declared.as_deref().unwrap_or("another image");
-            lines.push(format!("    {compose_service}: {declared} ({})", short_id(image_id)));
+            lines.push(match short_id(image_id) {
+                "" => format!("    {compose_service}: had no container"),
+                id => format!("    {compose_service}: {declared} ({id})"),
+            });
         }
         let command = format!("renew rollback {name} --to {id}");
         match snapshot.map(minute) {
             Some(taken) => lines.extend([
                 format!("    -> `{command} --with-data` also restores the data of {taken}"),
-                format!("    -> `{command}` keeps the present data, which it may refuse"),
+                format!("    -> `{command}` keeps the present data, which that release may be unable to read"),
             ]),
             None => lines.push(format!("    -> `{command}`")),
         }

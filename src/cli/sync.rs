@@ -61,9 +61,9 @@ containers are left alone. Run it from cron or a systemd timer.
 
 {options}
 
-Without a terminal it prints nothing when there was nothing to do. On a terminal,
-and beside the daemon in its container, it always answers, and does not wait for
-the back-off of a pull or a start that failed before.
+Without a terminal it prints nothing when there was nothing to do. On a
+terminal, and beside the daemon in its container, it always answers, and does
+not wait for the back-off of a pull or a start that failed before.
 
 Exit codes:
   0    every service is now as declared, or its changes are pending on

@@ -10,10 +10,10 @@ use super::stack::may_be_folder;
 use crate::config::risks::{self, MOUNT_LESS, Sensitive};
 use crate::config::value::{ValueError, name};
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service};
-use crate::docker::dotenv;
 use crate::problem::Cause;
 use crate::sys::fs;
 use crate::sys::path::normal;
+use crate::text::dotenv;
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
 pub const OVERRIDES: &[&str] = &default_files::OVERRIDE;

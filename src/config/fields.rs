@@ -56,6 +56,15 @@ impl ConfigField {
     }
 }
 
+/// The one key that only `x-renew` has.
+pub(super) static APPROVED: ConfigField = field(
+    "services[].approved",
+    FieldType::List(&FieldType::Text),
+    Preset::Nothing,
+    "the IDs of waiting changes that this commit approves",
+)
+.commit_may(Set);
+
 const fn field(
     path: &'static str,
     kind: FieldType,
@@ -265,6 +274,8 @@ static TABLE: &[ConfigField] = &[
         "a moved tag is taken only after this host has seen one digest behind it for this long").overridable().commit_may(Tighten),
     field("services[].approval", FieldType::Choice(choice::Approval::WORDS), Is("never"),
         "which changes wait for `renew approve`: `never`, a `major` version, all new `images`, or `always`").overridable().commit_may(Tighten),
+    field("services[].approval_by_commit", FieldType::Bool, Is("false"),
+        "`approved` in a stack's `x-renew` also counts for the `approval` of renew.json"),
     field("services[].build", FieldType::Bool, Is("false"),
         "build the images that have a `build:` section, from the commit being deployed").overridable(),
     field("services[].remove_orphans", FieldType::Bool, Is("false"),

@@ -79,6 +79,8 @@ pub struct Service {
     pub image_check_every: Duration,
     /// True if containers of compose services that left the stack are removed.
     pub remove_orphans: bool,
+    /// True if a commit may approve a change that the configuration asks about.
+    pub approval_by_commit: bool,
     /// The endpoints that are asked before a running container stops.
     pub health: Health,
     /// The lock shared with other hosts.
@@ -350,6 +352,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         compose_project_name: reader.optional("compose_project_name", parse_project),
         image_check_every: reader.duration("image_check_every"),
         remove_orphans: reader.flag_or_preset("remove_orphans"),
+        approval_by_commit: reader.flag_or_preset("approval_by_commit"),
         health: read_health(reader),
         lease: lease::read(reader, config_dir),
         verify: Verify {

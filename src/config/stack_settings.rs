@@ -1,6 +1,7 @@
 //! `x-renew`: the settings that a stack has in its compose file. They have the keys and the parser of
 //! renew.json, and the field table says which of them a commit may have.
 
+mod approved;
 mod keys;
 mod origins;
 mod overlay;
@@ -10,8 +11,9 @@ mod tests;
 use std::path::Path;
 
 pub(crate) use crate::decide::settings::Block;
-pub(crate) use keys::KEY;
+pub(crate) use approved::ID_CHARS;
 pub(super) use keys::allowed;
+pub(crate) use keys::{APPROVED, KEY};
 pub use origins::HostSettings;
 pub(crate) use origins::{Origin, Setting};
 
@@ -33,6 +35,7 @@ impl Block {
                     refuse_forbidden(&mut root, KEY, (known, allowed()), &mut sink);
                 }
                 unknown_keys::walk(allowed(), &mut root, KEY, &mut sink);
+                approved::check(&root, &mut sink);
                 overlay::read(&root, self.only_for.as_ref(), service, &mut sink);
             }
             Err(error) => sink.error(0, KEY, error),

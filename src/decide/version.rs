@@ -1,9 +1,13 @@
 //! The version of an image for people, from its tag, its labels or its variables. All of that is the
 //! text of strangers, so only what looks like a version or a repository is taken.
 
+mod leap;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+
+pub(crate) use leap::{Leap, Update, is_same_tag};
 
 const LABELS: &str = "org.opencontainers.image.";
 const CHARS_MAX: usize = 40;
@@ -15,12 +19,37 @@ const FORGES: [(&str, &str); 4] = [
     ("gitea.com", "releases"),
 ];
 
+/// Words that any image or repository may have in its name.
+const COMMON_WORDS: &[&str] =
+    &["app", "base", "core", "docker", "image", "images", "library", "official", "server"];
+
+/// The variable with the major version of the PostgreSQL in an image.
+pub(crate) const PG_MAJOR: &str = "PG_MAJOR=";
+
 /// What an image says of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Claims {
-    label: Option<String>,
-    variable: Option<String>,
+    label: Option<Claim>,
+    variable: Option<Claim>,
     releases: Option<String>,
+    postgres: Option<String>,
+}
+
+/// A version that an image names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Claim {
+    version: String,
+    owner: Owner,
+}
+
+/// Whose version it is. An image inherits the labels and the variables of its base.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Owner {
+    /// The names beside it are not the image's.
+    PerhapsBase,
+    /// It stands alone.
+    Unknown,
+    Image,
 }
 
 /// The versions of two images of a compose service.
@@ -41,49 +70,89 @@ impl Claims {
         labels: &BTreeMap<String, String>,
         variables: &[String],
     ) -> Claims {
-        let (label, program) = (
-            |key: &str| labels.get(&format!("{LABELS}{key}")).map(|it| it.trim()),
-            program(reference),
-        );
-        // Images inherit the version of Ubuntu, and keep its name even if they set their own.
-        let names_ubuntu =
-            program != "ubuntu" && labels.values().any(|it| it.to_lowercase().contains("ubuntu"));
-        let is_inherited = |it: &str| {
-            names_ubuntu && it.len() == 5 && (it.ends_with(".04") || it.ends_with(".10"))
+        let label = |key: &str| labels.get(&format!("{LABELS}{key}")).map(|it| it.trim());
+        let source = label("source")
+            .and_then(|it| it.split('#').next()?.trim_end_matches('/').rsplit('/').next());
+        let names =
+            Vec::from_iter(label("title").into_iter().chain(source).filter(|it| !it.is_empty()));
+        let owner = match names.iter().any(|name| is_named_alike(reference, name)) {
+            true => Owner::Image,
+            false if names.is_empty() => Owner::Unknown,
+            false => Owner::PerhapsBase,
         };
-        let own = program.to_uppercase().replace('-', "_");
-        let fits = |name: &str| {
-            name == own
-                || Some(name) == own.split('_').next()
-                || name == "PG" && own.starts_with("POSTG")
+        // Images inherit the version of Ubuntu, often beside a title and a source of their own.
+        let is_ubuntus = |it: &&str| {
+            let has_its_form = it.len() == 5 && (it.ends_with(".04") || it.ends_with(".10"));
+            let names_ubuntu = labels.values().any(|it| it.to_lowercase().contains("ubuntu"));
+            has_its_form
+                && program(reference) != "ubuntu"
+                && (names_ubuntu || owner != Owner::Image)
         };
-        let mut versions = variables.iter().filter_map(|it| it.split_once("_VERSION="));
+        let version = label("version").filter(|it| !is_ubuntus(it)).and_then(as_version);
         Claims {
-            label: label("version").filter(|it| !is_inherited(it)).and_then(as_version),
-            variable: versions
-                .find(|(name, _)| fits(name))
-                .and_then(|(_, value)| as_version(value)),
+            label: version.map(|version| Claim { version, owner }),
+            variable: variable_of(program(reference), variables),
             releases: label("source").and_then(releases_of),
+            postgres: variables.iter().find_map(|it| as_version(it.strip_prefix(PG_MAJOR)?)),
         }
     }
 
-    /// The step from an `old` image to this one. A label that both have comes from their base.
+    /// The step from an `old` image to this one.
     pub fn after(self, old: Claims) -> Option<VersionChange> {
         if self == Claims::default() {
             return None;
         }
-        let is_inherited = self.label.is_some() && self.label == old.label;
-        let (from, to) = if is_inherited || self.label.is_none() {
-            (old.variable, self.variable)
-        } else {
-            (old.label, self.label)
-        };
-        Some(VersionChange {
-            releases: self.releases.filter(|_| !is_inherited || to.is_some()),
-            from,
-            to,
-        })
+        let [from, to] = self.beside(&old).map(|claim| claim.map(|it| it.version.clone()));
+        // The source comes from the base if the label does, and nothing else tells a version.
+        let is_inherited = self.label.is_some() && to.is_none();
+        Some(VersionChange { releases: self.releases.filter(|_| !is_inherited), from, to })
     }
+
+    /// The versions of an `old` image and of this one, from the better place. A label that both have comes
+    /// from their base, unless it is known to be the image's.
+    fn beside<'c>(&'c self, old: &'c Claims) -> [Option<&'c Claim>; 2] {
+        let label =
+            self.label.as_ref().filter(|it| it.owner == Owner::Image || self.label != old.label);
+        let takes_label = match (label, &self.variable) {
+            (Some(label), Some(variable)) => {
+                // A title may come from a base with a name much like the image's.
+                let has_stayed = self.label == old.label && self.variable != old.variable;
+                label.owner >= variable.owner && !has_stayed
+            }
+            (label, _) => label.is_some(),
+        };
+        [old, self].map(|it| if takes_label { it.label.as_ref() } else { it.variable.as_ref() })
+    }
+}
+
+/// Returns true if a title, or the name of a repository, has a word of an image's name or of its owner's.
+fn is_named_alike(reference: &str, name: &str) -> bool {
+    let words = |text: &str| -> Vec<String> {
+        let all = text.split(|it: char| !it.is_ascii_alphanumeric()).map(str::to_lowercase);
+        let mut all: Vec<String> =
+            all.filter(|it| !it.is_empty() && !COMMON_WORDS.contains(&&**it)).collect();
+        all.extend((all.len() > 1).then(|| all.concat()));
+        all
+    };
+    let path = reference.split('@').next().unwrap_or_default();
+    let owner = path.rsplit('/').nth(1).filter(|it| !it.contains(['.', ':'])).unwrap_or_default();
+    let own = [words(program(reference)), words(owner)].concat();
+    words(name).iter().any(|word| own.contains(word))
+}
+
+/// The version in the variable that is named after a `program`. One that has only its first word may be
+/// that of a base, as `NODE_VERSION` is in `node-red`.
+fn variable_of(program: &str, variables: &[String]) -> Option<Claim> {
+    let whole = program.to_uppercase().replace('-', "_");
+    let first = whole.split('_').next().unwrap_or_default();
+    let postgres = whole.starts_with("POSTG").then_some(("PG", Owner::Image));
+    let mut names =
+        [(&*whole, Owner::Image)].into_iter().chain(postgres).chain([(first, Owner::PerhapsBase)]);
+    names.find_map(|(name, owner)| {
+        let value =
+            variables.iter().find_map(|it| it.strip_prefix(name)?.strip_prefix("_VERSION="))?;
+        Some(Claim { version: as_version(value)?, owner })
+    })
 }
 
 impl VersionChange {
@@ -131,31 +200,9 @@ fn program(reference: &str) -> &str {
     name_and_tag(reference).0
 }
 
-/// Says if the first number of the version grows between two references; below 1.0, the second. The
-/// tags decide, else the `versions` of their images. `None` if neither tells.
-pub(crate) fn is_major(old: &str, new: &str, versions: Option<&VersionChange>) -> Option<bool> {
-    let ((name, from), (new_name, to)) = (name_and_tag(old), name_and_tag(new));
-    let grows = |from: &str, to: &str| Some(major(to)? > major(from)?);
-    let of_images = || {
-        let VersionChange { from: old, to: new, .. } = versions?;
-        grows(old.as_deref().unwrap_or(from), new.as_deref().unwrap_or(to))
-    };
-    grows(from, to).or_else(of_images).filter(|grows| *grows || name == new_name)
-}
-
-/// The numbers that count. The hash of a commit and a date in one piece have none.
-fn major(version: &str) -> Option<(u32, u32)> {
-    let version = version.rsplit(':').next()?;
-    let version = ["version-", "release-", "pg", "v", "V"]
-        .iter()
-        .fold(version, |rest, lead| rest.trim_start_matches(lead));
-    let mut numbers = version
-        .split(['.', '-', '_', '+'])
-        .map(|it| it.parse::<u32>().ok().filter(|_| it.len() < 7));
-    match numbers.next()?? {
-        0 => Some((0, numbers.next()??)),
-        first => Some((first, 0)),
-    }
+/// Returns true for an address that [`VersionChange::releases`] can have.
+pub(crate) fn is_releases(address: &str) -> bool {
+    releases_of(address).is_some_and(|it| it == address)
 }
 
 #[cfg(test)]
@@ -202,28 +249,5 @@ mod tests {
         ] {
             assert_eq!(releases_of(source), None, "{source}");
         }
-    }
-
-    #[test]
-    fn a_major_is_the_first_number_or_below_one_the_second() {
-        for (old, new, expected) in [
-            ("db:16.4-alpine", "db:17-alpine@sha256:00", Some(true)),
-            ("db:v9.9", "db:v10.0", Some(true)),
-            ("db:0.4.1", "db:0.5.0", Some(true)),
-            ("db:0.9", "db:1.0", Some(true)),
-            ("db:1.4", "db:1.5", Some(false)),
-            ("db:17", "db:16", Some(false)),
-            ("db:16", "db:16", Some(false)),
-            ("db:1a2b3c4", "db:9f8e7d6", None),
-            ("db:1234567", "db:2234567", None),
-            ("host:5000/db", "host:6000/db", None),
-            ("db:8", "other:7", None),
-        ] {
-            assert_eq!(is_major(old, new, None), expected, "{old} {new}");
-        }
-        assert_eq!(
-            is_major("db", "db", claims("2.0", "", "").after(claims("1.9", "", "")).as_ref()),
-            Some(true)
-        );
     }
 }

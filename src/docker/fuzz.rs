@@ -10,16 +10,16 @@ use serde_json::Value;
 use super::context::current;
 use super::credentials::{Credentials, Keychain};
 use super::dockerfile::Dockerfile;
-use super::dotenv::{Assignment, assignments};
 use super::reference::Reference;
 use crate::fuzz::{Parser, folder, seen, text};
 use crate::sys::exec::{Done, Exec, ExecError, Exit, Job};
 use crate::sys::sha256::sha256;
+use crate::text::dotenv::{Assignment, assignments};
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "dotenv",
-        sources: &["docker/dotenv.rs"],
+        sources: &["text/dotenv.rs"],
         words: &["export ", "=\"", "='", "\\'", "\\\"", " #"],
         pace_us: 10,
         read: dotenv,

@@ -6,7 +6,6 @@ pub mod context;
 pub mod credentials;
 pub mod digest;
 pub(crate) mod dockerfile;
-pub mod dotenv;
 pub mod engine;
 pub(crate) mod login;
 pub(crate) mod own_container;
@@ -14,6 +13,8 @@ pub mod reference;
 pub mod registry;
 pub mod swarm;
 pub mod temporary_name;
+
+pub use crate::text::dotenv;
 
 #[cfg(test)]
 pub(crate) mod fuzz;

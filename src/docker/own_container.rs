@@ -125,7 +125,7 @@ pub(crate) fn require_namespace(namespace: Namespace, consequence: &str) -> Resu
     Err(Problem::setup(
         Cause::NamespaceMissing,
         message,
-        add(&format!("`{}`", namespace.line()), &namespace.option()),
+        container::advice_to_add(&format!("`{}`", namespace.line()), &namespace.option()),
     ))
 }
 
@@ -135,15 +135,8 @@ pub(crate) fn require_grant(grant: Grant, consequence: &str) -> Result<(), Probl
         return Ok(());
     }
     let message = format!("renew's container may not look into all processes, so {consequence}");
-    let resolution = add(&format!("`{}`", grant.line()), grant.option());
+    let resolution = container::advice_to_add(&format!("`{}`", grant.line()), grant.option());
     Err(Problem::setup(Cause::NamespaceMissing, message, resolution))
-}
-
-/// The advice to give renew's container a variable.
-pub(crate) fn add_variable(name: &str, value: &str) -> String {
-    let line =
-        format!("`{name}: {}` under `environment`", serde_json::json!(value.replace('$', "$$")));
-    add(&line, &format!("-e {name}={}", shell_word(value)))
 }
 
 fn covered(place: &Path) -> (String, String) {
@@ -156,16 +149,10 @@ fn covered(place: &Path) -> (String, String) {
 
 fn add_mount(folder: &Path, access: Access) -> String {
     let mount = OwnMount::same(folder, access).text();
-    add(&format!("the volume `{}`", volume_line(&mount)), &format!("-v {}", shell_word(&mount)))
-}
-
-fn add(line: &str, option: &str) -> String {
-    match container::compose() {
-        Some(compose) => {
-            format!("add {line} to renew's compose file, and run `{}`", compose.command("up -d"))
-        }
-        None => format!("repeat the `docker run` with `{option}` before the name of the image"),
-    }
+    container::advice_to_add(
+        &format!("the volume `{}`", volume_line(&mount)),
+        &format!("-v {}", shell_word(&mount)),
+    )
 }
 
 #[cfg(test)]

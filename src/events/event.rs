@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use super::condition::Lasting;
+use super::title::{Deed, Serving};
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::ServiceKey;
 use crate::decide::version::VersionChange;
@@ -131,6 +132,10 @@ pub struct RunDetails<'a> {
     pub new_warning: Option<StoredProblem>,
     /// What runs, in a sentence, if it had an error or no verdict.
     pub runs_now: Option<String>,
+    /// The same in a word.
+    pub(crate) serving: Option<Serving>,
+    /// The gist of its actions, if it had any.
+    pub(crate) deed: Option<Deed>,
     /// The versions of the images of the release, by id, if the run acted or adopted.
     pub versions: BTreeMap<String, VersionChange>,
     /// The change that waits for approval.

@@ -26,6 +26,9 @@ pub struct EventLine {
     pub reason: String,
     /// Its description, with secrets hidden.
     pub msg: String,
+    /// What happened in a few words, if `event` says too little. It follows the name of the service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     /// The id of the run, if it came from one. The runs of one `renew sync` share an id.
     pub run: Option<String>,
     /// The name of this host.

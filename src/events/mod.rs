@@ -13,6 +13,7 @@ pub(crate) mod fuzz;
 mod history;
 mod line;
 mod stream;
+mod title;
 mod transitions;
 
 pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
@@ -22,6 +23,7 @@ pub use event::{Event, RunDetails, RunEvent};
 pub use line::{Audience, EventLevel, EventLine, EventName};
 pub(crate) use stream::{has_pause, own_problems};
 pub use stream::{open_problems, publish, read_after, subscribe, totals};
+pub(crate) use title::{Deed, Serving};
 pub use transitions::Novelty;
 
 #[cfg(test)]

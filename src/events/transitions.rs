@@ -6,6 +6,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::condition::Lasting;
 use super::event::{Event, RunEvent};
 use super::line::{Audience, EventLine, EventName};
+use super::title::{self, Deed, Ending};
 use crate::config::Config;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
@@ -79,7 +80,7 @@ impl<'a> News<'a> {
             }
             Event::GivenBack(service) => {
                 for concern in [Concern::Service, Concern::Pending, Concern::Tags] {
-                    news.close(&concern(service.to_owned()), "given back; its last problem");
+                    news.close(&concern(service.to_owned()), Ending::GivenBack);
                 }
             }
             Event::Note { reason, service, message } => {
@@ -99,19 +100,23 @@ impl<'a> News<'a> {
 
     fn run(&mut self, run: &RunEvent<'_>) {
         let failed = matches!(run.result, Outcome::Failed | Outcome::RolledBack);
+        let deed = run.details.and_then(|it| it.deed.as_ref()).filter(|_| !failed);
         if let Some(change) = run.change.filter(|_| !failed) {
-            self.add(EventName::Changed, Some(run.service), &describe(run.result, change));
+            self.changed(run, change, deed);
         }
         // A container that is still starting does not prove a recovery.
         let undecided =
             matches!(run.result, Outcome::Paused | Outcome::Skipped | Outcome::Unverified);
-        if run.problem.is_some() || !undecided {
-            self.set(Concern::Service(run.service.to_owned()), run.problem.as_ref());
+        let concern = Concern::Service(run.service.to_owned());
+        if run.problem.is_some() {
+            self.set(concern, run.problem.as_ref());
+        } else if !undecided {
+            self.close(&concern, self.ending(&concern, run.result, deed));
         }
         if let Some(request) = run.details.and_then(|it| it.approval.as_ref()) {
             let message =
                 format!("change {} needs approval: {}", request.id, request.changes.join("; "));
-            let advice = format!("{} lets it go ahead", request.command(run.service));
+            let advice = request.advice(run.service);
             let asked =
                 Lasting::new(EventName::Deferred, Cause::NeedsApproval.key(), &message, &advice);
             // Its words get better once the image is pulled, and it is still one request.
@@ -143,6 +148,11 @@ impl<'a> News<'a> {
                 .details
                 .filter(|_| line.level != EventLevel::Info)
                 .and_then(|it| it.runs_now.clone());
+            if let (Known(name), Some(serving)) =
+                (&line.event, run.details.and_then(|it| it.serving))
+            {
+                line.title = line.title.take().or_else(|| title::of_problem(*name, serving));
+            }
             line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
         }
         // Only a run that has observed the containers gets as far as the tags.
@@ -152,6 +162,32 @@ impl<'a> News<'a> {
         if let Some(unchecked) = run.unchecked {
             let stale = stale_tags(unchecked, self.at.now);
             self.set(Concern::Tags(run.service.to_owned()), stale.as_ref());
+        }
+    }
+
+    fn changed(&mut self, run: &RunEvent<'_>, change: &HistoryEntry, deed: Option<&Deed>) {
+        let message = deed.and_then(Deed::message).map(str::to_owned);
+        let message = message.unwrap_or_else(|| describe(run.result, change));
+        let line = self.add(EventName::Changed, Some(run.service), &message);
+        // Nothing is known to work before the verdict.
+        let caveat = if run.result == Outcome::Unverified { ", not verified yet" } else { "" };
+        line.title = deed.map(|it| hide(&it.title()) + caveat);
+        if matches!(deed, Some(Deed::WentBack { is_held: true, .. })) {
+            line.resolution = format!("push a fix, and then run `renew follow {}`", run.service);
+        }
+    }
+
+    /// The way in which a run without a problem ends that of a service.
+    fn ending(&self, concern: &Concern, result: Outcome, deed: Option<&Deed>) -> Ending {
+        let open = self.open.iter().find(|open| open.concern == *concern);
+        let was_refused =
+            open.is_some_and(|it| it.event.as_deref() == Some(EventName::Refused.name()));
+        match (result, deed) {
+            (_, Some(Deed::TakenDown)) => Ending::Removed,
+            _ if was_refused => Ending::NoLongerRefused,
+            (Outcome::Ok | Outcome::Changed, _)
+            | (_, Some(Deed::Healed(_) | Deed::WentBack { .. })) => Ending::Recovered,
+            _ => Ending::Superseded,
         }
     }
 
@@ -192,12 +228,12 @@ impl<'a> News<'a> {
                 Concern::Pass(reason) => {
                     let cause = Cause::from_key(reason);
                     if !problems.iter().any(|problem| problem.cause == cause) {
-                        self.close(&concern, "recovered from");
+                        self.close(&concern, Ending::Recovered);
                     }
                 }
                 Concern::Service(name) | Concern::Pending(name) | Concern::Tags(name) => {
                     if !self.at.config.here().any(|service| service.name.as_str() == name) {
-                        self.close(&concern, "no longer configured; its last problem");
+                        self.close(&concern, Ending::NotConfigured);
                     }
                 }
                 Concern::Engine
@@ -260,7 +296,7 @@ impl<'a> News<'a> {
 
     /// Takes note of the present state of a concern.
     fn set(&mut self, concern: Concern, found: Option<&Lasting>) {
-        let Some(found) = found else { return self.close(&concern, "recovered from") };
+        let Some(found) = found else { return self.close(&concern, Ending::Recovered) };
         if found.is_inconclusive() {
             return;
         }
@@ -314,7 +350,7 @@ impl<'a> News<'a> {
         });
     }
 
-    fn close(&mut self, concern: &Concern, words: &str) {
+    fn close(&mut self, concern: &Concern, ending: Ending) {
         let Some(index) = self.open.iter().position(|open| open.concern == *concern) else {
             return;
         };
@@ -323,8 +359,12 @@ impl<'a> News<'a> {
         if matches!(concern, Concern::Pending(_)) {
             return;
         }
-        let message = format!("{words}: {}", problem.message.lines().next().unwrap_or_default());
+        let lead = ending
+            .title()
+            .map_or("recovered from".to_owned(), |it| format!("{it}; its last problem"));
+        let message = format!("{lead}: {}", problem.message.lines().next().unwrap_or_default());
         let line = self.add(EventName::Recovered, concern.service(), &message);
+        line.title = ending.title().map(str::to_owned);
         (line.since, line.closes, line.opened_as) =
             (Some(problem.since), Some(problem.reason), topics);
         line.instance = instance;
@@ -345,6 +385,7 @@ impl<'a> News<'a> {
             event: Known(name),
             reason: name.to_string(),
             msg: hide(message),
+            title: None,
             run: self.at.run.map(str::to_owned),
             host: self.at.host.to_owned(),
             instance: self.at.config.instance.clone(),

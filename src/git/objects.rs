@@ -146,6 +146,20 @@ impl Git<'_> {
         Ok(pairs.map(|(id, tree)| Commit::new(id, tree)).collect())
     }
 
+    /// The last commit up to this one that changed how often some `files` have a `word`.
+    pub(crate) fn last_to_add(
+        &self,
+        commit: &str,
+        word: &str,
+        files: &[String],
+    ) -> Result<Option<String>, Problem> {
+        let mut args =
+            vec!["--literal-pathspecs", "log", "-1", "--no-show-signature", "--no-textconv"];
+        args.extend(["--format=%H", "--regexp-ignore-case", "-S", word, commit, "--"]);
+        args.extend(files.iter().map(String::as_str));
+        Ok(self.check(&args)?.text().lines().next().map(str::to_owned))
+    }
+
     /// Returns true if two commits differ at or below any of `paths`.
     ///
     /// # Errors

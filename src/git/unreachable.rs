@@ -3,11 +3,11 @@
 use super::access::url_of;
 use super::handle::Git;
 use super::redact;
-use crate::docker::own_container::add_variable;
 use crate::problem::foreign::git::{GitMessage, has_unknown_authority};
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
 use crate::sys::{container, env};
+use crate::text::sanitize::shell_word;
 
 /// Returns the name and the redacted URL of a remote, for messages.
 pub(super) fn remote_label(git: &Git<'_>, remote: &str) -> String {
@@ -96,11 +96,14 @@ pub(super) fn trust_authority() -> String {
             .to_owned();
     }
     let file = env::current_dir().join("ca.crt");
+    let value = serde_json::json!(file.to_string_lossy().replace('$', "$$"));
+    let line = format!("`GIT_SSL_CAINFO: {value}` under `environment`");
+    let option = format!("-e GIT_SSL_CAINFO={}", shell_word(&file));
     format!(
         "renew's container lacks the host's authorities; if a private one signed that certificate, save \
          its own as {}, and {}",
         file.display(),
-        add_variable("GIT_SSL_CAINFO", &file.to_string_lossy())
+        container::advice_to_add(&line, &option)
     )
 }
 

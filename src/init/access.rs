@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::draft::{Draft, absolute};
+use super::draft::{Draft, Keys, absolute};
 use super::output::{Earlier, Output};
 use crate::git::host_keys::SshServer;
 use crate::git::{self, CredentialFiles, Git};
@@ -13,15 +13,6 @@ use crate::sys::exec::Exec;
 use crate::sys::files::Files;
 use crate::sys::fs::real;
 use crate::sys::{container, trust};
-
-/// The options of `init` that open a remote. Paths are relative to the current directory.
-#[derive(Default, Clone, PartialEq)]
-pub(crate) struct Keys {
-    pub ssh_key_file: Option<PathBuf>,
-    pub token_file: Option<PathBuf>,
-    /// The fingerprint that the ssh server must have.
-    pub host_key: Option<String>,
-}
 
 impl Keys {
     pub(super) fn has_secret(&self) -> bool {

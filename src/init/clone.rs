@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::access::{self, Keys};
+use super::access;
 use super::discover;
+use super::draft::Keys;
 use super::draft::{Draft, GIT_DEADLINE, absolute};
 use super::tree::Tree;
 use crate::config::load::FILE_NAME;

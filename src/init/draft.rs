@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::access::Keys;
 use super::entry::{DraftService, Entry, Fields, Pattern};
 use super::output::{Earlier, Output};
 use super::selection::Selection;
@@ -262,6 +261,15 @@ fn in_words(finding @ Diagnostic { message, hint, .. }: &Diagnostic) -> String {
         "{path}: {message}{}",
         hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default()
     )
+}
+
+/// The options of `init` that open a remote. Paths are relative to the current directory.
+#[derive(Default, Clone, PartialEq)]
+pub(crate) struct Keys {
+    pub ssh_key_file: Option<PathBuf>,
+    pub token_file: Option<PathBuf>,
+    /// The fingerprint that the ssh server must have.
+    pub host_key: Option<String>,
 }
 
 /// Resolves a path of the command line against the current directory.

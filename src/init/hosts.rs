@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::draft::Draft;
 use super::entry::DraftService;
 use super::tree::{Tree, folder_of, listed, name_of};
-use crate::docker::dotenv;
+use crate::text::dotenv;
 
 /// The folders in these are hosts.
 const OF_HOSTS: &[&str] = &["hosts", "machines"];

@@ -30,11 +30,11 @@ mod variables;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-pub(crate) use access::Keys;
 pub use clone::{CloneRequest, from_url};
 pub(crate) use command::write_own as write_command;
 pub(crate) use container::OwnStack;
 pub use draft::Draft;
+pub(crate) use draft::Keys;
 pub(crate) use elsewhere::note_other_clones;
 pub(crate) use output::Earlier;
 pub(crate) use selection::Selection;

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 
 use crate::config::default_files::compose_files_among;
 use crate::config::value::name::normalised_project;
-use crate::docker::dotenv;
 use crate::git::{self, EntryKind, Git};
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
 use crate::sys::fs::{real, text_or_empty};
 use crate::sys::path::{is_yaml, normal};
+use crate::text::dotenv;
 use crate::text::yaml::Yaml;
 
 /// Words in the name of a compose file for a server.

@@ -140,7 +140,8 @@ fn alert_of(receiver: &Notify, open: &OpenProblem) -> Alert {
         service: open.concern.service().unwrap_or("renew").to_owned(),
         reason: open.problem.reason.clone(),
     };
-    let title = heading(&id.host, id.instance.as_deref(), &id.service, name.name());
+    let title =
+        heading(&id.host, id.instance.as_deref(), &id.service, &name.name().replace('_', " "));
     let description = Markup::Plain.disarm(&one_line(&open.problem.message.replace('\n', " ")));
     let summary = match receiver.kind {
         NotifyKind::Pagerduty => cut(&format!("{title}: {description}"), SUMMARY_BYTES_MAX),

@@ -20,9 +20,9 @@ use crate::sys::http::fake::{self, Asked, Log};
 
 const COMMIT: &str = "4f1c2ab90d7e0000000000000000000000000000";
 const TITLE: &str = "alpha: shop rolled back";
-const BODY: &str = "web exited\nReason: exited\nWhat to do: push a fix\nDetails: `renew why shop`\n\
-    Commit: 4f1c2ab90d7e by Ada: Update web\nLast output of web:\n| starting\n| no such table\n\
-    Image of web: web:1 → web:2";
+const BODY: &str = "web exited\nLast output of web:\n| starting\n| no such table\n\
+    What to do: push a fix\nReason: exited\nCommit: 4f1c2ab90d7e by Ada: Update web\n\
+    Image of web: web:1 → web:2\nDetails: `renew why shop`";
 
 /// A clock that records pauses in place of waiting, and whose wall time can be set ahead.
 #[derive(Default)]

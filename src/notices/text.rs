@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::markup::Markup;
 use crate::config::notify::PLACEHOLDERS;
 use crate::events::{EventLevel, EventLine, EventName};
+use crate::state::data::in_brief;
 use crate::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
 use crate::text::sanitize::{one_line, short_id};
 
@@ -14,6 +15,8 @@ const MESSAGE_BYTES_MAX: usize = 1200;
 /// The most lines of a program that are quoted, and the length of each.
 const OUTPUT_LINES_MAX: usize = 5;
 const OUTPUT_BYTES_MAX: usize = 200;
+/// The most programs that are quoted, so that the advice after them is not cut off.
+const PROGRAMS_MAX: usize = 2;
 
 /// Host, instance, service and what happened.
 pub(super) fn title(line: &EventLine) -> String {
@@ -21,32 +24,57 @@ pub(super) fn title(line: &EventLine) -> String {
     let is_own = line.service.is_none() && line.is(EventName::Changed);
     let what =
         if is_own || line.asks_approval() { line.reason.clone() } else { line.event.to_string() };
+    let what = line.title.as_deref().map_or(what.replace('_', " "), one_line);
     heading(&line.host, line.instance.as_deref(), line.service.as_deref().unwrap_or("renew"), &what)
 }
 
-/// A title from its parts. `what` is a key.
+/// A title from its parts.
 pub(super) fn heading(host: &str, instance: Option<&str>, service: &str, what: &str) -> String {
     let instance = instance.map(|name| format!("/{name}")).unwrap_or_default();
-    format!("{host}{instance}: {service} {}", what.replace('_', " "))
+    format!("{host}{instance}: {service} {what}")
 }
 
-/// The standard text. The most important lines come first, since presets cut the end.
+/// The standard text. The most important lines come first, since a phone shows few and presets cut the end:
+/// the problem, the program's own error, and one next step.
 pub(super) fn body(line: &EventLine, markup: Markup) -> String {
     let mut lines = vec![cut(&line.msg.replace('\n', " "), MESSAGE_BYTES_MAX)];
+    let change = line.change.as_ref().filter(|_| line.service.is_some());
+    // A good change has the output of the container that it replaced, which is an earlier failure's.
+    if let Some(change) = change.filter(|_| line.level != EventLevel::Info) {
+        quote_programs(change, markup, &mut lines);
+    }
+    let has_output = lines.len() > 1;
+    let advice = if has_output { next_step(&line.resolution) } else { line.resolution.clone() };
+    lines.extend((!advice.is_empty()).then(|| format!("What to do: {advice}")));
     if line.reason != line.event.to_string() {
         lines.push(format!("Reason: {}", line.reason));
     }
-    if !line.resolution.is_empty() {
-        lines.push(format!("What to do: {}", line.resolution));
-    }
-    match (&line.change, &line.service) {
-        (Some(change), Some(service)) => {
-            lines.push(format!("Details: `renew why {service}`"));
+    match change.zip(line.service.as_ref()) {
+        Some((change, service)) => {
             describe_change(change, line.level, markup, &mut lines);
+            let is_named = advice.contains("`renew why ");
+            lines.extend((!is_named).then(|| format!("Details: `renew why {service}`")));
         }
-        _ => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id)))),
+        None => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id)))),
     }
     lines.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
+}
+
+/// Advice without the parts that only lead to the output, which the notice quotes.
+fn next_step(resolution: &str) -> String {
+    let shows_output =
+        |part: &&str| part.starts_with("`renew why ") || part.starts_with("look at `docker logs ");
+    resolution.split("; ").filter(|part| !shows_output(part)).collect::<Vec<_>>().join("; ")
+}
+
+fn quote_programs(change: &HistoryEntry, markup: Markup, lines: &mut Vec<String>) {
+    let mut quoted = BTreeSet::new();
+    for evidence in &change.evidence {
+        let name = evidence.subject(&change.evidence);
+        if quoted.len() < PROGRAMS_MAX && quoted.insert((&evidence.project, name.clone())) {
+            quote_output(&name, evidence, markup, lines);
+        }
+    }
 }
 
 fn describe_change(
@@ -55,7 +83,7 @@ fn describe_change(
     markup: Markup,
     lines: &mut Vec<String>,
 ) {
-    lines.extend(change.set_aside.iter().map(|line| format!("Data: {line}")));
+    lines.extend(change.set_aside.iter().map(|line| format!("Data: {}", in_brief(line))));
     if !change.beside_git {
         let about = change.author.as_ref().zip(change.subject.as_ref());
         let about = about.map(|(author, subject)| {
@@ -70,14 +98,6 @@ fn describe_change(
         lines.push(format!("At commit: {}", short_id(&change.commit)));
     }
     lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
-    // A good change has the output of the container that it replaced, which is an earlier failure's.
-    let mut quoted = BTreeSet::new();
-    for evidence in change.evidence.iter().filter(|_| level != EventLevel::Info) {
-        let name = evidence.subject(&change.evidence);
-        if quoted.insert((&evidence.project, name.clone())) {
-            quote_output(&name, evidence, markup, lines);
-        }
-    }
     for action in &change.actions {
         let images = image_change(&action.image);
         lines.extend(images.map(|images| format!("Image of {}: {images}", action.compose_service)));

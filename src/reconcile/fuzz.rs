@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use crate::decide::plan::Policy;
 use crate::decide::waves::waves;
-use crate::docker::dotenv::assignments;
 use crate::fuzz::{Parser, seen, text};
 use crate::git::is_plain;
 use crate::reconcile::data::places::targets_of;
@@ -23,6 +22,7 @@ use crate::reconcile::resolve::profiles;
 use crate::reconcile::resolve::unset_variables::unset_variables;
 use crate::state::StateDir;
 use crate::sys::fs::PATH_BYTES_MAX;
+use crate::text::dotenv::assignments;
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {

@@ -123,8 +123,7 @@ pub fn observe(
     let clients = cx.clients;
     let running = fallback.unwrap_or(desired);
     let (containers, outgoing) = list(cx, stacks, running)?;
-    let top = cx.git.top();
-    let files = stacks.list.iter().map(|stack| stack.files_label(top)).collect();
+    let files = stacks.list.iter().map(|stack| stack.files_label(cx.git.top())).collect();
     let models = cx.state.models();
     let mut joins = Joins::new(clients, desired, cx.replaced());
     // An attempt whose goal git no longer declares needs no check: it is replaced anyway.

@@ -6,6 +6,7 @@ mod deployment;
 pub mod downtime;
 mod elsewhere;
 pub mod explanation;
+mod headline;
 pub mod history;
 pub mod opened_files;
 pub mod publish;

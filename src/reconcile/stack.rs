@@ -11,6 +11,7 @@ pub mod providers;
 pub mod recorded;
 pub mod renamed_projects;
 pub mod respell;
+pub mod sealed_env;
 pub mod secrets;
 pub mod settings;
 pub mod upgrade;
@@ -150,13 +151,8 @@ impl Stack {
         Some(encrypted_values(&format!("new containers of project {}", self.project()), &files))
     }
 
-    /// Warns of what containers will not get as the files mean it.
-    pub fn misreadings(&self) -> Vec<Problem> {
-        [self.unresolved_references(), ignored_keys::warnings(self)].concat()
-    }
-
     /// Warns of each compose service whose variables have a reference in place of a secret.
-    fn unresolved_references(&self) -> Vec<Problem> {
+    pub fn unresolved_references(&self) -> Vec<Problem> {
         let mut warnings = Vec::new();
         for (name, service) in self.model().services() {
             let all = service["environment"].as_object().into_iter().flatten();

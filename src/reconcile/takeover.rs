@@ -12,7 +12,7 @@ use std::path::Path;
 
 use crate::config::Service;
 use crate::decide::plan::{Desired, Lifetime, ServiceKey, Shared};
-use crate::docker::engine::{Container, State};
+use crate::docker::engine::{Container, Shown, State};
 use crate::docker::reference::Reference;
 use crate::docker::temporary_name::is_temporary;
 use crate::git::{Commit, differences};
@@ -121,7 +121,7 @@ fn find_unrecorded(
             && container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()))
             && joins.iter().all(|join| join.shared != Shared::Volumes)
             && stack.unhashable_key(name).is_none();
-        let shown = if is_comparable { engine.shown(container)? } else { None };
+        let shown = if is_comparable { Shown::read(engine, container)? } else { None };
         all_unrecorded.push(Unrecorded { name: name.clone(), first, joins, containers, shown });
     }
     Ok(all_unrecorded)

@@ -23,6 +23,9 @@ pub struct ApprovalRequest {
     pub id: String,
     /// What would change, for people.
     pub changes: Vec<String>,
+    /// The compose file in whose `x-renew` a commit can list the ID under `approved`, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
 }
 
 /// The exact target of one compose service.
@@ -42,9 +45,20 @@ pub(crate) struct Approved {
     /// The ID of the request.
     pub id: String,
     pub by: String,
+    /// True if a commit has approved it. That lasts only while git lists the ID.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_git: bool,
 }
 
 impl Approvals {
+    /// Adds approvals, each in place of an earlier one for its compose service.
+    pub(crate) fn grant(&mut self, all: impl Iterator<Item = Approved>) {
+        for approved in all {
+            self.given.retain(|it| it.target.key != approved.target.key);
+            self.given.push(approved);
+        }
+    }
+
     pub(crate) fn of(&self, key: &ServiceKey) -> Option<&Approved> {
         self.given.iter().find(|it| it.target.key == *key)
     }
@@ -54,6 +68,22 @@ impl ApprovalRequest {
     /// The command that grants it, in backquotes.
     pub(crate) fn command(&self, service: &str) -> String {
         format!("`renew approve {service} {}`", self.id)
+    }
+
+    /// The ways to grant it.
+    pub(crate) fn advice(&self, service: &str) -> String {
+        let by_commit = self.file.as_ref().map(|file| {
+            format!(
+                ", and so does a commit with `approved: [{}]` under `x-renew` in {file}",
+                self.id
+            )
+        });
+        format!("{} lets it go ahead{}", self.command(service), by_commit.unwrap_or_default())
+    }
+
+    /// Returns true if the `detail` of an action says that it waits for this request.
+    pub(crate) fn is_awaited_in(&self, detail: &str) -> bool {
+        detail.contains(&format!(" {}`", self.id))
     }
 }
 

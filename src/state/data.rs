@@ -126,9 +126,10 @@ impl DataRecord {
         self.copies.iter_mut().filter(|copy| copy.stage == from).for_each(|copy| copy.stage = to);
     }
 
-    /// All parts of the listed copy with this id, or that has a part at this path.
+    /// All parts of the listed copy with this id, or that has a part at this path or with this time in its name.
     pub(crate) fn named(&self, name: &str) -> Vec<&DataCopy> {
         let found = self.listed().find(|copy| copy.id() == name || copy.path == Path::new(name));
+        let found = found.or_else(|| self.listed().find(|copy| copy.folder_stamp() == name));
         self.copies.iter().filter(|copy| found.is_some_and(|it| it.is_beside(copy))).collect()
     }
 
@@ -180,9 +181,13 @@ impl DataCopy {
     /// Its name for commands: the end of the name of its folder, or the time at which it was set aside.
     /// So a command from before a restore cannot hit the data that the folder has since.
     pub(crate) fn id(&self) -> String {
+        self.set_aside_at().map_or(self.folder_stamp().to_owned(), stamp)
+    }
+
+    /// The time in the name of its folder, which is that of the snapshot for which the folder was made.
+    fn folder_stamp(&self) -> &str {
         let name = self.path.to_str().unwrap_or_default();
-        let end = name.rmatch_indices('.').nth(1).map_or(name, |(at, _)| &name[at + 1..]);
-        self.set_aside_at().map_or(end.to_owned(), stamp)
+        name.rmatch_indices('.').nth(1).map_or(name, |(at, _)| &name[at + 1..])
     }
 
     /// Names all that the `parts` of a copy leave out, if there is any.
@@ -231,14 +236,24 @@ impl DataCopy {
         match self.set_aside_at().map(second) {
             Some(until) => format!(
                 "{of} went back; the data with writes from {taken} until {until} is set \
-                 aside in {path} ({size}); `renew restore {service} --copy {0}` brings it back, \
-                 and `renew discard {service} --copy {0}` deletes it",
+                 aside in {path} ({size}), the former folder of the snapshot, as copy {0}; \
+                 `renew restore {service} --copy {0}` brings it back, and \
+                 `renew discard {service} --copy {0}` deletes it",
                 self.id()
             ),
             None => {
                 format!("{of} has a snapshot of {taken} for release {release} in {path} ({size})")
             }
         }
+    }
+}
+
+/// A [description](DataCopy::describe) for a notice, without the folder and with one command.
+pub(crate) fn in_brief(description: &str) -> String {
+    let head = description.split_once(" is set aside in ").map(|(head, _)| head);
+    match head.zip(description.rsplit('`').nth(3)) {
+        Some((head, restore)) => format!("{head} is set aside; `{restore}` brings it back"),
+        None => description.to_owned(),
     }
 }
 

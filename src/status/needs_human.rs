@@ -111,7 +111,8 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
     let mut parts = Vec::new();
     if let Some(hold) = &status.record.hold {
         let message = format!("held on release {}", hold.release);
-        let resolution = format!("`renew follow {name}` lets it follow git again");
+        let resolution =
+            format!("push a fix first; then `renew follow {name}` lets it follow git again");
         let part = Attention::new(Some(name), "held", message, resolution);
         parts.push(Attention { since: Some(hold.since), ..part });
     }

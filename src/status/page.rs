@@ -10,6 +10,7 @@ use super::time::{ago, ahead, localize, minute, took};
 use super::{Attention, HostStatus, ServiceStatus};
 use crate::config::{Config, Service, hints};
 use crate::decide::outcome::Outcome;
+use crate::decide::version::is_releases;
 use crate::decide::window::{Opening, opening};
 use crate::problem::Cause;
 use crate::secrets::hide;
@@ -125,7 +126,7 @@ fn conditions(
             escape(&item.reason)
         );
         for text in [&item.message].into_iter().chain(&item.meanwhile).chain([&item.resolution]) {
-            html += &format!("<p>{}</p>", with_commands(config, text));
+            html += &format!("<p>{}</p>", with_links(&with_commands(config, text)));
         }
         html += "</article>\n";
     }
@@ -140,7 +141,7 @@ fn row(status: &HostStatus, stored: &ServiceStatus) -> String {
         true => "none".to_owned(),
         false => format!("<code>{}</code> <small>{author}</small>", escape(short_id(commit))),
     };
-    let version = escape(&stored.version());
+    let version = escape(&stored.named_versions());
     let went_back = stored.record.data.listed().any(|it| it.set_aside_at().is_some());
     let aside = if went_back { " <small>data set aside</small>" } else { "" };
     let changed = stored.last_change().map_or("none".into(), |entry| ago(entry.last_at, status.at));
@@ -174,8 +175,8 @@ fn details(
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
         html += &term("Paused", [escape(&format!("until {until}{why}"))]);
     }
-    let waits = stored.history.last.iter().flat_map(|last| &last.waits);
-    let waits = waits
+    let waits = stored
+        .waits_beside_approval()
         .map(|wait| with_commands(config, &format!("{}: {}", wait.compose_service, wait.detail)));
     html += &term("Pending", waits);
     html += &term("Down", stored.record.left_down.iter().map(|entry| escape(&entry.describe())));
@@ -279,7 +280,7 @@ fn approval(ServiceStatus { name, record, .. }: &ServiceStatus) -> Option<Attent
         Some(name),
         Cause::NeedsApproval.key(),
         request.changes.join("; "),
-        request.command(name),
+        request.advice(name),
     ))
 }
 
@@ -337,6 +338,17 @@ fn with_commands(config: &Config, text: &str) -> String {
     with_code(&hints::with_path(text, &config.path))
 }
 
+/// Makes a link of each address of release notes that stands in brackets in some HTML.
+fn with_links(html: &str) -> String {
+    let linked = |part: &str| match part.split_once(')') {
+        Some((address, rest)) if is_releases(address) => {
+            format!("{}){rest}", link(Some(address)).trim_start())
+        }
+        _ => part.to_owned(),
+    };
+    html.split('(').map(linked).collect::<Vec<_>>().join("(")
+}
+
 /// Escapes a message, and marks the commands between its backticks.
 fn with_code(text: &str) -> String {
     let (escaped, mut html) = (escape(&localize(text)), String::new());
@@ -358,6 +370,15 @@ fn escape(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn only_release_notes_become_links() {
+        let html = super::with_links(
+            "a (https://github.com/a/b/releases) (https://example.org/a/b/releases)",
+        );
+        let link = r#"<a href="https://github.com/a/b/releases" rel="noreferrer">releases</a>"#;
+        assert_eq!(html, format!("a ({link}) (https://example.org/a/b/releases)"));
+    }
+
     #[test]
     fn only_pairs_of_backticks_become_markup() {
         assert_eq!(

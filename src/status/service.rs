@@ -130,6 +130,11 @@ pub struct ImagePart<'s> {
 }
 
 impl ImagePart<'_> {
+    fn version_or_tag(&self) -> Option<String> {
+        let tag = || Some(name_and_tag(&self.declared).1.to_owned()).filter(|it| !it.is_empty());
+        self.version.clone().or_else(tag)
+    }
+
     /// Its version, after the one before if that is known.
     pub(crate) fn versions(&self) -> Option<String> {
         let before =
@@ -342,13 +347,32 @@ impl ServiceStatus {
     /// The versions or else the tags of its images, each once.
     pub(crate) fn version(&self) -> String {
         let mut all = Vec::new();
-        for ImagePart { version, declared, .. } in self.images() {
-            let version = version.unwrap_or_else(|| name_and_tag(&declared).1.to_owned());
-            if !version.is_empty() && !all.contains(&version) {
-                all.push(version);
-            }
+        for version in self.images().iter().filter_map(ImagePart::version_or_tag) {
+            all.extend((!all.contains(&version)).then_some(version));
         }
         all.join(", ")
+    }
+
+    /// The same with the name of each compose service. Those that publish a port or carry the name of the
+    /// service are the application, and come first.
+    pub(crate) fn named_versions(&self) -> String {
+        let mut images = self.images();
+        images.sort_by_key(|it| {
+            let known = self.record.service(&ServiceKey::new(it.project, it.compose_service));
+            let lacks =
+                |key: &str| known.is_none_or(|known| known.definition["service"][key].is_null());
+            (it.compose_service != self.name, lacks("ports"), !lacks("volumes"))
+        });
+        let named =
+            |it: &ImagePart<'_>| Some(format!("{} {}", it.compose_service, it.version_or_tag()?));
+        images.iter().filter_map(named).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The pending changes, without those that wait for the request for approval.
+    pub(crate) fn waits_beside_approval(&self) -> impl Iterator<Item = &PendingService> {
+        let request = self.record.approvals.request.as_ref();
+        let waits = self.history.last.iter().flat_map(|last| &last.waits);
+        waits.filter(move |wait| request.is_none_or(|it| !it.is_awaited_in(&wait.detail)))
     }
 
     /// Returns the JSON form, with the time of the `next` tick.

@@ -30,6 +30,8 @@ struct ServiceSummary {
     state: String,
     /// The versions or else the tags of its images, separated by commas.
     version: String,
+    /// The same, each after the name of its compose service, and the application first.
+    versions: String,
 }
 
 impl Summary {
@@ -52,6 +54,7 @@ impl Summary {
             name: it.name.clone(),
             state: it.state(),
             version: it.version(),
+            versions: it.named_versions(),
         });
         Summary {
             state,

@@ -173,6 +173,16 @@ impl Grant {
     }
 }
 
+/// The advice to give the container a `line` of its compose file, or the same as an `option` of `docker run`.
+pub(crate) fn advice_to_add(line: &str, option: &str) -> String {
+    match compose() {
+        Some(compose) => {
+            format!("add {line} to renew's compose file, and run `{}`", compose.command("up -d"))
+        }
+        None => format!("repeat the `docker run` with `{option}` before the name of the image"),
+    }
+}
+
 impl OwnContainer {
     pub fn project(&self) -> Option<&str> {
         self.compose.as_ref().map(|it| it.project.as_str())

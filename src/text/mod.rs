@@ -1,6 +1,7 @@
 //! Text helpers that know nothing of renew.
 
 pub(crate) mod dockerignore;
+pub mod dotenv;
 pub(crate) mod glob;
 pub(crate) mod normalize;
 pub(crate) mod sanitize;

@@ -24,7 +24,9 @@ mod builds {
     pub mod sources;
 }
 mod change {
+    mod approval_by_commit;
     mod approval_cases;
+    mod approval_of_clients;
     #[allow(dead_code, reason = "as above")]
     pub mod asking;
     pub mod commits;
@@ -169,6 +171,7 @@ mod reporting {
     mod phone;
     pub mod status;
     pub mod status_page;
+    mod titles;
     pub mod unchanged_runs;
 }
 mod rollback {

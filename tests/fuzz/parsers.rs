@@ -127,6 +127,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "control/client.rs",
             "decide/supervisor.rs",
             "git/ownership.rs",
+            "reconcile/model/likeness.rs",
             "state/departed.rs",
             "state/running_build.rs",
             "state/slot_dir.rs",

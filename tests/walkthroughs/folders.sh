@@ -35,7 +35,7 @@ sed -i '/^  db:/,$s/busybox:1.36/busybox:2.0/' apps/shop/compose.yaml
 push
 renew sync shop
 shows needs_approval renew status shop
-step updates/ask-before-an-update.3
+step updates/ask-before-an-update.4
 db_has 2.0
 docker exec shop-db-1 sh -c 'echo migrated >/var/lib/db/book'
 step snapshots/go-back-later.1

@@ -195,13 +195,15 @@ fn images(services: &[&ServiceStatus], screen: Screen) -> String {
 
 /// Names the release notes of the images; in brief, only of those whose version has changed.
 fn release_notes(services: &[&ServiceStatus], detail: Detail) -> Vec<String> {
-    let images = services
-        .iter()
-        .flat_map(|it| it.images())
-        .filter(|it| detail == Detail::Full || it.previous_version.is_some());
-    images
-        .filter_map(|it| Some(format!("Releases of {}: {}", it.compose_service, it.releases?)))
-        .collect()
+    let mut lines = Vec::new();
+    for service in services {
+        let images = service.images().into_iter();
+        let shown = images.filter(|it| detail == Detail::Full || it.previous_version.is_some());
+        lines.extend(shown.filter_map(|it| {
+            Some(format!("Releases of {}/{}: {}", service.name, it.compose_service, it.releases?))
+        }));
+    }
+    lines
 }
 
 /// Lists the changes that wait, each with its reason, and the pauses and back-offs.
@@ -219,16 +221,23 @@ fn pending(status: &HostStatus) -> Vec<String> {
                 ago(*since, status.at)
             ));
         }
-        lines.extend(
-            record
-                .approvals
-                .request
-                .iter()
-                .flat_map(|it| &it.changes)
-                .map(|it| format!("  {name} needs approval for {it}")),
-        );
         let waits = history.last.as_ref().map_or(&[][..], |last| &last.waits);
-        for wait in waits {
+        if let Some(request) = &record.approvals.request {
+            lines.extend(
+                request.changes.iter().map(|it| format!("  {name} needs approval for {it}")),
+            );
+            let is_asked = |member: &str| {
+                request.changes.iter().any(|it| it.starts_with(&format!("{member}:")))
+            };
+            let waiting = waits.iter().filter(|wait| request.is_awaited_in(&wait.detail));
+            let tied =
+                Vec::from_iter(waiting.map(|it| &*it.compose_service).filter(|it| !is_asked(it)));
+            lines.extend(
+                (!tied.is_empty()).then(|| format!("    waiting with it: {}", tied.join(", "))),
+            );
+            lines.push(format!("    -> {}", request.advice(name)));
+        }
+        for wait in service.waits_beside_approval() {
             // A hold and a quarantine are explained among the problems.
             let detail = match wait.reason {
                 Known(Reason::Held) if record.hold.is_some() => continue,

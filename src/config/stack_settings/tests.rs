@@ -152,3 +152,25 @@ fn a_word_that_only_looks_like_true_gets_a_warning() {
         assert_eq!(warnings.len(), n_warnings, "{value}");
     }
 }
+
+/// The values are those that compose makes of each ID without quotes.
+#[test]
+fn an_id_is_approved_whatever_yaml_makes_of_it() {
+    for (id, value) in [
+        ("5a2eeeb99a", json!("5A2EEEB99A")),
+        ("1234567890", json!(1_234_567_890)),
+        ("0123456789", json!(123_456_789)),
+        ("0123456701", json!(21_913_025)),
+        ("0b10101010", json!(170)),
+        ("1234567e12", json!(1.234_567e18)),
+        ("12345e6789", json!("12345e6789")),
+    ] {
+        for listed in [json!(["0000000001", value]), value] {
+            let block = block(json!({ "approved": listed }));
+            assert!(block.approves(id) && !block.approves("9876543210"), "{id}");
+        }
+    }
+    let mut host = service(&json!({}), json!({}));
+    let (errors, warnings) = block(json!({ "approved": ["5a2e", true] })).apply_to(&mut host);
+    assert_eq!((errors.len(), warnings.len()), (0, 2));
+}

@@ -153,6 +153,8 @@ pub struct Blanks {
     pub variables: Vec<String>,
     /// The compose services that depend on it, directly or not.
     pub dependents: BTreeSet<String>,
+    /// A sentence on the encrypted file that should have the variables, if there is one.
+    pub sealed_env: Option<String>,
 }
 
 impl DesiredStack {

@@ -12,6 +12,7 @@ use super::wire::{
     self, Health, Healthcheck, Image, Info, Inspected, Listed, Mount, Network, NetworkSettings,
     RestartPolicy,
 };
+use crate::decide::version::PG_MAJOR;
 use crate::docker::digest::Digest;
 use crate::sys::container::{
     self, Access, ComposeOrigin, Grant, Lifetime, Namespace, OwnContainer, OwnMount,
@@ -336,7 +337,12 @@ impl From<Image> for types::Image {
             architecture: Some(raw.architecture).filter(|text| !text.is_empty()),
             exposed_ports: raw.config.exposed_ports.into_keys().collect(),
             volumes: raw.config.volumes.into_keys().collect(),
-            versions: raw.config.env.into_iter().filter(|it| it.contains("_VERSION=")).collect(),
+            versions: raw
+                .config
+                .env
+                .into_iter()
+                .filter(|it| it.contains("_VERSION=") || it.starts_with(PG_MAJOR))
+                .collect(),
             labels: raw.config.labels,
             healthcheck: raw.config.healthcheck.known(),
         }

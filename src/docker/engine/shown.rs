@@ -13,6 +13,15 @@ pub(crate) struct Shown {
 }
 
 impl Shown {
+    /// Inspects a container and its image; `None` if the container is gone. An image that is gone
+    /// shows nothing.
+    pub fn read(engine: &Engine, listed: &Container) -> Result<Option<Shown>, EngineError> {
+        let container =
+            engine.read_optional(&format!("/containers/{}/json", listed.id.as_str()))?;
+        let image = engine.read_optional(&format!("/images/{}/json", listed.image_id.as_str()))?;
+        Ok(container.map(|container| Shown { container, image: image.unwrap_or_default() }))
+    }
+
     /// The name under which compose asked for the image.
     pub fn image_ref(&self) -> &str {
         self.container["Config"]["Image"].as_str().unwrap_or_default()
@@ -21,15 +30,5 @@ impl Shown {
     /// The number of its requests for GPUs and CDI devices.
     pub fn device_requests(&self) -> usize {
         self.container["HostConfig"]["DeviceRequests"].as_array().map_or(0, Vec::len)
-    }
-}
-
-impl Engine {
-    /// Inspects a container and its image; `None` if the container is gone. An image that is gone
-    /// shows nothing.
-    pub(crate) fn shown(&self, listed: &Container) -> Result<Option<Shown>, EngineError> {
-        let container = self.read_optional(&format!("/containers/{}/json", listed.id.as_str()))?;
-        let image = self.read_optional(&format!("/images/{}/json", listed.image_id.as_str()))?;
-        Ok(container.map(|container| Shown { container, image: image.unwrap_or_default() }))
     }
 }

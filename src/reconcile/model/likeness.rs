@@ -7,6 +7,7 @@
 
 mod attachments;
 mod process;
+mod sides;
 
 use std::collections::BTreeSet;
 
@@ -14,8 +15,7 @@ use serde_json::Value;
 
 use super::dollars::plain;
 use crate::docker::engine::Shown;
-
-type Words = BTreeSet<String>;
+use sides::{Sides, entries, words};
 
 /// The way in which a key is compared.
 #[derive(Clone, Copy)]
@@ -85,16 +85,6 @@ const RULES: &[(&str, Rule)] = {
     ]
 };
 
-/// A definition beside a container.
-struct Sides<'s> {
-    /// The compose service with what it refers to, without doubled dollar signs.
-    definition: &'s Value,
-    service: &'s Value,
-    container: &'s Value,
-    /// The `Config` of the container's image.
-    image: &'s Value,
-}
-
 /// The keys in which a container differs from a `definition`. A key that has no rule is among them.
 pub fn differences(definition: &Value, shown: &Shown) -> BTreeSet<String> {
     let definition: Value =
@@ -126,49 +116,4 @@ impl Sides<'_> {
             Rule::Unseen => true,
         }
     }
-
-    fn config(&self, field: &str) -> &Value {
-        &self.container["Config"][field]
-    }
-
-    fn host_config(&self, field: &str) -> &Value {
-        &self.container["HostConfig"][field]
-    }
-
-    fn host(&self, field: &str) -> Words {
-        words(self.host_config(field))
-    }
-
-    /// A limit under its own `key`, unless `deploy.resources` has it at a `pointer`.
-    fn limit(&self, key: &str, pointer: &str) -> Words {
-        words(self.service["deploy"]["resources"].pointer(pointer).unwrap_or(&self.service[key]))
-    }
-}
-
-/// A value as words: one for each item of a list or a map, and none for a value that means "not set".
-fn words(value: &Value) -> Words {
-    match value {
-        Value::Array(all) => all.iter().map(text).collect(),
-        Value::Object(all) => all.iter().map(|(key, it)| format!("{key}={}", text(it))).collect(),
-        _ => [text(value)]
-            .into_iter()
-            .filter(|it| !["", "0", "-1", "false"].contains(&&**it))
-            .collect(),
-    }
-}
-
-fn text(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    }
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn entries(map: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    map.as_object().into_iter().flatten()
 }

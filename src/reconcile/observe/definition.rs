@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::decide::plan::{Definition, Join, Shared};
 use crate::docker::compose::{Scope, TempFile};
-use crate::docker::engine::Container;
+use crate::docker::engine::{Container, Shown};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::privileges::paths;
@@ -70,7 +70,9 @@ fn by_likeness(
     release: Option<&ServiceRecord>,
     container: &Container,
 ) -> Result<Definition, Problem> {
-    let Some(shown) = cx.clients.engine()?.shown(container)? else { return Ok(Definition::Known) };
+    let Some(shown) = Shown::read(cx.clients.engine()?, container)? else {
+        return Ok(Definition::Known);
+    };
     let has = |definition: &Value, image: &str| {
         let keys = likeness::differences(definition, &shown);
         log::debug!("{} differs from a definition in {keys:?}", container.name);

@@ -64,13 +64,13 @@ fn store(
         return if is_given { Ok(None) } else { Err(outdated(name, &meant, request.as_ref())) };
     }
     let Some(request) = request else { return Ok(None) };
-    approvals.given.retain(|it| target.question.targets.iter().all(|new| new.key != it.target.key));
     let given = target.question.targets.drain(..).map(|target| Approved {
         target,
         id: request.id.clone(),
         by: by.to_owned(),
+        is_in_git: false,
     });
-    approvals.given.extend(given);
+    approvals.grant(given);
     record.approvals = approvals;
     cx.state.store(&lock, &record).map(|()| Some(request))
 }

@@ -18,6 +18,7 @@ use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
 use crate::reconcile::resolve::decrypt::{Use, decrypt};
 use crate::reconcile::stack::desired::read_desired;
+use crate::reconcile::stack::ignored_keys::misreadings;
 use crate::reconcile::stack::providers::{made_by, taken_by};
 use crate::reconcile::stack::secrets::of_service;
 use crate::reconcile::stack::{Stack, Stacks, policy};
@@ -161,7 +162,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     let covers = has_cover.then(|| cover::of(&surveyor).ok()).flatten().unwrap_or_default();
     // The check of the engine reports if that does not answer.
     let gaps = coverage::gaps(cx.clients, service, &stacks.list).unwrap_or_default();
-    let references = stacks.list.iter().flat_map(Stack::misreadings).collect();
+    let references = stacks.list.iter().flat_map(misreadings).collect();
     Ok(ServiceFacts {
         stacks: facts.collect(),
         exposures,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::lookup::{Candidate, Preflight};
-use crate::docker::engine::Info;
+use crate::docker::engine::{Info, Shown};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::devices::{named_devices, reserved};
@@ -76,7 +76,7 @@ pub(super) fn check_dropped(
     let mut dropped = Some(CDI_DEVICES).filter(|it| it.is_ignored(stack, declared));
     if GPUS.is_ignored(stack, declared) {
         for container in preflight.observation.containers_of(key) {
-            let shown = preflight.clients.engine()?.shown(container)?;
+            let shown = Shown::read(preflight.clients.engine()?, container)?;
             if shown.is_some_and(|it| it.device_requests() > reserved(declared).count()) {
                 dropped = Some(GPUS);
             }

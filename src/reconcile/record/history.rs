@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
-use super::{downtime, publish, sighting};
+use super::{downtime, headline, publish, sighting};
 use crate::decide::plan::{Action, Gist, Reason, Step};
 use crate::decide::version::{Claims, VersionChange};
 use crate::docker::engine::Container;
@@ -70,10 +70,13 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
     // A run that finds all in order reads its record only once.
-    let is_eventful = has_adopted || !report.actions.iter().all(Action::is_quiet);
+    let is_eventful = has_adopted || has_worked || !report.actions.iter().all(Action::is_quiet);
     let record =
         is_eventful.then(|| cx.state.record(&report.name).ok()).flatten().unwrap_or_default();
+    let (serving, runs_now) = runs_now.unzip();
     let details = RunDetails {
+        serving,
+        deed: change.as_ref().map(|entry| headline::deed(report, entry, &record)),
         new_warning: new_warning(cx, report),
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::decide::plan::{Reason, ServiceKey};
 use crate::docker::engine::{Container, State};
 use crate::docker::temporary_name::is_temporary;
+use crate::events::Serving;
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
@@ -20,7 +21,7 @@ use crate::state::history::{SeenImage, Sighting};
 pub(super) fn look(
     cx: &Context<'_>,
     report: &ServiceReport,
-) -> Result<(Sighting, String), Problem> {
+) -> Result<(Sighting, (Serving, String)), Problem> {
     let record = cx.state.record(&report.name)?;
     let members = members(&record, report);
     let mut containers = Vec::new();
@@ -49,7 +50,11 @@ pub(super) fn look(
 }
 
 /// Says if users are hurt. They miss neither a one-shot nor a compose service that is new.
-fn runs_now(record: &Record, report: &ServiceReport, containers: &[Container]) -> String {
+fn runs_now(
+    record: &Record,
+    report: &ServiceReport,
+    containers: &[Container],
+) -> (Serving, String) {
     let (name, mut down, mut failing, mut new) = (&report.name, Vec::new(), Vec::new(), Vec::new());
     let mut is_unproven = false;
     for (key, past) in record.services().filter(|(_, past)| !past.completed && past.replicas > 0) {
@@ -71,20 +76,28 @@ fn runs_now(record: &Record, report: &ServiceReport, containers: &[Container]) -
             || it.cause.speaks_against_target() && !record.went_back && record.attempts.is_empty()
     });
     if !record.is_release() {
-        format!("{name} is down: it has not had a good start yet.")
+        (Serving::Nothing, format!("{name} is down: it has not had a good start yet."))
     } else if !down.is_empty() {
-        format!("{name} is down: no container of {} runs.", down.join(", "))
+        (Serving::Nothing, format!("{name} is down: no container of {} runs.", down.join(", ")))
     } else if !failing.is_empty() {
-        format!("{name} is down or failing: the health check of {} fails.", failing.join(", "))
+        let failing = failing.join(", ");
+        (
+            Serving::Unknown,
+            format!("{name} is down or failing: the health check of {failing} fails."),
+        )
     } else if !new.is_empty() {
-        format!(
-            "{name} may be down: the new version of {} runs, and is not known to work.",
-            new.join(", ")
+        let new = new.join(", ");
+        (
+            Serving::Unknown,
+            format!("{name} may be down: the new version of {new} runs, and is not known to work."),
         )
     } else if stays_bad || is_unproven {
-        format!("{name} may be down: its containers run, and are not known to work.")
+        (
+            Serving::Unknown,
+            format!("{name} may be down: its containers run, and are not known to work."),
+        )
     } else {
-        "The old version serves.".to_owned()
+        (Serving::OldVersion, "The old version serves.".to_owned())
     }
 }
 

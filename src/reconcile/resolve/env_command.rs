@@ -7,7 +7,6 @@ use super::env_file::{BYTES_MAX, Env, MEANWHILE};
 use super::export::Export;
 use super::{Resolver, kept_output};
 use crate::config::Service;
-use crate::docker::dotenv::assignments;
 use crate::docker::own_container::require_sight;
 use crate::git::EntryKind;
 use crate::problem::foreign::decrypt::{is_encrypted, lacks_key};
@@ -16,6 +15,7 @@ use crate::reconcile::clients::Clients;
 use crate::sys;
 use crate::sys::container::Access;
 use crate::sys::exec::{Done, ExecError, Exit, Job};
+use crate::text::dotenv::assignments;
 
 /// The exit code of env(1) and of a shell that do not find a program.
 const NOT_FOUND: i32 = 127;

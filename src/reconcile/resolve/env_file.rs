@@ -8,7 +8,6 @@ use std::{fs, io};
 
 use super::secrets::of_env_file;
 use crate::docker::compose::TempFile;
-use crate::docker::dotenv::assignments;
 use crate::docker::engine::Platform;
 use crate::docker::own_container::require_sight;
 use crate::problem::{Cause, Problem, foreign};
@@ -19,6 +18,7 @@ use crate::sys::container::Access;
 use crate::sys::exec::Cancel;
 use crate::sys::fs::{Stamp, read_bounded};
 use crate::sys::sha256::sha256;
+use crate::text::dotenv::assignments;
 
 /// The size limit of an env file.
 pub const BYTES_MAX: u64 = 1 << 20;

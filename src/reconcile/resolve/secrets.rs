@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::docker::dotenv::assignments;
 use crate::problem::foreign::compose::{NO_SUCH_FILE, missing_env_file, missing_file};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::dollars::plain;
 use crate::reconcile::model::privileges::all_asked_paths;
 use crate::secrets::{self, Secrets};
 use crate::sys::path::is_yaml;
+use crate::text::dotenv::assignments;
 use crate::text::yaml::Yaml;
 
 /// The length limit of a variable's name. A line of a key or certificate is longer.

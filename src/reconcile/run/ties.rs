@@ -95,6 +95,27 @@ pub fn holds_data(
     !mounts::observed(&container.mounts, scope.top(), files).is_empty()
 }
 
+/// Returns true if a compose service needs or names a container with data, or a variable gives it a database
+/// elsewhere.
+pub fn may_use_a_database(
+    scope: RunScope<'_>,
+    key: &ServiceKey,
+    definition: &Value,
+    dependencies: &AllDependencies,
+) -> bool {
+    let definition = &definition["service"];
+    let Ok(neighbours) = scope.cx.clients.observed_containers(&key.project) else {
+        return true;
+    };
+    let is_used = |other: &&Container| {
+        let is_needed = dependencies.get(key).is_some_and(|it| it.contains(&other.key()));
+        !other.belongs_to(key) && (is_needed || calls(definition, other))
+    };
+    let mut variables = definition["environment"].as_object().into_iter().flatten();
+    variables.any(|(name, _)| is_database_address(name))
+        || neighbours.iter().filter(is_used).any(|it| holds_data(scope, it, &BTreeMap::new()))
+}
+
 impl Versions<'_> {
     /// Returns true if one of the `failed` has made the same step of version, as the parts of one product do:
     /// nobody has tested them apart. That never takes back a database or its working client, which may have
@@ -111,7 +132,7 @@ impl Versions<'_> {
             all.iter().filter(|it| failed.contains(&it.key) && it.key.project == self.key.project);
         others.any(|other| other.step(scope).as_ref() == Some(&step))
             && !dependencies.values().any(|needed| needed.contains(&self.key))
-            && !self.may_use_a_database(scope, dependencies)
+            && !may_use_a_database(scope, &self.key, &self.new.definition, dependencies)
     }
 
     /// The old and the new version: by the tags if they differ, else by what the images say. A variant such as
@@ -128,21 +149,6 @@ impl Versions<'_> {
             [&self.old, &self.new].map(|it| claims_of(scope.cx.clients, &it.image, &it.image_id));
         let VersionChange { from, to, .. } = new.after(old).filter(|it| it.from != it.to)?;
         Some([from?, to?])
-    }
-
-    /// Returns true if it needs or names a container with data, or a variable gives it a database elsewhere.
-    fn may_use_a_database(&self, scope: RunScope<'_>, dependencies: &AllDependencies) -> bool {
-        let definition = &self.new.definition["service"];
-        let Ok(neighbours) = scope.cx.clients.observed_containers(&self.key.project) else {
-            return true;
-        };
-        let is_used = |other: &&Container| {
-            let is_needed = dependencies.get(&self.key).is_some_and(|it| it.contains(&other.key()));
-            !other.belongs_to(&self.key) && (is_needed || calls(definition, other))
-        };
-        let mut variables = definition["environment"].as_object().into_iter().flatten();
-        variables.any(|(name, _)| is_database_address(name))
-            || neighbours.iter().filter(is_used).any(|it| holds_data(scope, it, &BTreeMap::new()))
     }
 
     /// Returns true if `other` mounts data that this one writes, or both got the same new image.

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::builds::{Sources, asked};
 use super::providers::{made_by, taken_by};
+use super::sealed_env::sealed_env_in;
 use super::{Stack, Stacks, policy};
 use crate::config::Service;
 use crate::decide::plan::{
@@ -63,7 +64,7 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
     desired
 }
 
-/// Builds the part that follows from the model and the configuration. Reads no disk.
+/// Builds the part that follows from the model and the configuration.
 fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Changes) -> DesiredStack {
     let (model, sources) = (stack.model(), &stack.resolved.sources);
     let mut desired = DesiredStack {
@@ -72,7 +73,7 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
         real_names: model.real_names(),
         takes: taken_by(stack),
         makes: made_by(stack),
-        blanks: blanks(stack),
+        blanks: blanks(stack, service, top),
         ..DesiredStack::default()
     };
     for (name, value) in model.services() {
@@ -97,7 +98,7 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
 }
 
 /// Finds the compose services whose first start has to wait for unset variables.
-fn blanks(stack: &Stack) -> BTreeMap<String, Blanks> {
+fn blanks(stack: &Stack, service: &Service, top: &Path) -> BTreeMap<String, Blanks> {
     let mut found: BTreeMap<String, Blanks> = BTreeMap::new();
     for (name, variables) in &stack.resolved.unset {
         for variable in variables.iter().filter(|variable| variable.is_vital) {
@@ -107,6 +108,8 @@ fn blanks(stack: &Stack) -> BTreeMap<String, Blanks> {
     if found.is_empty() {
         return found;
     }
+    let sealed_env = sealed_env_in(&stack.folder(top), top, service);
+    found.values_mut().for_each(|blanks| blanks.sealed_env.clone_from(&sealed_env));
     let depends_on = stack.model().depends_on();
     for dependent in depends_on.keys() {
         let needed = reachable(dependent, &depends_on);

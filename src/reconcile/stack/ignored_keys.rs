@@ -81,8 +81,13 @@ impl NewerKey {
     }
 }
 
+/// Warns of what containers will not get as the files mean it.
+pub fn misreadings(stack: &Stack) -> Vec<Problem> {
+    [stack.unresolved_references(), warnings(stack)].concat()
+}
+
 /// Warns of each compose service with such keys.
-pub fn warnings(stack: &Stack) -> Vec<Problem> {
+fn warnings(stack: &Stack) -> Vec<Problem> {
     let mut warnings = Vec::new();
     for (name, service) in stack.model().services() {
         let ignored = ALL.iter().filter(|key| key.is_ignored(stack, service));

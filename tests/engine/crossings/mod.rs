@@ -29,7 +29,7 @@ const SAMPLE: &str = "Settled:Secret:BesideDaemon Window:MovedTag:Pull Approval:
     Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
     Window:MovedTag:RenamedService Refused:GitTag:Removed Job:AllData:Removed \
     Script:StatelessBuild:RenamedService Download:MovedTag:Removed Window:File:TornFile \
-    Approval:GitTag:OtherUp";
+    Approval:GitTag:OtherUp ApprovalInGit:MovedTag:LostState";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;

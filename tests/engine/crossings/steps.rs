@@ -96,9 +96,15 @@ fn begin_wait(host: &mut Host) {
         State::Settled => return,
         State::Window => host.set("windows", closed_window()),
         State::Approval => {
-            let approval = if host.cell.change.is_image() { "major" } else { "always" };
-            host.set("approval", approval);
+            host.set("approval", approval_for(host.cell));
             host.set("per_service", json!({ "side": { "approval": "never" } }));
+        }
+        State::ApprovalInGit => {
+            host.stack["x-renew"] = json!({
+                "approval": approval_for(host.cell), "per_service": { "side": { "approval": "never" } },
+            });
+            host.push();
+            host.renew("sync").expect(0);
         }
         State::TooNew => host.set("image_min_age", "3d"),
         State::Job => drop(shell(sandbox, "touch ledger/busy; docker start SANDBOX-job-1")),
@@ -143,6 +149,20 @@ fn begin_wait(host: &mut Host) {
     if host.cell.state == State::Held {
         host.renew("rollback shop").expect(0);
     }
+}
+
+fn approval_for(cell: Cell) -> &'static str {
+    if cell.change.is_image() { "major" } else { "always" }
+}
+
+/// Pushes the line that `status` offers.
+fn approve_by_commit(host: &mut Host) {
+    let status = host.renew("status").stdout.split_whitespace().collect::<String>();
+    let id = status.split_once("`approved:[").and_then(|(_, rest)| rest.split_once(']'));
+    host.check(id.is_some(), "a line for x-renew must be offered");
+    host.stack["x-renew"]["approved"] = json!([id.map(|(id, _)| id)]);
+    host.push();
+    host.renew("sync");
 }
 
 fn let_happen(host: &mut Host) {
@@ -220,6 +240,7 @@ fn end_wait(host: &mut Host) {
             sandbox.write("ledger/fails", "");
             host.renew(&format!("retry {}", host.folder));
         }
+        State::ApprovalInGit => return approve_by_commit(host),
         State::Approval | State::Paused | State::Refused | State::Held => {}
     }
     for _ in 0..3 {

@@ -25,6 +25,8 @@ axis! {
         Settled,
         Window,
         Approval,
+        /// The same in `x-renew`, where a commit gives it.
+        ApprovalInGit,
         /// `image_min_age`.
         TooNew,
         /// A one-shot runs on the data that is to be copied.
@@ -99,7 +101,7 @@ impl State {
         match self {
             State::Settled | State::TooNew => &[],
             State::Window => &["Window", "Deferred", "Deferral"],
-            State::Approval => &["Approval"],
+            State::Approval | State::ApprovalInGit => &["Approval"],
             State::Job => &["Job"],
             State::Download => &["Download"],
             State::Lease => &["LeaseSlot", "Lease", "Turn"],

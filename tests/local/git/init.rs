@@ -261,7 +261,7 @@ fn a_choice_of_files_is_offered_and_doco_cd_makes_it_too() {
 
     world.publish(&[("compose.yaml", APP)]);
     let base = json!([{ "name": "remote", "compose_files": ["compose.yaml"] }]);
-    init(&world, &[]).has(base, &["--file compose.prod.yml`"]);
+    init(&world, &[]).has(base, &["--file compose.prod.yml --replace`"]);
     let both = json!([{ "name": "remote", "compose_files": ["compose.yaml", "compose.prod.yml"] }]);
     init(&world, &["--file", "compose.prod.yml"]).has(both, &[]);
     init(&world, &["--only", "compose.prod.yml"]).has(prod, &[]);

@@ -128,6 +128,10 @@ fn blank_first_starts(
     let mut found = Vec::new();
     for (name, blanks) in stack.blanks.iter().filter(|(name, _)| is_new(name)) {
         let variables = blanks.variables.join(", ");
+        let advice = match &blanks.sealed_env {
+            Some(hint) => format!("set it: {hint}"),
+            None => "set it in `.env` or env_file".to_owned(),
+        };
         let dependents = blanks.dependents.iter().filter(|name| is_new(name));
         found.push(Danger {
             kind: DangerKind::UnsetVariable,
@@ -135,7 +139,7 @@ fn blank_first_starts(
             services: dependents.chain([name]).cloned().collect(),
             topology: String::new(),
             description: format!("the first start of {name} needs {variables}, which nothing sets"),
-            way_out: "set it in `.env` or env_file; or if it may be blank".to_owned(),
+            way_out: format!("{advice}; or if it may be blank"),
             fingerprint: format!("unset_variable {}/{name}: {variables}", stack.project),
         });
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{Sides, Words, entries, items, text, words};
+use super::sides::{Sides, Words, entries, items, text, words};
 use crate::reconcile::model::mounts::clean;
 use crate::reconcile::model::opened::path_of;
 

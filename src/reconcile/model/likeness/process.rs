@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{Sides, Words, entries, items, text, words};
+use super::sides::{Sides, Words, entries, items, text, words};
 use crate::decide::duration::parse_ns;
 use crate::reconcile::model::mounts::seccomp_profile;
 

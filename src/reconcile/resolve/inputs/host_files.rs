@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::referenced_files;
-use crate::docker::dotenv::assignments;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
 use crate::reconcile::resolve::export::{Export, Opened};
 use crate::reconcile::resolve::spec::StackSpec;
@@ -15,6 +14,7 @@ use crate::reconcile::resolve::{Resolver, settings_places};
 use crate::state::settings::SettingsPlaces;
 use crate::sys::fs::{Stamp, read_bounded, text_or_empty};
 use crate::sys::path::{is_yaml, normal};
+use crate::text::dotenv::assignments;
 
 /// The files that a stack names for compose to read, as paths of the host.
 #[derive(Default)]

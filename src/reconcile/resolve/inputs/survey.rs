@@ -13,13 +13,13 @@ use serde_json::Value;
 
 use super::referenced_files::{Variables, interpolated};
 use crate::docker::compose::{Compose, Scope, TempFile, home};
-use crate::docker::dotenv::assignments;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::resolve::spec::DEADLINE;
 use crate::sys::fs::{read_bounded, real, text_or_empty};
 use crate::sys::path::normal;
+use crate::text::dotenv::assignments;
 use texts::{decode, documents, escape_dollars};
 
 /// The trust in the authors of a stack. It matters when compose cannot parse the files one by one,

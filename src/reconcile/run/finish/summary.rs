@@ -19,7 +19,8 @@ use crate::reconcile::run::targets::{Target, sealed_env, sealed_files, settings}
 use crate::reconcile::run::verify::own_url;
 use crate::reconcile::scripts::Scripts;
 use crate::reconcile::stack::builds::Sources;
-use crate::reconcile::stack::{Stack, own};
+use crate::reconcile::stack::ignored_keys::misreadings;
+use crate::reconcile::stack::own;
 use crate::reconcile::verify::Verdict;
 use crate::state::{OrderStage, Record};
 
@@ -133,10 +134,14 @@ pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceRepo
     let sealed =
         sealed_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
     let own = own::warning(scope.service, &target.stacks, &scope.cx.config.repo.dir);
-    let misread = target.stacks.list.iter().flat_map(Stack::misreadings);
+    let misread = target.stacks.list.iter().flat_map(misreadings);
     let misread =
         misread.filter(|it| !scope.cx.config.acknowledges(Some(scope.service), &it.cause));
-    for warning in misread.chain(sealed).chain(settings::warnings(scope, &target.stacks)).chain(own)
+    for warning in misread
+        .chain(sealed)
+        .chain(settings::warnings(scope, &target.stacks))
+        .chain(own)
+        .chain(target.question.warning.clone())
     {
         report.notes.push(warning.to_string());
         report.warnings.push(warning);
@@ -191,7 +196,7 @@ fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
 fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     let stays = target.stacks.fallen_back.is_some() || record.hold.is_some();
     let mut baseline = Baseline {
-        from: record.commit.clone(),
+        from: if record.is_release() { record.commit.clone() } else { String::new() },
         commit: if stays { record.commit.clone() } else { scope.cx.target.id.clone() },
         used: target.stacks.paths(),
         ..Baseline::default()
@@ -201,9 +206,10 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     for (project, recorded) in &record.projects {
         for (name, service) in &recorded.services {
             let key = ServiceKey::new(project, name);
-            if target.effective().service(&key).is_some_and(|new| new.replicas > service.replicas)
-                || record.data.is_undone(&key, service)
-            {
+            // A wait may end later in this run. From none, any container is more.
+            let replicas = target.effective().service(&key).map_or(0, |new| new.replicas);
+            let has_grown = service.replicas == 0 || replicas > service.replicas;
+            if has_grown || record.data.is_undone(&key, service) {
                 baseline.grown.insert(key.clone());
             }
             let one_shot = record

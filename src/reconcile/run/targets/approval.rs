@@ -1,5 +1,6 @@
-//! Finds the changes that wait for `renew approve`, and those that have a tie to them. Changes nothing.
+//! Finds the changes that wait for approval, and those that have a tie to them. Changes nothing.
 
+mod in_git;
 mod tied;
 mod versions;
 
@@ -11,7 +12,7 @@ use crate::problem::Problem;
 use crate::reconcile::run::scope::RunKind;
 use crate::secrets::hide;
 use crate::state::Record;
-use crate::state::approvals::{ApprovalRequest, Approvals, ExactTarget};
+use crate::state::approvals::{ApprovalRequest, Approvals, Approved, ExactTarget};
 use versions::Change;
 
 pub(super) use versions::Versions;
@@ -24,6 +25,8 @@ pub struct Question {
     found: Option<Approvals>,
     /// The targets that the request is for.
     pub(crate) targets: Vec<ExactTarget>,
+    /// The problem of a commit that approves them in vain.
+    pub(crate) warning: Option<Problem>,
 }
 
 #[derive(Default, Clone, Copy, PartialEq)]
@@ -73,9 +76,20 @@ impl Question {
         // The notice with the ID may be older than an upgrade of compose.
         let ids = at.ids_of(&self.targets);
         let asked = recorded.request.as_ref().map(|it| &it.id).filter(|id| ids.contains(id));
+        let may_commit = in_git::is_allowed(at, &asking);
+        let listed = ids.iter().find(|id| at.is_approved_in_git(id));
+        if let Some(id) = listed.filter(|_| may_commit) {
+            let by = hide(&in_git::approver(at, id));
+            let grant =
+                |target| Approved { target, id: id.clone(), by: by.clone(), is_in_git: true };
+            found.grant(self.targets.drain(..).map(grant));
+            return Ok(());
+        }
+        self.warning = listed.map(|id| in_git::not_allowed(id));
         let request = found.request.insert(ApprovalRequest {
             id: asked.unwrap_or(&ids[0]).clone(),
             changes: asking.iter().map(|change| hide(&at.describe(change))).collect(),
+            file: in_git::file_for(at, &asking[0]).filter(|_| may_commit),
         });
         for waiter in tied::waiters(at, &asking, &actions)? {
             waiting.add(waiter, WaitFor::Approval(request.command(at.scope.name())));
@@ -112,17 +126,13 @@ fn unapproved<'a>(
     for action in actions {
         let key = action.key();
         let replaces = predecessors::find(at.scope, at.stacks, record, &key);
-        // A commit cannot escape the setting of a compose service by renaming it.
-        let names = replaces.iter().map(|old| &old.key.service).chain([&key.service]);
-        let approval = names.map(|name| at.scope.service.for_compose_service(name).approval).max();
         let is_first_deployment =
             !record.is_release() && (replaces.is_empty() || record.service(&key).is_some());
         let is_given = approvals.of(&key).is_some_and(|given| given.target.is(&at.exact(&key)));
-        if let Some(approval) = approval.filter(|approval| *approval != Approval::Never)
-            && !is_first_deployment
-            && !is_given
-        {
-            changes.push(Change { action, approval, replaces });
+        let mut change = Change { action, approval: Approval::Never, replaces };
+        change.approval = change.setting_in(at.scope.service);
+        if change.approval != Approval::Never && !is_first_deployment && !is_given {
+            changes.push(change);
         }
     }
     changes

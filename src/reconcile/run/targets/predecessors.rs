@@ -17,6 +17,7 @@ use crate::state::departed::{self, Departed};
 use crate::state::{Record, ServiceRecord};
 
 /// A compose service, in the version that has last run.
+#[derive(Clone)]
 pub struct Predecessor {
     pub key: ServiceKey,
     pub version: ServiceRecord,

@@ -1,23 +1,18 @@
-//! Names the encrypted file that stands for a stack's `.env`, or that is probably meant to.
+//! Names a stack's encrypted `.env` in a problem.
 
-use crate::config::default_files::SEALED_ENV;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::sealed_env::sealed_env_in;
 
-/// Adds that file to the message of a problem that variables may cause.
+/// Adds the file to the message of a problem that variables may cause.
 pub fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {
-    let RunScope { cx, service, .. } = scope;
     if ![Cause::UnsetVariable, Cause::ComposeConfig].contains(&problem.cause) {
         return problem;
     }
-    let (name, role) = match &service.encrypted_env {
-        Some(name) => (name.as_str(), "stands for `.env`"),
-        None if !service.env_command.is_empty() => return problem,
-        None => (SEALED_ENV, "stands for `.env` only if encrypted_env names it"),
-    };
-    let mut files = service.stacks.iter().filter_map(|it| Some(it.first()?.with_file_name(name)));
-    if let Some(file) = files.find(|file| cx.config.repo.dir.join(file).is_file()) {
-        problem.message.push_str(&format!("; {} {role}", file.display()));
+    let dir = &scope.cx.config.repo.dir;
+    let mut folders = scope.service.stacks.iter().filter_map(|it| it.first()?.parent());
+    if let Some(hint) = folders.find_map(|it| sealed_env_in(&dir.join(it), dir, scope.service)) {
+        problem.message.push_str(&format!("; {hint}"));
     }
     problem
 }

@@ -56,6 +56,6 @@ pub fn note(scope: RunScope<'_>, record: &Record) -> Option<String> {
     let dropped =
         entries.find(|entry| !declared.snapshot.data.iter().any(|it| it == entry)).or(all)?;
     Some(format!(
-        "x-renew drops the snapshot of {dropped}; that counts only for changes after this commit"
+        "x-renew no longer asks for a snapshot of {dropped}; this change still takes one, and no data is deleted"
     ))
 }

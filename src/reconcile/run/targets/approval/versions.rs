@@ -6,13 +6,14 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::config::Mode;
+use crate::config::stack_settings::ID_CHARS;
 use crate::config::value::choice::Approval;
+use crate::config::{Mode, Service};
 use crate::decide::plan::{
     Action, Changes, Desired, DesiredService, ImageFact, Observed, Reason, Registry, ServiceKey,
     is_change, wanted,
 };
-use crate::decide::version::{VersionChange, is_major};
+use crate::decide::version::{Claims, Leap, Update, is_same_tag};
 use crate::reconcile::model::spelling::of_compose_2;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::claims_of;
@@ -26,9 +27,6 @@ use crate::state::approvals::{Approvals, ExactTarget};
 use crate::sys::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 
-/// The number of hex digits of an ID.
-const ID_CHARS: usize = 10;
-
 /// A target beside what runs.
 pub struct Versions<'a> {
     pub scope: RunScope<'a>,
@@ -40,6 +38,7 @@ pub struct Versions<'a> {
 }
 
 /// The change of one compose service.
+#[derive(Clone)]
 pub struct Change<'a> {
     pub action: &'a Action,
     /// The setting that applies to it.
@@ -48,15 +47,31 @@ pub struct Change<'a> {
     pub replaces: Vec<Predecessor>,
 }
 
+impl Change<'_> {
+    /// The setting that a `service` has for it. A commit cannot escape that by renaming a compose service.
+    pub fn setting_in(&self, service: &Service) -> Approval {
+        let names =
+            self.replaces.iter().map(|old| &old.key.service).chain([&self.action.compose_service]);
+        names.map(|name| service.for_compose_service(name).approval).max().unwrap_or_default()
+    }
+}
+
 impl Versions<'_> {
     /// Returns true if all changes wait, so that this run neither pulls nor builds.
     pub fn is_deferred(&self) -> bool {
         matches!(self.desired.changes, Changes::Deferred(_))
     }
 
+    /// Returns true if the target lists an ID under `approved`.
+    pub fn is_approved_in_git(&self, id: &str) -> bool {
+        self.stacks.settings.iter().flat_map(|it| &it.blocks).any(|block| block.approves(id))
+    }
+
     /// The approvals that are for the present target. Each learns the further names of its image.
     pub fn still_given(&self, recorded: &Approvals) -> Approvals {
         let mut given = recorded.given.clone();
+        // A commit can take back what another has approved.
+        given.retain(|it| !it.is_in_git || self.is_approved_in_git(&it.id));
         given.retain_mut(|approved| {
             let now = self.exact(&approved.target.key);
             let mut spellings = self.spellings(std::slice::from_ref(&now)).into_iter().flatten();
@@ -145,20 +160,35 @@ impl Versions<'_> {
         }
     }
 
-    /// If neither tags nor images tell, an update counts as major wherever it could harm data.
-    fn may_be_major(
+    /// An update that may be major counts as one wherever it could harm data. A client harms that of its
+    /// database. But a person has chosen a tag that git changes, so only a known leap asks for a client then.
+    fn may_be_major(&self, action: &Action, old: &Predecessor) -> bool {
+        let (past, new) = (&old.version, action.image.declared.as_deref().unwrap_or_default());
+        let [before, after] = self.claims(action, past).unwrap_or_default();
+        let is_client = || {
+            let dependencies = ties::all_dependencies(&self.stacks.depends_on());
+            ties::may_use_a_database(self.scope, &action.key(), &past.definition, &dependencies)
+        };
+        match (Update { old: (&past.image, before), new: (new, after) }).leap() {
+            Leap::Small => false,
+            Leap::Major => true,
+            Leap::Calendar => self.holds_data(action, old) || is_client(),
+            // The image will tell once it is here, and nothing is deployed before renew has looked again.
+            Leap::Unknown if action.pull && self.is_deferred() => false,
+            Leap::Unknown if action.builds() && !self.scope.is_preview() => false,
+            Leap::Unknown => {
+                let is_built = self.desired.service(&action.key()).is_some_and(|it| it.build);
+                let has_moved = !is_built && is_same_tag(&past.image, new);
+                self.holds_data(action, old) || has_moved && is_client()
+            }
+        }
+    }
+
+    fn holds_data(
         &self,
         action: &Action,
         Predecessor { key, version: past }: &Predecessor,
     ) -> bool {
-        let new = action.image.declared.as_deref().unwrap_or_default();
-        if let Some(is_major) = is_major(&past.image, new, self.step(action, past).as_ref()) {
-            return is_major;
-        }
-        // The image will tell once it is here, and nothing is deployed before renew has looked again.
-        if action.pull && self.is_deferred() || action.builds() && !self.scope.is_preview() {
-            return false;
-        }
         let mut containers = self.observation.containers_of(key).peekable();
         if containers.peek().is_none() {
             return *key == action.key() || !data_of(past).is_empty();
@@ -166,20 +196,20 @@ impl Versions<'_> {
         containers.any(|container| ties::holds_data(self.scope, container, &past.files))
     }
 
-    /// The versions that the images tell, if the new one is here.
-    fn step(&self, action: &Action, past: &ServiceRecord) -> Option<VersionChange> {
+    /// What the old and the new image say of themselves, if the new one is here.
+    fn claims(&self, action: &Action, past: &ServiceRecord) -> Option<[Claims; 2]> {
         let (declared, image) = self.image(&action.key())?;
         let new_id =
             image.local_id.filter(|_| !action.pull && self.replaces_image(action, past))?;
-        let clients = self.scope.cx.clients;
-        let old = claims_of(clients, &past.image, &past.image_id);
-        claims_of(clients, &declared.image, &new_id).after(old)
+        let images = [(&past.image, &past.image_id), (&declared.image, &new_id)];
+        Some(images.map(|(reference, id)| claims_of(self.scope.cx.clients, reference, id)))
     }
 
     /// Describes a change to the person who is asked.
     pub fn describe(&self, Change { action, replaces, .. }: &Change<'_>) -> String {
         let old = replaces.first();
-        let versions = old.and_then(|old| self.step(action, &old.version)).unwrap_or_default();
+        let claims = old.and_then(|old| self.claims(action, &old.version));
+        let versions = claims.and_then(|[old, new]| new.after(old)).unwrap_or_default();
         let what =
             match (old.map(|old| &old.version.image), &action.image.declared, versions.step()) {
                 (Some(old), Some(new), _) if old != new => format!("{old} -> {new}"),

@@ -1,0 +1,96 @@
+//! Says in a few words what a run has done, for the title of a notice. Does no I/O.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::version::name_and_tag;
+use crate::events::Deed;
+use crate::reconcile::report::ServiceReport;
+use crate::state::Record;
+use crate::state::history::{HistoryEntry, PastAction};
+
+/// The most versions or names that a title lists.
+const LISTED_MAX: usize = 2;
+
+/// The weightiest thing among the actions of an `entry`, which has left this `record`.
+pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record) -> Deed {
+    let all = report.tried.iter().zip(&entry.actions);
+    let names = |is_meant: &dyn Fn(&Action) -> bool| {
+        Vec::from_iter(
+            report.tried.iter().filter(|it| is_meant(it)).map(|it| it.compose_service.clone()),
+        )
+    };
+    let baseline = &report.baseline;
+    let is_known = |it: &Action| baseline.images.contains_key(&it.key());
+    let is_grown = |it: &Action| !is_known(it) || baseline.grown.contains(&it.key());
+    let with_new_image: Vec<&PastAction> = all
+        .filter(|(action, done)| is_known(action) && has_new_image(action, done))
+        .map(|(_, done)| done)
+        .collect();
+    let removed = names(&|it| it.step == Step::Remove);
+    let added = names(&|it| it.step == Step::Start && is_grown(it));
+
+    if !baseline.left_by_order.is_empty() {
+        let versions = (!with_new_image.is_empty()).then(|| versions_of(&with_new_image)).flatten();
+        Deed::WentBack {
+            versions,
+            with_data: !entry.set_aside.is_empty(),
+            is_held: record.hold.is_some(),
+        }
+    } else if !removed.is_empty() && record.services().next().is_none() {
+        Deed::TakenDown
+    } else if !with_new_image.is_empty() {
+        Deed::Updated(versions_of(&with_new_image))
+    } else if !added.is_empty() && baseline.images.is_empty() {
+        Deed::Started
+    } else if !removed.is_empty() && added.is_empty() {
+        Deed::Removed(listed(removed))
+    } else if !added.is_empty() && removed.is_empty() {
+        Deed::Added(listed(added))
+    } else if removed.is_empty() && report.tried.iter().all(is_healing) {
+        Deed::Healed(listed(names(&|_| true)))
+    } else {
+        Deed::Reconfigured
+    }
+}
+
+fn is_healing(action: &Action) -> bool {
+    action.reason.is_repair()
+        || [Reason::Missing, Reason::Stopped, Reason::Dependent].contains(&action.reason)
+}
+
+/// A container that was removed for a copy of its data has no image to compare.
+fn has_new_image(action: &Action, PastAction { image, .. }: &PastAction) -> bool {
+    let has_other_id = image.running.is_some() && image.now.is_some() && image.running != image.now;
+    let is_named = image.declared.as_ref().is_some_and(|it| !it.starts_with("sha256:"));
+    action.makes()
+        && (has_other_id || image.running.is_none() && is_named && image.before != image.declared)
+}
+
+/// The new version, or that of each compose service if they differ. A tag that has only moved is none.
+fn versions_of(actions: &[&PastAction]) -> Option<String> {
+    let version = |PastAction { image, .. }: &PastAction| {
+        let [old, new] = [&image.before, &image.declared]
+            .map(|it| name_and_tag(it.as_deref().unwrap_or_default()));
+        let tag = Some(new.1.to_owned())
+            .filter(|tag| old.1 != tag && !tag.is_empty() && new.0 != "sha256");
+        let told =
+            image.versions.as_ref().filter(|it| it.from != it.to).and_then(|it| it.to.clone());
+        // A tag such as `17` says less than the image, and one that is all of the version says it shorter.
+        tag.clone().filter(|it| it.matches('.').count() > 1).or(told).or(tag)
+    };
+    let known: Vec<(&str, String)> =
+        actions.iter().filter_map(|it| Some((&*it.compose_service, version(it)?))).collect();
+    match BTreeSet::from_iter(known.iter().map(|(_, version)| version)).len() {
+        0 => None,
+        1 => Some(known[0].1.clone()),
+        _ => {
+            Some(listed(known.iter().map(|(name, version)| format!("{name} {version}")).collect()))
+        }
+    }
+}
+
+fn listed(mut all: Vec<String>) -> String {
+    let rest = all.split_off(all.len().min(LISTED_MAX)).len();
+    all.join(", ") + &if rest == 0 { String::new() } else { format!(" and {rest} more") }
+}
