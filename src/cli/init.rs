@@ -151,7 +151,9 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
                 )
             }));
             let data = Screen::of_stdout().item("Data: ", DATA);
-            let next = own.map_or(NEXT.to_owned(), |it| it.next());
+            let first =
+                if draft.notes.is_empty() { "" } else { "check the points above, and run " };
+            let next = first.to_owned() + &own.map_or(NEXT.to_owned(), |it| it.next());
             output::print_text(
                 &(wrote + &notes + &data + &Screen::of_stdout().item("Next: ", &next)),
                 Vec::new(),

@@ -134,7 +134,11 @@ fn describe(stack: &Handback) -> String {
 
 fn how_to_carry_on(stack: &Handback) -> String {
     let Handback { service, command, recreates, instead, encrypted, .. } = stack;
-    let given_back = format!("{service}: given back. This command recreates nothing:");
+    let limit = match container::is_inside() {
+        true => " with the compose of renew's image; another version may recreate containers once",
+        false => "",
+    };
+    let given_back = format!("{service}: given back. This command recreates nothing{limit}:");
     let Some(instead) = instead else { return paragraph(&given_back, command) };
     let warning = match recreates {
         _ if !encrypted.is_empty() => format!(

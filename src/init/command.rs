@@ -18,6 +18,7 @@ pub(super) fn script(folder: &Path, container: &str, origin: &ComposeOrigin) -> 
         Some((name, "CONTAINER")) => format!("{name}={}\n", shell_word(container)),
         Some((name, "SERVICE")) => format!("{name}={}\n", shell_word(&origin.service)),
         Some((name, "FILES")) => format!("{name}={}\n", shell_word(origin.files.join(","))),
+        Some((name, "FOLDER")) => format!("{name}={}\n", shell_word(folder)),
         _ => format!("{line}\n"),
     };
     Output { path, text: SCRIPT.lines().map(line).collect(), mode: 0o755 }

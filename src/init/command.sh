@@ -4,6 +4,7 @@
 container=CONTAINER
 service=SERVICE
 files=FILES
+folder=FOLDER
 
 [ $# -gt 0 ] || set -- --help
 # renew's advice names this script as it can be typed.
@@ -15,6 +16,11 @@ tty=false no_tty=-T
 
 ask() { docker container inspect --format "$1" "$container" 2>/dev/null; }
 
+if other=$(ask '{{.Config.WorkingDir}}') && [ "$other" != "$folder" ]; then
+    echo "renew: the container $container belongs to $other, not to $folder" >&2
+    echo "  -> repeat \`init\` in $folder with --replace, which chooses a free name" >&2
+    exit 1
+fi
 if [ "$(ask '{{.State.Status}}')" = running ]; then
     exec docker exec --interactive --tty=$tty --env RENEW_COMMAND=$typed "$container" renew "$@"
 fi

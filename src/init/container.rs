@@ -21,6 +21,7 @@ use crate::sys::container::{
 };
 use crate::sys::exec::Job;
 use crate::sys::fs::real;
+use crate::sys::sha256::sha256;
 use crate::sys::{env, trust};
 use crate::text::sanitize::shell_word;
 
@@ -64,11 +65,11 @@ impl OwnStack {
             !it.is_renew()
                 || it.working_dir.as_ref().map(|it| real(it.as_ref())) != Some(real(&folder))
         });
-        let mut names =
-            [NAME.to_owned()].into_iter().chain((2..).map(|number| format!("{NAME}-{number}")));
-        let name = names
-            .find(|name| others.iter().all(|it| it.name != *name && it.project != *name))
-            .unwrap_or_default();
+        // A number could be that of another installation which has not started yet.
+        let name = match others.iter().any(|it| it.name == NAME || it.project == NAME) {
+            true => format!("{NAME}-{:.8}", sha256(folder.to_string_lossy().as_bytes())),
+            false => NAME.to_owned(),
+        };
         let message = format!("in a container, init writes {FILE_NAME} into a folder of the host");
         if !config.ends_with(FILE_NAME) {
             return Err(Problem::setup(Cause::Config, message, "leave out --config"));

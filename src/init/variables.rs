@@ -9,8 +9,8 @@ use super::entry::DraftService;
 use super::sops::{self, NOT_FOR_USE};
 use super::tree::{PRODUCTION, SAMPLES, Tree, folder_of, is_called, listed, name_of};
 use crate::config::value::path::FOLDER;
-use crate::docker::dotenv::assignments;
 use crate::sys::path::is_yaml;
+use crate::text::dotenv::assignments;
 
 /// Sets up decryption and `variable_files`.
 pub fn configure(tree: &Tree, draft: &mut Draft) {
@@ -24,18 +24,26 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
     let is_open =
         |service: &DraftService| service.variable_files.is_empty() && service.env_file.is_none();
     let (mut shared, mut own) = (BTreeSet::new(), BTreeSet::new());
+    let mut uncopied = Vec::new();
     for service in draft.services.iter().filter(|it| is_open(it)) {
         let stand_in = service
             .encrypted_env
             .as_deref()
             .or(draft.defaults.get("encrypted_env").and_then(|it| it.as_str()));
-        for file in feeding(tree, service, stand_in, &candidates, &mut unread) {
+        for file in feeding(tree, service, stand_in, &candidates, &mut unread, &mut uncopied) {
             if folder_of(&file) == service.folder() {
                 own.insert(Path::new(FOLDER).join(name_of(&file)));
             } else {
                 shared.insert(file);
             }
         }
+    }
+    if !uncopied.is_empty() {
+        draft.notes.push(format!(
+            "only a sample sets some variables: {}. Copy it to `.env` in the same folder of the clone, \
+             and fill in your values",
+            sops::some_of(&uncopied)
+        ));
     }
     // A name counts in every folder.
     own.retain(|name| {
@@ -71,13 +79,15 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
 }
 
 /// The `candidates` in or above the folder of a stack that set a variable which it lacks. Files of one
-/// folder that set the same variable are alternatives, and are added to the `unread`.
+/// folder that set the same variable are alternatives, and are added to the `unread`. A sample in the stack's
+/// own folder that no such file stands for is added to the `uncopied`.
 fn feeding<'t>(
     tree: &Tree,
     service: &DraftService,
     stand_in: Option<&str>,
     candidates: &[&'t PathBuf],
     unread: &mut Vec<&'t PathBuf>,
+    uncopied: &mut Vec<&'t PathBuf>,
 ) -> Vec<PathBuf> {
     let (folder, files) = (service.folder(), tree.with_named_yaml(service.compose_files.concat()));
     let names_in = |file: &Path| {
@@ -112,10 +122,13 @@ fn feeding<'t>(
     // A sample above the stacks stands for one `.env` that the host has for all of them.
     if let [(sample, _)] = samples[..]
         && real.is_empty()
-        && folder_of(sample) != folder
         && name_of(sample).starts_with(".env")
     {
-        found.push(sample.with_file_name(".env"));
+        if folder_of(sample) != folder {
+            found.push(sample.with_file_name(".env"));
+        } else if tree.text(&folder.join(".env")).is_empty() {
+            uncopied.push(sample);
+        }
     }
     found
 }

@@ -106,6 +106,8 @@ fn no_confirmed_row_is_lost_in_an_upgrade_or_a_change_of_the_password() {
     assert!(!types(&check).stdout.contains("loaded"), "nothing was loaded");
     types(&load).expect(0);
     types(&check).expect(0).shows(&["loaded"]);
+    let altered = format!("sed -i.whole -E 's/^[0-9a-f]{{8}}-/00000000-/' shop.sql\n{check}");
+    types(&altered).shows(&["differs"]);
     push(&nas, &switched.replace("    scale: 0\n", ""));
     assert_takes_orders_and_has_all(&nas);
     assert!(nas.sandbox.version("db").contains("postgres:17"));

@@ -137,6 +137,15 @@ fn compose_file_is_read_with_its_separator_and_from_a_sample() {
 }
 
 #[test]
+fn a_sample_that_nobody_has_copied_is_named() {
+    let stack = ("a/compose.yaml", "services: {web: {image: 'web:${TAG:-1}'}}");
+    let sample = ("a/.env.example", "TAG=2\n");
+    let is_named = |files: &[_]| init(&repository(&[], files), &[]).said.contains("only a sample");
+    assert!(is_named(&[stack, sample]));
+    assert!(!is_named(&[stack, sample, ("a/.env", "TAG=3\n")]));
+}
+
+#[test]
 fn a_part_of_compose_file_that_another_service_lists_is_still_missing() {
     let world = repository(&["vault"], &[("compose.yaml", APP)]);
     init(&world, &[]);
