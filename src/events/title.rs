@@ -36,10 +36,12 @@ pub(crate) enum Serving {
 pub(super) enum Ending {
     /// It works again.
     Recovered,
-    /// Nothing was deployed, but the target that had the problem is not the one that waits now.
+    /// Nothing was deployed, and the target that waits now does not have the problem.
     Superseded,
     NoLongerRefused,
     Removed,
+    /// The compose service that had the problem has no container now.
+    ScaledToZero,
     NotConfigured,
     GivenBack,
 }
@@ -49,9 +51,10 @@ impl Ending {
     pub fn title(self) -> Option<&'static str> {
         Some(match self {
             Ending::Recovered => return None,
-            Ending::Superseded => "has another change that waits",
+            Ending::Superseded => "has a change that waits",
             Ending::NoLongerRefused => "no longer refused",
             Ending::Removed => "no longer runs",
+            Ending::ScaledToZero => "no longer runs what failed",
             Ending::NotConfigured => "no longer configured",
             Ending::GivenBack => "given back",
         })

@@ -111,7 +111,7 @@ impl<'a> News<'a> {
         if run.problem.is_some() {
             self.set(concern, run.problem.as_ref());
         } else if !undecided {
-            self.close(&concern, self.ending(&concern, run.result, deed));
+            self.close(&concern, self.ending(&concern, run, deed));
         }
         if let Some(request) = run.details.and_then(|it| it.approval.as_ref()) {
             let message =
@@ -178,12 +178,15 @@ impl<'a> News<'a> {
     }
 
     /// The way in which a run without a problem ends that of a service.
-    fn ending(&self, concern: &Concern, result: Outcome, deed: Option<&Deed>) -> Ending {
+    fn ending(&self, concern: &Concern, run: &RunEvent<'_>, deed: Option<&Deed>) -> Ending {
         let open = self.open.iter().find(|open| open.concern == *concern);
         let was_refused =
             open.is_some_and(|it| it.event.as_deref() == Some(EventName::Refused.name()));
-        match (result, deed) {
+        let subject = open.and_then(|it| it.problem.message.split([' ', ':']).next());
+        let mut stopped = run.details.iter().flat_map(|it| &it.scaled_to_zero);
+        match (run.result, deed) {
             (_, Some(Deed::TakenDown)) => Ending::Removed,
+            _ if stopped.any(|name| Some(&**name) == subject) => Ending::ScaledToZero,
             _ if was_refused => Ending::NoLongerRefused,
             (Outcome::Ok | Outcome::Changed, _)
             | (_, Some(Deed::Healed(_) | Deed::WentBack { .. })) => Ending::Recovered,

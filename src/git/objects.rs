@@ -146,8 +146,8 @@ impl Git<'_> {
         Ok(pairs.map(|(id, tree)| Commit::new(id, tree)).collect())
     }
 
-    /// The last commit up to this one that changed how often some `files` have a `word`.
-    pub(crate) fn last_to_add(
+    /// The last commit up to this one that wrote a line with a `word` of letters and digits in some `files`.
+    pub(crate) fn last_to_write(
         &self,
         commit: &str,
         word: &str,
@@ -155,7 +155,7 @@ impl Git<'_> {
     ) -> Result<Option<String>, Problem> {
         let mut args =
             vec!["--literal-pathspecs", "log", "-1", "--no-show-signature", "--no-textconv"];
-        args.extend(["--format=%H", "--regexp-ignore-case", "-S", word, commit, "--"]);
+        args.extend(["--format=%H", "--regexp-ignore-case", "-G", word, commit, "--"]);
         args.extend(files.iter().map(String::as_str));
         Ok(self.check(&args)?.text().lines().next().map(str::to_owned))
     }

@@ -122,9 +122,9 @@ pub fn hide_in_log(line: &str) -> String {
     hide_by(&known.lasting.iter().chain(runs).collect::<Vec<_>>(), line)
 }
 
-/// Returns true if a text has a value of this run whose variable has the name of a secret.
-pub(crate) fn has_certain_secret(text: &str) -> bool {
-    known().for_this_thread().iter().any(|set| set.has_certain_in(text))
+/// Returns true if a path or a name gives away no secret of this run.
+pub(crate) fn may_show(place: &str) -> bool {
+    super::set::may_show_by(&known().for_this_thread(), place)
 }
 
 /// Returns the secrets of this run that occur in the strings of a document.

@@ -9,7 +9,7 @@ mod set;
 mod setting;
 
 pub use address::hide_credentials;
-pub(crate) use known::has_certain_secret;
+pub(crate) use known::may_show;
 pub use known::{RunSecrets, SecretScope, hide, hide_in_log, know, known_in};
 pub use set::Secrets;
 pub(crate) use setting::is_reference;

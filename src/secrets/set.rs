@@ -1,5 +1,6 @@
 //! A set of secret values, and the hiding of them in a text. It has no global state.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
@@ -20,6 +21,8 @@ pub struct Secrets {
     names: BTreeSet<String>,
     /// Those of the values whose variable has the name of a secret. The others only look like one.
     certain: BTreeSet<String>,
+    /// Those of the values that are a path, or whose variable has the name of a place.
+    locations: BTreeSet<String>,
     /// Paths and names that advice has to show whole, whatever they have in them.
     places: BTreeSet<String>,
 }
@@ -55,6 +58,8 @@ impl Secrets {
             self.add(value);
             let is_certain = setting::names_secret(name) && self.has(value.trim());
             self.certain.extend(is_certain.then(|| value.trim().to_owned()));
+            let is_location = setting::is_location(name, value.trim());
+            self.locations.extend(is_location.then(|| value.trim().to_owned()));
         }
     }
 
@@ -64,8 +69,13 @@ impl Secrets {
         self.places.extend(steps.filter(|it| it.len() > 1).map(str::to_owned));
     }
 
+    /// Returns true if a path or a name gives away none of these values.
+    pub(crate) fn may_show(&self, place: &str) -> bool {
+        may_show_by(&[self], place)
+    }
+
     /// Returns true if a text has the value of a variable with the name of a secret.
-    pub(crate) fn has_certain_in(&self, text: &str) -> bool {
+    fn has_certain_in(&self, text: &str) -> bool {
         self.certain.iter().any(|value| !self.names.contains(value) && text.contains(value))
     }
 
@@ -92,6 +102,7 @@ impl Secrets {
         self.values.extend(others.values);
         self.names.extend(others.names);
         self.certain.extend(others.certain);
+        self.locations.extend(others.locations);
         self.places.extend(others.places);
     }
 
@@ -128,6 +139,18 @@ pub(super) fn hide_by(sets: &[&Secrets], text: &str) -> String {
         places.extend(outside_spared(sets, text, reading::places(text, &values, &is_ordinary)));
     }
     cover(text, places)
+}
+
+/// A value may be shown if it is the whole of a place, or is known to be a location. Any other value within
+/// a path or a name may be a secret under a harmless name.
+pub(super) fn may_show_by(sets: &[&Secrets], place: &str) -> bool {
+    if sets.iter().any(|set| set.has_certain_in(place)) {
+        return false;
+    }
+    let mut locations = Vec::from_iter(sets.iter().flat_map(|set| &set.locations));
+    locations.sort_by_key(|it| Reverse(it.len()));
+    let rest = locations.iter().fold(place.to_owned(), |rest, it| rest.replace(*it, " "));
+    sets.iter().any(|set| set.values.contains(place)) || hide_by(sets, &rest) == rest
 }
 
 /// Drops those ranges of a text that lie within a spared path or name.

@@ -13,6 +13,9 @@ const HARMLESS_WORDS: &[&str] = &["BYPASS", "COMPASS", "VALKEY"];
 
 /// Words in the name of a variable that holds the path of a secret.
 const PLACES: &[&str] = &["FILE", "DIR", "PATH", "SOCK"];
+/// Words in the name of a variable that holds a part of a path, or of the name of a network or volume.
+const LOCATIONS: &[&str] =
+    &["DIR", "DISK", "FOLDER", "MOUNT", "NET", "NETWORK", "PATH", "POOL", "SHARE", "VOLUME"];
 /// Words in the name of a variable that identifies a build. Its value may contain commit ids.
 const BUILDS: &[&str] =
     &["IMAGE", "TAG", "VERSION", "COMMIT", "REVISION", "RELEASE", "BUILD", "SHA", "DIGEST"];
@@ -55,6 +58,13 @@ pub(super) fn is_setting(name: &str, value: &str) -> bool {
     let is_place = value.starts_with('/') && has_any(&words, PLACES);
     is_switch(value)
         || (!names_secret(&name) || is_place) && is_plain(value, has_any(&words, BUILDS))
+}
+
+/// Returns true if a variable holds a path or a part of one, however odd that looks.
+pub(super) fn is_location(name: &str, value: &str) -> bool {
+    let name = name.to_ascii_uppercase();
+    let words: Vec<&str> = name.split(|c: char| !c.is_ascii_alphabetic()).collect();
+    value.starts_with('/') || has_any(&words, LOCATIONS)
 }
 
 fn has_any(words: &[&str], list: &[&str]) -> bool {

@@ -235,7 +235,7 @@ fn pending(status: &HostStatus) -> Vec<String> {
             lines.extend(
                 (!tied.is_empty()).then(|| format!("    waiting with it: {}", tied.join(", "))),
             );
-            lines.push(format!("    -> {}", request.advice(name)));
+            lines.push(format!("    -> {} ({})", request.advice(name), Cause::NeedsApproval.key()));
         }
         for wait in service.waits_beside_approval() {
             // A hold and a quarantine are explained among the problems.

@@ -19,7 +19,7 @@ impl Block {
         let items = listed.as_array().map_or(std::slice::from_ref(listed), Vec::as_slice);
         let in_base = |digits: Option<&str>, base| u64::from_str_radix(digits?, base).ok();
         items.iter().any(|item| match item {
-            Json::String(text) => text.trim().eq_ignore_ascii_case(id),
+            Json::String(text) => words(text).any(|it| it.eq_ignore_ascii_case(id)),
             Json::Number(number) => {
                 let whole = [in_base(id.strip_prefix("0b"), 2), in_base(id.strip_prefix('0'), 8)];
                 id.parse().ok() == number.as_f64()
@@ -38,7 +38,8 @@ pub(super) fn check(block: &Node, sink: &mut Sink) {
     let is_id =
         |text: &str| text.len() == ID_CHARS && text.bytes().all(|it| it.is_ascii_hexdigit());
     for item in items {
-        if !matches!(item.value, Value::Number(_)) && !item.text().map(str::trim).is_some_and(is_id)
+        if !matches!(item.value, Value::Number(_))
+            && !item.text().is_some_and(|it| words(it).all(is_id))
         {
             let problem = ValueError::new(
                 format!("has an item that is not an ID of {ID_CHARS} hex digits"),
@@ -47,4 +48,9 @@ pub(super) fn check(block: &Node, sink: &mut Sink) {
             sink.warning(item.offset, join(KEY, APPROVED), problem);
         }
     }
+}
+
+/// A phone may put curly quotes around an ID, and a list may lack its brackets.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it: char| !it.is_ascii_alphanumeric()).filter(|it| !it.is_empty())
 }

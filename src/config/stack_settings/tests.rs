@@ -158,6 +158,8 @@ fn a_word_that_only_looks_like_true_gets_a_warning() {
 fn an_id_is_approved_whatever_yaml_makes_of_it() {
     for (id, value) in [
         ("5a2eeeb99a", json!("5A2EEEB99A")),
+        ("5a2eeeb99a", json!("“5a2eeeb99a”")),
+        ("5a2eeeb99a", json!("0000000002, 5a2eeeb99a")),
         ("1234567890", json!(1_234_567_890)),
         ("0123456789", json!(123_456_789)),
         ("0123456701", json!(21_913_025)),

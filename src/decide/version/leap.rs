@@ -95,6 +95,15 @@ fn postgres_of(tag: &str) -> Option<&str> {
 
 /// The words of a version before its number, as `postgresql-` in `postgresql-v2.19.0`.
 fn prefix_of(version: &str) -> &str {
+    let begins_with_number = |text: &str| text.starts_with(|it: char| it.is_ascii_digit());
+    // A later number with a `v` is the version, whatever numbers the words have, as in `pg16-v0.2.0`.
+    let mut marked = version.match_indices("-v").map(|(at, _)| version.split_at(at + 1));
+    if let Some((prefix, _)) =
+        marked.find(|(_, rest)| begins_with_number(&rest[1..]) && rest.contains('.'))
+        && !begins_with_number(prefix.trim_start_matches(['v', 'V']))
+    {
+        return prefix;
+    }
     let is_word = |part: &&str| {
         let rest = part.trim_start_matches("pg").trim_start_matches(['v', 'V']);
         rest.starts_with(|it: char| it.is_ascii_alphabetic())

@@ -54,6 +54,11 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
     }
 }
 
+/// The compose services of the release that are to have no container.
+pub(super) fn scaled_to_zero(record: &Record) -> Vec<String> {
+    record.services().filter(|(_, it)| it.replicas == 0).map(|(key, _)| key.service).collect()
+}
+
 fn is_healing(action: &Action) -> bool {
     action.reason.is_repair()
         || [Reason::Missing, Reason::Stopped, Reason::Dependent].contains(&action.reason)

@@ -70,13 +70,15 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
     // A run that finds all in order reads its record only once.
-    let is_eventful = has_adopted || has_worked || !report.actions.iter().all(Action::is_quiet);
+    let is_in_order = |action: &Action| action.is_quiet() && action.image.running.is_some();
+    let is_eventful = has_adopted || has_worked || !report.actions.iter().all(is_in_order);
     let record =
         is_eventful.then(|| cx.state.record(&report.name).ok()).flatten().unwrap_or_default();
     let (serving, runs_now) = runs_now.unzip();
     let details = RunDetails {
         serving,
         deed: change.as_ref().map(|entry| headline::deed(report, entry, &record)),
+        scaled_to_zero: headline::scaled_to_zero(&record),
         new_warning: new_warning(cx, report),
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },

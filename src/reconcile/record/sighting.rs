@@ -57,7 +57,13 @@ fn runs_now(
 ) -> (Serving, String) {
     let (name, mut down, mut failing, mut new) = (&report.name, Vec::new(), Vec::new(), Vec::new());
     let mut is_unproven = false;
-    for (key, past) in record.services().filter(|(_, past)| !past.completed && past.replicas > 0) {
+    // One that the release has scaled to 0 is missed if git wants it back, or if nothing else runs.
+    let is_wanted = |key: &ServiceKey| {
+        report.actions.iter().any(|it| it.belongs_to(key) && !it.is_quiet())
+            || containers.iter().all(|it| it.state != State::Running)
+    };
+    let lasting = record.services().filter(|(_, past)| !past.completed);
+    for (key, past) in lasting.filter(|(key, past)| past.replicas > 0 || is_wanted(key)) {
         let mut running =
             containers.iter().filter(|it| it.belongs_to(&key) && it.state == State::Running);
         let is_changed = record.attempt(&key).is_some_and(|attempt| !attempt.has_goal(past));

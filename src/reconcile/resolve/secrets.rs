@@ -56,7 +56,7 @@ pub fn hide_in_error(message: &str, env_files: &[(PathBuf, String)], written: &s
         .for_each(|(_, text)| values.join(of_env_file(text)));
     // The advice is to make that file.
     let missing = missing_env_file(message).or_else(|| missing_file(message));
-    if let Some(path) = missing.filter(|it| it.starts_with('/') && !values.has_certain_in(it)) {
+    if let Some(path) = missing.filter(|it| it.starts_with('/') && values.may_show(it)) {
         values.spare_place(path);
     }
     let hidden = values.hide_all_pieces(message, &[written, OWN_WORDS, NO_SUCH_FILE].concat());
@@ -82,14 +82,14 @@ pub fn in_model(
 }
 
 /// The host paths, networks and volumes of a model, which a person may have to type. They are shown even
-/// if a variable supplies them, unless that has the name of a secret. Call it after [`in_model`].
+/// if a variable supplies them, unless that may be a secret. Call it after [`in_model`].
 pub fn places(model: Model<'_>) -> BTreeSet<String> {
     let entries = ["networks", "volumes"].into_iter().flat_map(|section| model.section(section));
     let names = entries.filter_map(|(_, entry)| entry["name"].as_str()).map(plain);
     let containers =
         model.services().filter_map(|(_, it)| it["container_name"].as_str()).map(plain);
     let all = all_asked_paths(model).chain(names).chain(containers);
-    all.filter(|place| !secrets::has_certain_secret(place)).collect()
+    all.filter(|place| secrets::may_show(place)).collect()
 }
 
 fn is_compose_file((path, text): &(PathBuf, String)) -> bool {

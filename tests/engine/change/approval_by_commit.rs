@@ -32,6 +32,7 @@ fn the_line_of_the_notice_approves_that_target_alone_and_the_history_names_its_c
     assert_eq!(asked(&sandbox), id);
     assert!(sandbox.version("web").contains("web:1"));
 
+    push(&sandbox, &asking("2", "", &id).replace("approved", "Approved"));
     let approving = sandbox.commit(&[("compose.yaml", &asking("2", "", &id))], "Approve");
     sandbox.commit(&[("README", "Later")], "Go on");
     sandbox.kill_before_up(["sync"]);

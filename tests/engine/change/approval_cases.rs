@@ -85,7 +85,7 @@ fn a_dashboard_sees_it_and_an_operator_of_the_fleet_gives_it() {
     let id = asked(&sandbox);
     let (daemon, address) = sandbox.start_listening();
     let get = |line| crate::support::http::ask(address, line, "", "");
-    let summary = json!({"state": "waiting", "total": 1, "ok": 0, "waiting": 1, "needs_human": 0, "services": [{"name": "app", "state": "deferred", "version": "1"}]});
+    let summary = json!({"state": "waiting", "total": 1, "ok": 0, "waiting": 1, "needs_human": 0, "services": [{"name": "app", "state": "deferred", "version": "1", "versions": "web 1"}]});
     assert_eq!(get("GET /summary").json(), summary);
     assert!(get("GET /").body.contains(&format!("renew approve app {id}")));
     daemon.terminate();

@@ -108,6 +108,8 @@ fn a_repeated_failure_writes_nothing_and_its_end_is_recorded() {
     sandbox.renew(["sync"]).expect(1);
     let troubles = std::fs::read_to_string(sandbox.state().join("troubles.json")).expect("a file");
     assert!(troubles.contains("git_fetch"), "{troubles}");
+    // People hear of the second missed poll.
+    sandbox.renew(["sync"]).expect(1);
     sandbox.writes_nothing(|| drop(sandbox.renew(["sync"]).expect(1)));
 }
 

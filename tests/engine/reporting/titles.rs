@@ -64,7 +64,7 @@ fn a_title_says_what_happened_and_the_error_comes_before_one_next_step() {
     deploy(&sandbox, &app("2", "    scale: 0\n"), 0, &["app removed web"]);
     let back = deploy(&sandbox, &app("2", ""), 0, &["app started web"]);
     assert!(back.contains("Commit: ") && !back.contains("healed"), "{back}");
-    sandbox.renew(["status", "app"]).shows(&["web: had no container"]);
+    sandbox.renew(["history", "app"]).shows(&["web: had no container"]);
 }
 
 #[test]
@@ -101,13 +101,21 @@ fn only_what_works_again_has_recovered() {
     listen(&sandbox);
     push(&sandbox, &app("2", ""));
     asked(&sandbox);
-    let ended = expect(&sandbox, &["app has another change that waits", "app needs approval"]);
+    let ended = expect(&sandbox, &["app has a change that waits", "app needs approval"]);
     assert!(!ended.contains("recovered"), "{ended}");
+
+    sandbox.amend_config(|config| config["services"][0]["approval"] = json!("never"));
+    let stopped = app("1", "    scale: 0\n");
+    deploy(&sandbox, &stopped, 0, &["app removed web"]);
+    deploy(&sandbox, &app("3", "    environment: {A: b}\n"), 2, &["app rolled back, and is down"]);
+    deploy(&sandbox, &stopped, 0, &["app no longer runs what failed"]);
 }
 
 #[test]
 fn a_new_stack_is_started_by_its_commit_and_removed_with_it() {
     let Some(sandbox) = discovering(&json!({ "on_removed": "down" })) else { return };
+    sandbox.push_stacks(&[("blog", "")]);
+    sandbox.renew(["sync"]).expect(0);
     listen(&sandbox);
     let links = web("1", "    environment: {TOKEN: '${TOKEN}'}\n");
     let files = [("apps/links/compose.yaml", &*links), ("apps/links/.env.sops", "TOKEN=ENC[]\n")];

@@ -114,7 +114,7 @@ fn a_command_that_prints_no_valid_env_file_deploys_nothing() {
         ("echo 'A=ENC[AES256_GCM,data:eA==,type:str]'", "still encrypted"),
         ("echo '# A=1'", "printed no variable"),
         ("echo A=hunter2x9; echo hunter3x9 >&2; exit 4", "exited with code 4"),
-        ("echo A=1; kill -9 $$", "signal 9"),
+        ("echo A=1; kill -9 $$", "was killed"),
         ("echo A=1; sleep 600", "timeouts.script"),
         ("yes A=1 | head -c 2000000", "more than 1 MiB"),
         ("echo COMPOSE_FILE=other.yaml", "sets COMPOSE_FILE"),

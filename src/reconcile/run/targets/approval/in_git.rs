@@ -59,12 +59,12 @@ fn file_of(stack: &Stack, at: &Versions<'_>) -> Option<String> {
     stack.resolved.tracked.contains_key(&file).then_some(file)
 }
 
-/// Names the commit that has added an ID, or else the target.
+/// Names the commit that has written the line with an ID, or else the target.
 pub fn approver(at: &Versions<'_>, id: &str) -> String {
     let (git, target) = (at.scope.cx.git, &at.scope.cx.target.id);
     let files: Vec<String> = at.stacks.list.iter().filter_map(|stack| file_of(stack, at)).collect();
     let commit =
-        git.last_to_add(target, id, &files).ok().flatten().unwrap_or_else(|| target.clone());
+        git.last_to_write(target, id, &files).ok().flatten().unwrap_or_else(|| target.clone());
     let author = git.author_and_subject(&commit).map(|(author, _)| format!(" of {author}"));
     format!("commit {}{}", short_id(&commit), author.unwrap_or_default())
 }
