@@ -23,6 +23,19 @@ use crate::state::history::{
 };
 use crate::state::{History, Record, ServiceLock, pushed};
 
+/// Returns true for a warning that `status` keeps until a run no longer has it.
+fn is_lasting(cause: &Cause) -> bool {
+    matches!(
+        cause,
+        Cause::SealedFile
+            | Cause::NoEffect
+            | Cause::OwnStack
+            | Cause::StartsByHand
+            | Cause::UnresolvedReference
+            | Cause::KeyIgnored
+    )
+}
+
 /// Publishes the result and the actions of a run that had the lock of its service.
 pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
     let Some(result) = report.result else { return };
@@ -56,17 +69,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
     // An engine that hangs would cost one timeout for each image.
     let asks_versions = (change.is_some() || has_adopted) && !matches!(seen, Some(Err(_)));
-    let lasting_warnings = report.warnings.iter().filter(|it| {
-        matches!(
-            it.cause,
-            Cause::SealedFile
-                | Cause::NoEffect
-                | Cause::OwnStack
-                | Cause::StartsByHand
-                | Cause::UnresolvedReference
-                | Cause::KeyIgnored
-        )
-    });
+    let lasting_warnings = report.warnings.iter().filter(|it| is_lasting(&it.cause));
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
     // A run that finds all in order reads its record only once.

@@ -47,7 +47,8 @@ fn a_change_that_compose_by_hand_has_disturbed_is_undone() {
         sandbox.commit(&[("compose.yaml", &stack("slow", &more).replace("10m", "0s"))], command);
         let sync = sandbox.start_renew(["sync"]);
         await_one(&sandbox, "health=unhealthy");
-        sync.suspended(|| sandbox.compose(command.split(' ')));
+        // Compose may fail halfway, since it renames one container while it removes the other.
+        sync.suspended(|| sandbox.try_compose(&Vec::from_iter(command.split(' '))));
         sync.finish().expect(2);
         let next = sandbox.renew(["sync"]).expect(2);
         assert!(sandbox.version("web").starts_with("web:1 "), "{command}: {next}");
