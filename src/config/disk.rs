@@ -14,6 +14,7 @@ use crate::problem::Cause;
 use crate::sys::fs;
 use crate::sys::path::normal;
 use crate::text::dotenv;
+use crate::text::yaml::Yaml;
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
 pub const OVERRIDES: &[&str] = &default_files::OVERRIDE;
@@ -88,7 +89,8 @@ fn read_outlines(config: &Config) -> Outlines<'_> {
     let mut outlines = Outlines::new();
     for file in config.services.iter().flat_map(|service| service.stacks.iter().flatten()) {
         let Some(text) = text_of(&config.repo.dir.join(file)) else { continue };
-        let name = value_in(&text, "name:").map(str::to_owned);
+        let name =
+            Yaml::read(&text).value(&["name"]).filter(|it| !it.is_empty()).map(str::to_owned);
         outlines.insert(file, Outline { name, mounts: risks::mounts_in(&text) });
     }
     outlines
@@ -284,28 +286,17 @@ fn project_of(
     let root = &config.repo.dir;
     let first = files.first().map(|file| root.join(file)).unwrap_or_default();
     let dir = first.parent().unwrap_or(root);
-    let env = dir.join(".env");
-    let declared = value_of(&env, "COMPOSE_PROJECT_NAME=")
+    let env = text_of(&dir.join(".env")).unwrap_or_default();
+    let declared = dotenv::value_of(&env, "COMPOSE_PROJECT_NAME")
         .or_else(|| files.iter().rev().find_map(|file| outlines.get(file)?.name.clone()));
     match declared {
-        Some(name) => expanded(&name, &text_of(&env).unwrap_or_default()),
+        Some(name) => expanded(&name, &env),
         None => name::normalised_project(&dir.file_name().unwrap_or_default().to_string_lossy()),
     }
 }
 
 fn text_of(path: &Path) -> Option<String> {
     String::from_utf8(fs::read_bounded(path, COMPOSE_BYTES_MAX).ok()?).ok()
-}
-
-fn value_of(path: &Path, key: &str) -> Option<String> {
-    value_in(&text_of(path)?, key).map(str::to_owned)
-}
-
-/// Returns the rest of the line that begins with `key`, without quotes and comment.
-fn value_in<'t>(text: &'t str, key: &str) -> Option<&'t str> {
-    let value = text.lines().find_map(|line| line.strip_prefix(key))?;
-    let value = value.split(" #").next().unwrap_or(value).trim().trim_matches(['"', '\'']);
-    (!value.is_empty()).then_some(value)
 }
 
 /// Expands the variables in `value` from the text of an `.env` file, or from their defaults. A
@@ -321,7 +312,7 @@ pub(super) fn expanded(value: &str, env: &str) -> String {
         let (inner, behind) = braced.unwrap_or_else(|| variable.split_at(name_length(variable)));
         let (name, default) = inner.split_at(name_length(inner));
         let default = default.strip_prefix(":-").or_else(|| default.strip_prefix('-'));
-        match value_in(env, &format!("{name}=")).or(default) {
+        match dotenv::value_of(env, name).as_deref().or(default) {
             Some(known) => whole.push_str(known),
             None => whole.push_str(&format!("${{{inner}}}")),
         }

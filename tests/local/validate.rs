@@ -209,7 +209,7 @@ fn stacks_that_share_a_project_name_are_reported() {
     sandbox.write("b/app/c.yml", "name: other\nservices: {}\n");
     assert!(sandbox.report().warnings.is_empty());
     assert_eq!(sandbox.report().services[1].projects, ["other"]);
-    sandbox.write("b/app/.env", "A=1\nCOMPOSE_PROJECT_NAME=from-env\n");
+    sandbox.write("b/app/.env", "COMPOSE_PROJECT_NAME=a\nexport COMPOSE_PROJECT_NAME = from-env\n");
     assert_eq!(sandbox.report().services[1].projects, ["from-env"]);
     sandbox.write("b/app/.env", "SITE=north\nCOMPOSE_PROJECT_NAME=${SITE}-$SITE-${ROOM:-1}\n");
     assert_eq!(sandbox.report().services[1].projects, ["north-north-1"]);
