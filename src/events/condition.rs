@@ -1,6 +1,8 @@
 //! A state that lasts over runs, and the rule for recognising it again. The stream and the output
 //! of an unattended sync share both.
 
+use std::collections::BTreeSet;
+
 use chrono::{DateTime, Utc};
 
 use super::line::EventName;
@@ -23,13 +25,22 @@ pub struct Lasting {
     pub resolution: String,
     /// The target that this run rolled back or asks about. Another target with the same words is news.
     pub undone: Option<String>,
+    /// The compose services that have it, if it is theirs.
+    pub(crate) compose_services: BTreeSet<String>,
 }
 
 impl Lasting {
     /// Describes a state that is no [`Problem`].
     pub fn new(name: EventName, reason: &str, message: &str, resolution: &str) -> Lasting {
         let (message, resolution) = (hide(message), hide(resolution));
-        Lasting { name, reason: reason.to_owned(), message, resolution, undone: None }
+        Lasting {
+            name,
+            reason: reason.to_owned(),
+            message,
+            resolution,
+            undone: None,
+            compose_services: BTreeSet::new(),
+        }
     }
 
     /// Describes the problem of a run or pass that had this result.

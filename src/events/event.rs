@@ -136,8 +136,8 @@ pub struct RunDetails<'a> {
     pub(crate) serving: Option<Serving>,
     /// The gist of its actions, if it had any.
     pub(crate) deed: Option<Deed>,
-    /// The compose services that are to have no container.
-    pub(crate) scaled_to_zero: Vec<String>,
+    /// The compose services that are to have a container.
+    pub(crate) deployed: BTreeSet<String>,
     /// The versions of the images of the release, by id, if the run acted or adopted.
     pub versions: BTreeMap<String, VersionChange>,
     /// The change that waits for approval.

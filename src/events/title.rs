@@ -41,7 +41,7 @@ pub(super) enum Ending {
     NoLongerRefused,
     Removed,
     /// The compose service that had the problem has no container now.
-    ScaledToZero,
+    SubjectGone,
     NotConfigured,
     GivenBack,
 }
@@ -54,7 +54,7 @@ impl Ending {
             Ending::Superseded => "has a change that waits",
             Ending::NoLongerRefused => "no longer refused",
             Ending::Removed => "no longer runs",
-            Ending::ScaledToZero => "no longer runs what failed",
+            Ending::SubjectGone => "no longer runs what failed",
             Ending::NotConfigured => "no longer configured",
             Ending::GivenBack => "given back",
         })

@@ -1,6 +1,8 @@
 //! Turns an event into lines: a problem gets one when it begins, changes or ends. Uses no file and
 //! no clock.
 
+use std::collections::BTreeSet;
+
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::condition::Lasting;
@@ -182,15 +184,17 @@ impl<'a> News<'a> {
         let open = self.open.iter().find(|open| open.concern == *concern);
         let was_refused =
             open.is_some_and(|it| it.event.as_deref() == Some(EventName::Refused.name()));
-        let subject = open.and_then(|it| it.problem.message.split([' ', ':']).next());
-        let mut stopped = run.details.iter().flat_map(|it| &it.scaled_to_zero);
-        match (run.result, deed) {
-            (_, Some(Deed::TakenDown)) => Ending::Removed,
-            _ if stopped.any(|name| Some(&**name) == subject) => Ending::ScaledToZero,
+        let has_lost_subject = open
+            .zip(run.details)
+            .is_some_and(|(open, details)| !open.compose_services.is_subset(&details.deployed));
+        let works = matches!(run.result, Outcome::Ok | Outcome::Changed)
+            || matches!(deed, Some(Deed::Healed(_) | Deed::WentBack { .. }));
+        match deed {
+            Some(Deed::TakenDown) => Ending::Removed,
             _ if was_refused => Ending::NoLongerRefused,
-            (Outcome::Ok | Outcome::Changed, _)
-            | (_, Some(Deed::Healed(_) | Deed::WentBack { .. })) => Ending::Recovered,
-            _ => Ending::Superseded,
+            _ if !works => Ending::Superseded,
+            _ if has_lost_subject => Ending::SubjectGone,
+            _ => Ending::Recovered,
         }
     }
 
@@ -329,7 +333,8 @@ impl<'a> News<'a> {
             }
         }
         line.since = Some(problem.since);
-        self.keep_open(concern, topics, problem, &line);
+        let open = self.keep_open(concern, topics, problem, &line);
+        open.compose_services.clone_from(&found.compose_services);
         self.lines.push(line);
     }
 
@@ -339,9 +344,10 @@ impl<'a> News<'a> {
         topics: Vec<String>,
         problem: ReportedProblem,
         line: &EventLine,
-    ) {
+    ) -> &mut OpenProblem {
         let config = Some(self.at.config.path.clone());
         let (instance, event) = (line.instance.clone(), Some(line.event.to_string()));
+        let index = self.open.len();
         self.open.push(OpenProblem {
             concern,
             topics,
@@ -350,7 +356,9 @@ impl<'a> News<'a> {
             instance,
             event,
             quiet: false,
+            compose_services: BTreeSet::new(),
         });
+        &mut self.open[index]
     }
 
     fn close(&mut self, concern: &Concern, ending: Ending) {

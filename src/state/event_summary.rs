@@ -1,7 +1,7 @@
 //! The summary of the event stream: its last number, its open problems and its counters. No run
 //! decides by it; if it is lost, open problems are reported once more.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -55,6 +55,9 @@ pub struct OpenProblem {
     /// True while it is a single missed poll, of which people have had no notice.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub quiet: bool,
+    /// The compose services that have it, if that was noted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) compose_services: BTreeSet<String>,
 }
 
 /// A thing that has at most one open problem.

@@ -56,7 +56,9 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
             let image = before.map(String::as_str).unwrap_or_default();
             Some(match action.pull {
                 true => format!("the tag moved in the registry: {image}"),
-                false => format!("the tag means another image on this host: {image}"),
+                false => {
+                    format!("the tag moved to an image that was already on this host: {image}")
+                }
             })
         }
         Reason::Build if action.gist == Gist::NewBase => {

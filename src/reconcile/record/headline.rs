@@ -54,9 +54,22 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
     }
 }
 
-/// The compose services of the release that are to have no container.
-pub(super) fn scaled_to_zero(record: &Record) -> Vec<String> {
-    record.services().filter(|(_, it)| it.replicas == 0).map(|(key, _)| key.service).collect()
+/// The compose services that are to have a container. A run without a `record` has found all in order.
+pub(super) fn deployed(report: &ServiceReport, record: Option<&Record>) -> BTreeSet<String> {
+    let Some(record) = record else {
+        let present = report.actions.iter().filter(|it| it.image.running.is_some());
+        return present.map(|it| it.compose_service.clone()).collect();
+    };
+    record.services().filter(|(_, it)| it.replicas > 0).map(|(key, _)| key.service).collect()
+}
+
+/// The compose services that a problem is about: those whose containers failed, else all that are out of order.
+pub(super) fn troubled(report: &ServiceReport) -> BTreeSet<String> {
+    if !report.evidence.is_empty() {
+        return report.evidence.iter().map(|it| it.compose_service.clone()).collect();
+    }
+    let troubled = report.actions.iter().filter(|it| !it.is_quiet() && it.step != Step::Remove);
+    troubled.map(|it| it.compose_service.clone()).collect()
 }
 
 fn is_healing(action: &Action) -> bool {

@@ -73,15 +73,15 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
     // A run that finds all in order reads its record only once.
-    let is_in_order = |action: &Action| action.is_quiet() && action.image.running.is_some();
-    let is_eventful = has_adopted || has_worked || !report.actions.iter().all(is_in_order);
-    let record =
-        is_eventful.then(|| cx.state.record(&report.name).ok()).flatten().unwrap_or_default();
+    let is_eventful = has_adopted || has_worked || !report.actions.iter().all(Action::is_quiet);
+    let record = is_eventful.then(|| cx.state.record(&report.name).ok()).flatten();
+    let deployed = headline::deployed(report, record.as_ref());
+    let record = record.unwrap_or_default();
     let (serving, runs_now) = runs_now.unzip();
     let details = RunDetails {
         serving,
         deed: change.as_ref().map(|entry| headline::deed(report, entry, &record)),
-        scaled_to_zero: headline::scaled_to_zero(&record),
+        deployed,
         new_warning: new_warning(cx, report),
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
@@ -116,6 +116,7 @@ fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem
 /// to another bad image without a new commit.
 fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Lasting> {
     let mut problem = report.lasting()?;
+    problem.compose_services = headline::troubled(report);
     if let (Some(undone), Some(change)) = (&mut problem.undone, change) {
         undone.extend(change.actions.iter().filter_map(|action| action.image.tried.as_deref()));
     }

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::change::asking::{asked, configure, push, running, web};
+use crate::change::asking::{asked, configure, events, push, running, web};
 use crate::folders::repository::discovering;
 use crate::support::{Sandbox, needs, text, wait_for};
 
@@ -75,7 +75,8 @@ fn a_rollback_with_data_names_one_copy_and_the_way_on() {
     let Some(sandbox) = running(json!({ "snapshot": ["data"] }), &app("1", "")) else { return };
     listen(&sandbox);
     let failed = deploy(&sandbox, &app("3", ""), 2, &["app rolled back, the old version serves"]);
-    assert!(failed.len() < 800 && !failed.contains(".renew-data"), "{failed}");
+    let without_paths = failed.replace(&*sandbox.root().to_string_lossy(), "");
+    assert!(without_paths.len() < 750 && !failed.contains(".renew-data"), "{failed}");
     deploy(&sandbox, &app("2", ""), 0, &["app updated to 2", "app recovered"]);
 
     let typed = sandbox.renew(["rollback", "app", "--with-data"]).expect(0).stdout;
@@ -109,6 +110,30 @@ fn only_what_works_again_has_recovered() {
     deploy(&sandbox, &stopped, 0, &["app removed web"]);
     deploy(&sandbox, &app("3", "    environment: {A: b}\n"), 2, &["app rolled back, and is down"]);
     deploy(&sandbox, &stopped, 0, &["app no longer runs what failed"]);
+}
+
+#[test]
+fn a_compose_service_that_is_given_up_has_not_recovered() {
+    let Some(sandbox) = running(json!({ "remove_orphans": true }), &app("1", "")) else { return };
+    listen(&sandbox);
+    let with_job = |keys: &str| app("1", &format!("  job: {{restart: always, {keys}}}\n"));
+    let sync = |stack: &str| {
+        push(&sandbox, stack);
+        sandbox.renew(["sync"]);
+        events(&sandbox, "recovered").pop().map(|last| text(&last, "/msg").to_owned())
+    };
+    // The message of a failed pull begins with the image, and no container has failed.
+    let unknown = "image: 'IMAGES/web:404'";
+    let crashing = "image: 'IMAGES/web:1', command: ['false']";
+    for (failing, next, ending) in [
+        (unknown, with_job("image: 'IMAGES/web:1', scale: 0"), "no longer runs what failed"),
+        (crashing, with_job("image: 'IMAGES/web:1'"), "recovered"),
+        (unknown, app("1", ""), "no longer runs what failed"),
+    ] {
+        sync(&with_job(failing));
+        let said = sync(&next).expect("an end");
+        assert!(said.starts_with(ending), "{failing}, then {next}: {said}");
+    }
 }
 
 #[test]
