@@ -9,10 +9,10 @@ use serde_json::json;
 use super::all_keys::{EVERY_KEY, push_every_key};
 use crate::change::asking::asked;
 use crate::support::prerequisites::{installed_compose, newer_compose};
-use crate::support::{Sandbox, needs, run};
+use crate::support::{Sandbox, needs, run, text};
 
 /// Keys with a variable, each with the value of git and another.
-const VALUES: [(&str, &str, &str); 16] = [
+const VALUES: [(&str, &str, &str); 17] = [
     ("command: [sleep, 'V']", "9999", "9998"),
     ("environment: {A: 'V'}", "a", "b"),
     ("labels: {a: 'V'}", "a", "b"),
@@ -29,6 +29,7 @@ const VALUES: [(&str, &str, &str); 16] = [
     ("ulimits: {nofile: V}", "500", "501"),
     ("devices: ['/dev/V:/dev/one']", "null", "zero"),
     ("stop_signal: 'V'", "SIGKILL", "SIGQUIT"),
+    ("hostname: 'V'", "", "other"),
 ];
 
 /// A sandbox, the older compose and the newer.
@@ -68,8 +69,13 @@ fn containers_that_another_version_made_from_the_same_files_stay() {
         let before = sandbox.ids();
         sandbox.renew(["sync"]).expect(0);
         sandbox.only_changed(&before, &[]);
-        // Without the record of the first round, the second would know the hashes.
+        // `down` leaves an anonymous volume that compose has moved to a new container.
+        let files = sandbox.container("files");
+        let mut mounts = files["Mounts"].as_array().expect("mounts").iter();
+        let anonymous = mounts.find(|it| it["Destination"] == "/anonymous").expect("a volume");
         sandbox.compose_down();
+        sandbox.docker(["volume", "rm", "--force", text(anonymous, "/Name")]);
+        // Without the record of the first round, the second would know the hashes.
         std::fs::remove_dir_all(sandbox.state()).expect("a state");
         sandbox.renew(["sync"]).expect(0);
         let made_by_renew = sandbox.ids();

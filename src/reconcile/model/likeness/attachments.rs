@@ -37,9 +37,7 @@ pub(super) fn mounts(it: &Sides<'_>) -> bool {
         let target = text(&one["Destination"]);
         let source = match kind.as_str() {
             "bind" => text(&one["Source"]),
-            "volume" if name.len() == 64 && name.bytes().all(|it| it.is_ascii_hexdigit()) => {
-                continue;
-            }
+            "volume" if is_id(&name, 64) => continue,
             "volume" => name,
             "tmpfs" if it.host_config("Tmpfs").get(&target).is_some() => continue,
             _ => String::new(),
@@ -154,9 +152,20 @@ pub(super) fn container_name(it: &Sides<'_>) -> bool {
     it.service["container_name"].as_str().is_none_or(|name| had.trim_start_matches('/') == name)
 }
 
-/// Without the key, the engine chooses one.
+/// Without the key, the engine takes the name of what the container joins, or else the start of an ID. That is
+/// the ID of its predecessor if another tool has copied it.
 pub(super) fn hostname(it: &Sides<'_>) -> bool {
-    words(&it.service["hostname"]).is_subset(&words(it.config("Hostname")))
+    let (declared, had) = (text(&it.service["hostname"]), text(it.config("Hostname")));
+    if !declared.is_empty() {
+        return declared == had;
+    }
+    let modes = ["NetworkMode", "UTSMode"].map(|field| text(it.host_config(field)));
+    let is_borrowed = modes.iter().any(|mode| mode == "host" || mode.starts_with("container:"));
+    is_borrowed || is_id(&had, 12)
+}
+
+fn is_id(name: &str, length: usize) -> bool {
+    name.len() == length && name.bytes().all(|it| it.is_ascii_hexdigit())
 }
 
 /// From API 1.44 on, the address belongs to a network.
