@@ -50,11 +50,19 @@ pub fn without_warnings(output: &str) -> String {
 pub fn error_summary(output: &str) -> String {
     let mut lines = Vec::new();
     for line in output.lines().map(str::trim) {
-        let is_progress = line.starts_with("Container ") || line.starts_with("Network ");
+        let is_progress = line.starts_with("Container ")
+            || line.starts_with("Network ")
+            || line.starts_with("Volume ")
+                && ["Creating", "Created"].iter().any(|it| line.ends_with(it));
         // The name of an unset variable may be a part of a password.
         let names_variable = line.contains(WARNING) && line.contains(UNSET);
-        if !line.is_empty() && !is_progress && !names_variable {
-            lines.push(line.trim_start_matches("Error response from daemon: "));
+        // Compose 5 tells of a container that it cannot create twice, first after `service:web:1`.
+        let error = match line.split_once("Error response from daemon: ") {
+            Some((lead, error)) if lead.is_empty() || lead.starts_with("service:") => error,
+            _ => line,
+        };
+        if !error.is_empty() && !is_progress && !names_variable && !lines.contains(&error) {
+            lines.push(error);
         }
     }
     lines[lines.len().saturating_sub(5)..].join("; ")

@@ -87,6 +87,9 @@ fn a_summary_has_no_progress_and_no_variable_names() {
     let output = " Container a Creating\n\nlevel=warning The X variable is not set\n\
                   Error response from daemon: one\ntwo";
     assert_eq!(error_summary(output), "one; two");
+    let of_compose_5 = " Volume p_data Creating \n Volume p_data Created \n \
+                        service:web:1 Error response from daemon: one \nError response from daemon: one";
+    assert_eq!(error_summary(of_compose_5), "one");
 }
 
 #[test]
