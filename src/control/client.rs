@@ -9,6 +9,7 @@ use serde::Deserialize;
 use crate::problem::{Cause, Problem};
 use crate::state::history::StoredProblem;
 use crate::status::Live;
+use crate::sys::container;
 use crate::sys::exec::Cancel;
 use crate::sys::http::{Client, Http, HttpError, Method, Request, Response};
 
@@ -80,8 +81,12 @@ pub(crate) fn health(path: &Path) -> Result<(), Problem> {
 fn require_answer(path: &Path, request: &Request) -> Result<Response, Problem> {
     send(path, request)?.ok_or_else(|| {
         let message = format!("no daemon can be reached at {}", path.display());
-        let resolution = "start it, and ask as its user; restart it if you changed `state_dir` or \
-                          `control.socket`";
+        let start = match container::compose() {
+            Some(compose) => format!("start it with `{}`", compose.command("up -d")),
+            None => "start it, and ask as its user".to_owned(),
+        };
+        let resolution =
+            format!("{start}; restart it if you changed `state_dir` or `control.socket`");
         Problem::setup(Cause::DaemonSilent, message, resolution)
     })
 }

@@ -15,6 +15,7 @@ use crate::push::sender::fleet::{Fleet, FleetDir};
 use crate::push::sender::link::HostLink;
 use crate::push::sender::upkeep::{FleetMember, check_clock, for_each_host};
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::container;
 
 const RENEW_HOST: &str = "run `renew fleet check` on the machine that ran `renew fleet init`";
 
@@ -58,7 +59,9 @@ fn enrolled(own: HostMembership, mut address: SocketAddr, now: DateTime<Utc>) ->
     let listener = match HostLink::open(&address.to_string(), expected, None) {
         Ok(_) => Finding::ok("push", format!("the listener answers on {address}")),
         Err(problem) => {
-            let resolution = "run `systemctl start renew`; if it runs, `renew status` says more";
+            let start = container::compose()
+                .map_or("systemctl start renew".to_owned(), |compose| compose.command("up -d"));
+            let resolution = format!("run `{start}`; if it runs, `renew status` says more");
             Finding::fail("push", Problem::setup(Cause::PushListener, &problem.message, resolution))
         }
     };

@@ -252,6 +252,19 @@ impl OwnContainer {
     }
 }
 
+/// Returns true if the `arguments` of a container make it the daemon: they name `run`, or no command.
+pub(crate) fn starts_daemon(arguments: &[String]) -> bool {
+    let mut words = arguments.iter().map(String::as_str);
+    while let Some(word) = words.next() {
+        match word {
+            "-c" | "--config" => drop(words.next()),
+            option if option.starts_with('-') => {}
+            command => return command == "run",
+        }
+    }
+    true
+}
+
 /// The id of the container. One of another image counts only if an engine's socket is mounted into it:
 /// a container with an engine of its own is a host.
 pub(crate) fn id() -> Option<&'static str> {
@@ -420,5 +433,21 @@ mod tests {
             assert_eq!(id_in(&mount_table::entries(&table)).as_ref(), Some(&id));
         }
         assert_eq!(id_in(&mount_table::entries("2 0 8:1 /etc/hostname /etc/hostname rw")), None);
+    }
+
+    #[test]
+    fn the_daemon_is_known_by_its_command_wherever_the_options_stand() {
+        for (line, is_daemon) in [
+            ("", true),
+            ("run", true),
+            ("run --config /srv/renew.json", true),
+            ("-c sync run", true),
+            ("--config=/srv/renew.json", true),
+            ("sync run", false),
+            ("--config run sync", false),
+        ] {
+            let arguments = Vec::from_iter(line.split_whitespace().map(str::to_owned));
+            assert_eq!(super::starts_daemon(&arguments), is_daemon, "{line}");
+        }
     }
 }

@@ -169,7 +169,7 @@ impl From<Inspected> for OwnContainer {
         let is_unconfined = ["", "unconfined"].contains(&raw.app_armor_profile.as_str());
         let granted = Grant::ALL.into_iter().zip([may_trace, is_unconfined]);
         let working_dir = raw.config.working_dir.clone().into();
-        let runs_daemon = raw.args.last().is_none_or(|last| last == "run");
+        let runs_daemon = container::starts_daemon(&raw.args);
         let seen = types::Inspected::from(raw);
         let label = |name: &str| seen.labels.get(&format!("com.docker.compose.{name}")).cloned();
         let modes = Namespace::ALL.into_iter().zip([seen.network_mode, seen.pid_mode, uts_mode]);

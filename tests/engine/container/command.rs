@@ -21,7 +21,8 @@ fn the_command_passes_input_a_terminal_and_the_exit_code_with_and_without_the_da
         nas.types("renew").expect(0).shows(&["Usage"]);
         nas.types("renew nonsense 2>&1").expect(64).shows(&["`renew --help`"]);
     }
-    nas.up();
+    nas.types(quoted(&nas.renew("reload"), " up -d")).expect(0);
+    nas.await_idle();
     let of_another = nas.types("sed 's|^folder=.*|folder=/other|' renew | sh -s status 2>&1");
     of_another.expect(1).shows(&["not to /other"]);
     nas.types("rm ROOT/linked/renew");

@@ -3,7 +3,7 @@
 use super::nas::{Nas, quoted};
 use crate::start_first::web;
 use crate::support::prerequisites::fetched_sops;
-use crate::support::{free_address, needs};
+use crate::support::{free_address, needs, wait_for};
 
 #[test]
 fn stacks_on_an_open_share_are_taken_over_built_and_started_first() {
@@ -108,6 +108,31 @@ fn a_moved_tag_waits_through_the_commands_that_renew_prints() {
     nas.types(super::nas::quoted(&status, "renew approve")).expect(0);
     nas.sync().expect(0);
     assert_ne!(nas.sandbox.version("db"), old);
+}
+
+#[test]
+fn the_line_of_a_notice_approves_without_a_command_on_the_host() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    let shop = "stacks/shop/compose.yaml";
+    let add_setting = |line: &str| {
+        let stack = nas.types(&format!("cat ROOT/author/{shop}")).stdout;
+        let stack = stack.replace("x-renew:\n", &format!("x-renew:\n  {line}\n"));
+        nas.sandbox.commit(&[(shop, &stack)], line);
+    };
+    nas.push("2");
+    add_setting("approval: major");
+    nas.types("docker restart $NAME").expect(0);
+    let notices = || nas.types("docker logs $NAME 2>&1 | grep 'needs approval' || true");
+    let notice = wait_for("a request", 600, || Some(notices()).filter(|it| !it.stdout.is_empty()));
+    assert!(notice.stdout.contains(shop) && !notice.stdout.contains("`renew "), "{notice}");
+    assert_eq!(nas.shop(), "1, 1, 1");
+
+    add_setting(quoted(&notice, "approved: ["));
+    nas.types("docker restart $NAME").expect(0);
+    nas.sandbox.comes_up_as("db", "db:2");
+    nas.await_idle();
+    nas.renew("history shop").shows(&["by commit "]);
 }
 
 #[test]
