@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::sides::{Sides, Words, entries, items, text, words};
+use crate::reconcile::model::data::is_anonymous;
 use crate::reconcile::model::mounts::clean;
 use crate::reconcile::model::opened::path_of;
 
@@ -37,7 +38,7 @@ pub(super) fn mounts(it: &Sides<'_>) -> bool {
         let target = text(&one["Destination"]);
         let source = match kind.as_str() {
             "bind" => text(&one["Source"]),
-            "volume" if is_id(&name, 64) => continue,
+            "volume" if is_anonymous(&name) => continue,
             "volume" => name,
             "tmpfs" if it.host_config("Tmpfs").get(&target).is_some() => continue,
             _ => String::new(),
@@ -161,11 +162,8 @@ pub(super) fn hostname(it: &Sides<'_>) -> bool {
     }
     let modes = ["NetworkMode", "UTSMode"].map(|field| text(it.host_config(field)));
     let is_borrowed = modes.iter().any(|mode| mode == "host" || mode.starts_with("container:"));
-    is_borrowed || is_id(&had, 12)
-}
-
-fn is_id(name: &str, length: usize) -> bool {
-    name.len() == length && name.bytes().all(|it| it.is_ascii_hexdigit())
+    let is_short_id = had.len() == 12 && had.bytes().all(|it| it.is_ascii_hexdigit());
+    is_borrowed || is_short_id
 }
 
 /// From API 1.44 on, the address belongs to a network.
