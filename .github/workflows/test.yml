@@ -6,12 +6,14 @@ on:
     branches: [main]
   pull_request:
   workflow_dispatch:
+  schedule:
+    - cron: "17 4 * * 1" # a release of compose can break a commit that has passed
 
 permissions:
   contents: read
 
 concurrency:
-  group: test-${{ github.ref }}
+  group: test-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 defaults:
@@ -62,7 +64,8 @@ jobs:
       - name: Run in a Debian container
         env:
           GOAL: ${{ matrix.goal }}
+          COMPOSE: ${{ github.event_name == 'schedule' && 'newest' || '' }} # for `make current`
         run: |
-          docker run --rm --init --privileged --cgroupns host --env CI --env RENEW_ENGINE_TIER=required \
+          docker run --rm --init --privileged --cgroupns host --env CI --env COMPOSE --env RENEW_ENGINE_TIER=required \
             --volume "$PWD:/checkout:ro" --volume /var/lib/docker --volume /tmp "rust:$RUST-bookworm" \
             sh -c "chmod 1777 /tmp && cp -r /checkout /renew && make -C /renew $GOAL CARGO_FLAGS=--locked"
