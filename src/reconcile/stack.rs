@@ -29,7 +29,7 @@ use serde_json::Value;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::Model;
+use crate::reconcile::model::{Model, hooks};
 use crate::reconcile::resolve::encrypted::encrypted_values;
 use crate::reconcile::resolve::spec::{StackSpec, inputs};
 use crate::secrets::is_reference;
@@ -83,6 +83,14 @@ impl Stack {
     /// Returns true unless the stack's version of compose is known to have created a container.
     pub fn is_other_compose_than(&self, container: &Container) -> bool {
         bare_version(container.compose_version()) != bare_version(&self.resolved.compose_version)
+    }
+
+    /// Returns true if a container of the declared definition may have another hash than the model, so that only
+    /// its settings tell. From 5.6 on, compose does not read a `pre_start` hook back as it has printed it.
+    pub fn may_hash_otherwise(&self, container: &Container) -> bool {
+        let service = self.model().service(&container.compose_service);
+        let has_hooks = service.is_some_and(|it| !hooks::pre_start(it).is_empty());
+        self.is_other_compose_than(container) || has_hooks && !self.compose_is_before((5, 6))
     }
 
     /// Returns true if compose uses a network with the declared name as it is, whoever made it. Older

@@ -116,7 +116,7 @@ fn find_unrecorded(
         let Some(container) = containers.first() else { continue };
         let Some(first) = engine.inspect(&container.id)? else { continue };
         let joins = joins.for_container(container)?;
-        let is_comparable = stack.is_other_compose_than(container)
+        let is_comparable = stack.may_hash_otherwise(container)
             && !container.compose_version().starts_with("1.")
             && container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()))
             && joins.iter().all(|join| join.shared != Shared::Volumes)

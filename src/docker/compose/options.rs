@@ -77,7 +77,8 @@ pub enum Existing {
 pub(crate) enum Launch {
     /// Starts it, unless it runs.
     Start,
-    /// Starts it with `up`, the only command that copies in the logins for `use_api_socket`.
+    /// Starts it with `up`, the only command that copies in the logins for `use_api_socket`. From compose 5.6
+    /// on, no other creates the containers of `pre_start` hooks.
     Up,
     /// Stops it within this time, and starts it.
     Restart(Duration),

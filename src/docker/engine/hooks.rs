@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::types::{Container, State};
 use crate::sys::http::escape;
 
 /// Set on the container of a hook, from compose 5.5.1 on.
@@ -17,7 +18,14 @@ pub(super) fn is_hook(labels: &BTreeMap<String, String>) -> bool {
     has("hook") || has("service") && !has("config-hash") && !has("container-number")
 }
 
+/// Returns true for the container of a hook that runs or has run. From 5.6 on, compose also makes one
+/// for each hook together with the service, which renew never starts.
+pub(crate) fn has_begun(hook: &Container) -> bool {
+    hook.labels.contains_key(HOOK) && hook.state != State::Created
+}
+
 /// The container that compose is to create for a hook.
+#[derive(Clone)]
 pub(crate) struct NewHook {
     /// Its name.
     pub name: String,
@@ -30,7 +38,8 @@ pub(crate) struct NewHook {
 pub(crate) enum Aliases {
     /// Those of its compose service, as compose gives them.
     OfService,
-    /// None, so that it takes no requests away from containers that serve meanwhile.
+    /// None, and no labels for a proxy either, so that it takes no requests away from containers that
+    /// serve meanwhile.
     None,
 }
 
@@ -47,7 +56,13 @@ impl NewHook {
         if !path.ends_with("/containers/create") {
             return None;
         }
-        body.get_mut("Labels")?.as_object_mut()?.insert(HOOK.to_owned(), json!("pre_start"));
+        let mut labels =
+            serde_json::from_value(body.get_mut("Labels")?.take()).ok().filter(is_hook)?;
+        labels.insert(HOOK.to_owned(), "pre_start".to_owned());
+        if self.aliases == Aliases::None {
+            labels.retain(|name, _| name.starts_with("com.docker.compose."));
+        }
+        body["Labels"] = json!(labels);
         // Its exit code has to outlast a kill of renew.
         body.get_mut("HostConfig")?.as_object_mut()?.remove("AutoRemove");
         let endpoints = body.pointer_mut("/NetworkingConfig/EndpointsConfig");
@@ -94,7 +109,7 @@ mod tests {
         for (aliases, left) in [(Aliases::None, &json!({})), (Aliases::OfService, &endpoint)] {
             let hook = NewHook { name: "h".to_owned(), aliases };
             let asked = json!({
-                "Labels": {}, "HostConfig": { "AutoRemove": true },
+                "Labels": { HOOK: "x" }, "HostConfig": { "AutoRemove": true },
                 "NetworkingConfig": { "EndpointsConfig": { "a": endpoint } },
             });
             let sent = json!({
@@ -106,6 +121,8 @@ mod tests {
             let [asked, sent] =
                 [&endpoint, left].map(|it| json!({ "EndpointConfig": it }).to_string());
             assert_eq!(hook.rewrite("/v1/networks/b/connect", asked.as_bytes()).unwrap().1, sent);
+            let replica = br#"{"Labels": {}, "HostConfig": {}}"#;
+            assert_eq!(hook.rewrite("/v1/containers/create", replica), None);
             for target in ["/v1/containers/1/start", "/v1/containers/1?force=1"] {
                 assert_eq!(hook.rewrite(target, b"{}"), None, "{target}");
             }

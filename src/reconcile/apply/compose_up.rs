@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use super::launch::open_view;
+use super::launch::{kept_hooks, open_view};
 use super::work::{Apply, StackWork};
 use super::{from_worktree, leftovers, networks, outgoing};
 use crate::config::value::choice::OnFailure;
@@ -204,7 +204,11 @@ fn complaint_of(done: &Done) -> String {
 /// When the engine does not answer.
 pub(super) fn hidden(work: &StackWork<'_>) -> Result<ViewRules, Problem> {
     let networks = networks::renamed(work.apply, work.stack)?.into_iter().map(|it| it.id).collect();
-    Ok(ViewRules { containers: outgoing::hidden(work)?, networks, hook: None })
+    let mut containers = outgoing::hidden(work)?;
+    if work.services.keys().any(|name| work.has_pre_start(&[name])) {
+        containers.extend(kept_hooks(work.apply.clients.engine()?, work.stack.project())?);
+    }
+    Ok(ViewRules { containers, networks, hook: None })
 }
 
 /// Stops the containers that share the process namespace of a container that compose will stop.

@@ -26,7 +26,7 @@ use crate::reconcile::wait::{Halt, Resumable};
 use crate::secrets;
 use crate::state::StateDir;
 
-pub(super) use pre_start::clear_hooks;
+pub(super) use pre_start::{clear_hooks, kept_hooks};
 
 /// Launches the containers of one service. The fields are those of [`super::Apply`].
 pub struct Launcher<'a> {
@@ -54,6 +54,16 @@ pub(super) enum Launched {
     Done,
     /// A hook outlasts the run, as this text says. A later run goes on from there.
     Later(String),
+}
+
+/// The part that one call of compose has in the `pre_start` hooks of a container.
+enum PreStart<'h> {
+    /// It does not know of them.
+    Skips,
+    /// It creates the container of this one, and may change nothing else.
+    Creates(&'h Value, NewHook),
+    /// It runs these.
+    Runs(&'h [Value]),
 }
 
 impl Launcher<'_> {
@@ -113,8 +123,8 @@ impl Launcher<'_> {
         running.retain(|other| other.state == State::Running);
         if before.state != State::Running && !running.iter().any(version.is_replica) {
             let aliases = if running.is_empty() { Aliases::OfService } else { Aliases::None };
-            if let later @ Launched::Later(_) = self.run_pre_start(&before, version, aliases)? {
-                return Ok(later);
+            if let Some(end) = self.run_pre_start(&before, version, aliases)? {
+                return Ok(end);
             }
         }
         let launch = match before.state {
@@ -122,10 +132,21 @@ impl Launcher<'_> {
             State::Created if version.definition["service"]["use_api_socket"] == true => Launch::Up,
             _ => Launch::Start,
         };
-        if let Some(complaint) = self.by_compose(&before, version, launch, None)? {
+        Ok(self.start_by_compose(&before, version, launch, PreStart::Skips)?)
+    }
+
+    /// Lets compose launch a container, and fails unless that was started.
+    fn start_by_compose(
+        &self,
+        before: &Inspected,
+        version: &Version<'_>,
+        launch: Launch,
+        pre_start: PreStart<'_>,
+    ) -> Result<Launched, Problem> {
+        if let Some(complaint) = self.by_compose(before, version, launch, pre_start)? {
             let name = &version.key.service;
-            if self.inspect(id, &version.key)?.started_at == before.started_at {
-                return Err(not_started(name, &complaint).into());
+            if self.inspect(&before.id, &version.key)?.started_at == before.started_at {
+                return Err(not_started(name, &complaint));
             }
             // As after an `up`, the verdict comes from the container.
             log::warn!("{}: {name} was started, but compose said: {complaint}", self.service.name);
@@ -156,34 +177,48 @@ impl Launcher<'_> {
         }
     }
 
-    /// Lets compose launch one container, or only create the container of a `hook` for it. Returns
+    /// Lets compose launch one container, or only create the container of a hook for it. Returns
     /// compose's complaint if it fails.
     fn by_compose(
         &self,
         container: &Inspected,
         Version { key, definition, .. }: &Version<'_>,
         launch: Launch,
-        hook: Option<(&Value, NewHook)>,
+        pre_start: PreStart<'_>,
     ) -> Result<Option<String>, Problem> {
-        let (image, network) = (container.image_id.as_str(), &container.network_mode);
-        let mut model = hooks::model_of_one(&key.service, definition, image, network);
-        let (declared, hook) = hook.unzip();
-        if let Some(declared) = declared {
-            model["services"][&key.service]["pre_start"] = vec![declared.clone()].into();
+        let engine = self.clients.engine()?;
+        let mut rules = ViewRules::default();
+        let mut neighbours = hooks::ContainerNames::new();
+        for other in engine.containers_with_outgoing(&key.project)? {
+            if !other.belongs_to(key) {
+                neighbours.entry(other.compose_service).or_insert(other.name);
+            } else if other.id != container.id {
+                // Compose would launch the other replicas too.
+                rules.containers.insert(other.id);
+            }
         }
+        let mut deadline = self.service.timeouts.up;
+        let declared = match pre_start {
+            PreStart::Skips => &[],
+            PreStart::Creates(declared, hook) => {
+                // Compose would first try to remove the hooks that it finds.
+                rules.containers.extend(engine.hooks(&key.project)?.into_iter().map(|it| it.id));
+                rules.hook = Some(hook);
+                std::slice::from_ref(declared)
+            }
+            PreStart::Runs(declared) => {
+                deadline += self.service.verify.timeout;
+                declared
+            }
+        };
+        let image = container.image_id.as_str();
+        let model = hooks::model_of_one(&key.service, definition, declared, image, &neighbours);
         let (model, variables) = variables::as_compose_file(&model);
-        // Compose would launch the other replicas too.
-        let containers = self.others(key, &container.id)?.into_iter().map(|it| it.id).collect();
-        let deadline = self.service.timeouts.up;
         let timeout = match launch {
             Launch::Start | Launch::Up => deadline,
             Launch::Restart(grace) => deadline + grace,
         };
-        let view = open_view(
-            self.clients,
-            ViewRules { containers, hook, ..ViewRules::default() },
-            timeout,
-        )?;
+        let view = open_view(self.clients, rules, timeout)?;
         let scope = Scope {
             project: Some(key.project.clone()),
             // The paths of a resolved model are absolute.

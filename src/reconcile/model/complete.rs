@@ -10,7 +10,7 @@ use crate::docker::compose::{Compose, Scope};
 use crate::problem::Problem;
 
 /// Adds the top-level `models` and the values of variables to the `model` of `scope`, and lets hooks
-/// inherit their image. Returns compose's warnings about unset variables.
+/// inherit from their service. Returns compose's warnings about unset variables.
 ///
 /// # Errors
 /// Fails if a file cannot be written below `temp`, or compose fails.

@@ -1,9 +1,16 @@
 //! Compose's lifecycle hooks, and the model with which it runs them for an existing container.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 
-/// Keys that may name other services or models, and matter only when a container is created.
-const REFERENCES: [&str; 5] = ["links", "volumes_from", "ipc", "pid", "models"];
+/// The keys that a model of one service lacks. The first three name other services or models, and matter only
+/// when its container is created. A failure of `pre_stop` would prevent a restart, and is likely in a container
+/// that has lost its network.
+const LEFT_OUT: [&str; 5] = ["links", "volumes_from", "models", "pre_start", "pre_stop"];
+
+/// The name of one container of each compose service of a project.
+pub type ContainerNames = BTreeMap<String, String>;
 
 /// Returns true if compose runs a hook when it starts a container of the service.
 pub fn run_at_start(service: &Value) -> bool {
@@ -15,11 +22,27 @@ pub fn pre_start(service: &Value) -> &[Value] {
     service["pre_start"].as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// Takes the service's own `image` out of its hooks, where compose has copied it. They then follow
-/// the service to any other name or id of an image.
+/// Takes out of the hooks of a service what compose has copied into them: its `image`, and from compose 5.6
+/// on most of its other keys. Compose copies them again whenever it reads the model, so the hooks follow
+/// the service to another image, another network or a decrypted value.
 pub fn inherit(service: &mut Value, image: &str) {
+    if pre_start(service).is_empty() {
+        return;
+    }
+    let parent = service.clone();
     for hook in pre_start_mut(service) {
-        hook.retain(|key, value| key != "image" || value != image);
+        if let Some(Value::Object(variables)) = hook.get_mut("environment") {
+            variables.retain(|name, value| parent["environment"].get(name) != Some(value));
+        }
+        hook.retain(|key, value| match key.as_str() {
+            "image" => value != image,
+            "environment" => *value != json!({}),
+            // Compose prints the paths and reads neither. The service has their content.
+            "env_file" | "label_file" => false,
+            // Before compose 5.6 a hook has these only if it names them.
+            "command" | "user" | "working_dir" | "privileged" => true,
+            _ => *value != parent[key],
+        });
     }
 }
 
@@ -29,19 +52,52 @@ pub fn pre_start_mut(service: &mut Value) -> impl Iterator<Item = &mut Map<Strin
     hooks.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-/// Makes a model of the one service `name` from its definition, without `pre_start`. `image` and
-/// `network_mode` are those of its container: a hook runs that image by default, in that network.
-pub fn model_of_one(name: &str, definition: &Value, image: &str, network_mode: &str) -> Value {
-    let mut model = definition.as_object().cloned().unwrap_or_default();
+/// Makes a model of the one service `name` from its definition, with only these `hooks` as its `pre_start`.
+/// `image` is that of its container, which a hook runs by default. `containers` has a container for each
+/// other compose service, and takes its place wherever a namespace or volumes are shared.
+pub fn model_of_one(
+    name: &str,
+    definition: &Value,
+    hooks: &[Value],
+    image: &str,
+    containers: &ContainerNames,
+) -> Value {
     let mut own = definition["service"].as_object().cloned().unwrap_or_default();
-    own.retain(|key, _| !REFERENCES.contains(&key.as_str()) && key != "pre_start");
-    // Its failure would prevent a restart, and is likely in a container that has lost its network.
-    own.remove("pre_stop");
+    own.retain(|key, _| !LEFT_OUT.contains(&key.as_str()));
     own.insert("image".to_owned(), json!(image));
-    own.entry("network_mode").and_modify(|mode| *mode = json!(network_mode));
+    refer_to_containers(&mut own, containers);
+    let mut own = Value::Object(own);
+    if !hooks.is_empty() {
+        own["pre_start"] = hooks.into();
+    }
+    for hook in pre_start_mut(&mut own) {
+        refer_to_containers(hook, containers);
+    }
+    let mut model = definition.as_object().cloned().unwrap_or_default();
     model.remove("service");
     model.insert("services".to_owned(), json!({ name: own }));
     Value::Object(model)
+}
+
+/// Lets the `keys` of a service or a hook name containers in place of compose services.
+fn refer_to_containers(keys: &mut Map<String, Value>, containers: &ContainerNames) {
+    let reference = |service: &str| {
+        format!("container:{}", containers.get(service).map_or(service, String::as_str))
+    };
+    for key in ["network_mode", "ipc", "pid"] {
+        if let Some(Value::String(mode)) = keys.get_mut(key)
+            && let Some(service) = mode.strip_prefix("service:")
+        {
+            *mode = reference(service);
+        }
+    }
+    for entry in keys.get_mut("volumes_from").and_then(Value::as_array_mut).into_iter().flatten() {
+        let text = entry.as_str().unwrap_or_default();
+        let (source, access) = text.split_at(text.find(':').unwrap_or(text.len()));
+        if source != "container" {
+            *entry = json!(reference(source) + access);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -59,18 +115,36 @@ mod tests {
         });
         assert!(run_at_start(&service) && !run_at_start(&json!({ "pre_stop": hook })));
         let definition = json!({ "service": service, "volumes": volumes });
-        let web =
-            json!({ "image": "sha256:1", "post_start": hook, "network_mode": "container:1d" });
+        let containers = ["vpn", "db"].map(|it| (it.to_owned(), format!("p-{it}-1"))).into();
+        let web = json!({
+            "image": "sha256:1", "post_start": hook,
+            "network_mode": "container:p-vpn-1", "ipc": "container:p-db-1",
+        });
         assert_eq!(
-            model_of_one("web", &definition, "sha256:1", "container:1d"),
+            model_of_one("web", &definition, &[], "sha256:1", &containers),
             json!({ "services": { "web": web }, "volumes": volumes })
+        );
+        let sharing = json!({ "pid": "service:db", "volumes_from": ["db:ro", "container:x"] });
+        let model = model_of_one("web", &definition, &[sharing], "sha256:1", &containers);
+        assert_eq!(
+            model["services"]["web"]["pre_start"],
+            json!([{ "pid": "container:p-db-1", "volumes_from": ["container:p-db-1:ro", "container:x"] }])
         );
     }
 
     #[test]
-    fn only_the_image_of_the_service_is_inherited() {
-        let mut service = json!({ "pre_start": [{ "image": "a", "user": "a" }, { "image": "b" }] });
+    fn a_hook_keeps_only_what_compose_would_not_copy_again() {
+        let mut service = json!({
+            "user": "5", "dns": ["a"], "environment": { "A": "1", "B": "1" },
+            "pre_start": [
+                { "image": "a", "user": "5", "dns": ["a"], "entrypoint": null, "environment": { "A": "1" } },
+                { "image": "b", "dns": ["a", "b"], "env_file": ["e"], "environment": { "A": "1", "B": "2" } },
+            ],
+        });
         inherit(&mut service, "a");
-        assert_eq!(service, json!({ "pre_start": [{ "user": "a" }, { "image": "b" }] }));
+        assert_eq!(
+            service["pre_start"],
+            json!([{ "user": "5" }, { "image": "b", "dns": ["a", "b"], "environment": { "B": "2" } }])
+        );
     }
 }

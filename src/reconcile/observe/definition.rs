@@ -49,7 +49,7 @@ pub fn made_from(
     let found = hashes_of(cx, stack, model).and_then(|both| {
         if both.iter().any(|all| all.get(name).map_or("", String::as_str) == label) {
             Ok(Definition::Declared)
-        } else if stack.is_other_compose_than(container) {
+        } else if stack.may_hash_otherwise(container) {
             by_likeness(cx, (stack, service), release, container)
         } else {
             Ok(Definition::Foreign)

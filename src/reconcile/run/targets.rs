@@ -29,7 +29,7 @@ use crate::decide::plan::{
     Action, Changes, Desired, Gist, ImageFact, Reason, ServiceKey, StopTool, Wait, Waits, plan,
     ties,
 };
-use crate::docker::engine::HOOK;
+use crate::docker::engine::has_begun;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::{Observation, observe};
 use crate::reconcile::preflight::exposure::{self, Exposure};
@@ -467,8 +467,5 @@ fn unfinished<'r>(
     }
     let attempt = record.attempt(key).filter(|attempt| !attempt.ended)?;
     let hooks = scope.cx.clients.engine().ok()?.hooks(&key.project).ok()?;
-    hooks
-        .iter()
-        .any(|hook| hook.belongs_to(key) && hook.labels.contains_key(HOOK))
-        .then_some(&attempt.goal)
+    hooks.iter().any(|hook| hook.belongs_to(key) && has_begun(hook)).then_some(&attempt.goal)
 }

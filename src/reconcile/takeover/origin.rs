@@ -68,6 +68,11 @@ impl Unrecorded {
             let made_by = made_by.unwrap_or(UNVERSIONED);
             return Some(format!("it was made by docker compose {made_by}, and {here} is here"));
         }
+        if self.containers.iter().any(|it| stack.may_hash_otherwise(it)) {
+            return Some(format!(
+                "docker compose {here} gives no hash for a service with pre_start"
+            ));
+        }
         from.filter(|from| **from != folder).map(|from| format!("it was made in {from}"))
     }
 }

@@ -2,6 +2,7 @@
 //! failure is rolled back.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use serde_json::json;
 
@@ -10,7 +11,8 @@ use super::stack::{
     wait_for_hook,
 };
 use crate::builds::shop::inside;
-use crate::support::text;
+use crate::support::prerequisites::newer_compose;
+use crate::support::{label, text};
 
 /// The word of a hook that names the push of its image: `1`, `2`.
 const PUSH: &str = "$$(busybox tail -c 1 /VERSION)";
@@ -124,10 +126,13 @@ fn a_hook_takes_no_requests_during_an_overlap() {
     let (old, alone) = (sandbox.ids(), addresses());
     hold(&sandbox, "bad");
     sandbox.write("out/bad", "");
-    commit(&sandbox, &[&pre_start(&["bad"]), healthy]);
+    commit(&sandbox, &[&pre_start(&["bad"]), healthy, "labels: {caddy: shop}"]);
     let sync = sandbox.start_renew(["sync"]);
     wait_for_hook(&sandbox, "bad");
     assert_eq!(addresses(), alone);
+    let hook =
+        sandbox.hooks().into_iter().find(|it| it["State"]["Running"] == true).expect("a hook");
+    assert_eq!(label(&hook, "caddy"), None, "a proxy would find it by its labels");
     release(&sandbox, "bad");
     sync.finish().expect(2);
     sandbox.only_changed(&old, &[]);
@@ -164,4 +169,54 @@ fn the_output_of_a_hook_that_fails_a_first_start_is_where_renew_says() {
     let name = text(&sandbox.hooks()[0], "/Name").trim_start_matches('/').to_owned();
     failed.trouble().says("hook_failed", &[], &format!("`docker logs {name}`"));
     assert_eq!(sandbox.docker(["logs", &name]), "this is bad");
+}
+
+#[test]
+fn a_compose_that_does_not_let_renew_run_a_hook_runs_it_itself() {
+    let Some(sandbox) = running(json!({}), &[]) else { return };
+    let real = sandbox.real_compose().display();
+    let script =
+        format!("#!/bin/sh\ncase $2 in */engine.sock) exit 1 ;; esac\nexec '{real}' \"$@\"\n");
+    sandbox.write("later-compose", &script);
+    let later = sandbox.root().join("later-compose");
+    fs::set_permissions(&later, fs::Permissions::from_mode(0o755)).expect("a mode");
+    sandbox.use_compose(&later);
+    commit(&sandbox, &[&pre_start(&["a", "b"]), &post_start("c")]);
+    sandbox.plan_then_sync(0).output.shows(&["compose runs the pre_start of web itself"]);
+    assert_eq!(ran(&sandbox), "a b c");
+
+    sandbox.write("out/bad", "");
+    commit(&sandbox, &[&pre_start(&["bad"])]);
+    sandbox.plan_then_sync(2).result("app", "rolled_back");
+    assert_eq!(ran(&sandbox), "bad a b c");
+    sandbox.runs(&["web"]);
+}
+
+/// Compose 5.6 copies most keys of a service into its hooks. The older one here is that of renew's image.
+#[test]
+fn a_hook_that_inherits_survives_an_upgrade_of_compose_and_an_up_by_hand() {
+    let Some((sandbox, older)) = knowing(PRE_START).zip(newer_compose()) else { return };
+    let hooks = pre_start(&["x$$A"]);
+    let lines =
+        [&hooks, "env_file: a.env", "user: '0'", "ulimits: {core: 0}", "cap_add: [SYS_TIME]"];
+    sandbox.commit(&[("a.env", "A=1")], "A variable");
+    commit(&sandbox, &lines);
+    sandbox.use_compose(&older);
+    sandbox.plan_then_sync(0);
+    sandbox.use_compose(sandbox.real_compose());
+    commit(&sandbox, &[&lines[..], &["# A comment"]].concat());
+    sandbox.plan_then_sync(0).assert_actions("db none settled\nweb none settled");
+    assert_eq!(ran(&sandbox), "x1");
+
+    sandbox.compose(["up", "-d", "--force-recreate"]);
+    let before = sandbox.ids();
+    sandbox.plan_then_sync(0);
+    fs::remove_dir_all(sandbox.state()).expect("the state");
+    sandbox.plan_then_sync(0).assert_actions("db none adopted\nweb none adopted");
+    sandbox.only_changed(&before, &[]);
+
+    ran(&sandbox);
+    commit(&sandbox, &[&lines[..], &["network_mode: service:db", "volumes_from: [db]"]].concat());
+    sandbox.plan_then_sync(0);
+    assert_eq!(ran(&sandbox), "x1");
 }

@@ -3,15 +3,18 @@
 //!
 //! Nothing is stored. The container of a hook is named after the start that it prepares, and stays
 //! until that start has a verdict. So the run after a kill finds its result.
+//!
+//! If a compose cannot be brought to create such a container, it runs the hooks itself, as by hand.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{Launched, Launcher, Version, not_started};
+use super::{Launched, Launcher, PreStart, Version, not_started};
 use crate::docker::compose::Launch;
 use crate::docker::engine::{
     Aliases, Container, ContainerId, Engine, EngineError, HOOK, Inspected, NewHook, State,
+    has_begun,
 };
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
@@ -27,7 +30,8 @@ use crate::sys::sha256::sha256;
 const FAILED: &str = "-failed";
 
 impl Launcher<'_> {
-    /// Runs those hooks of a `container` that have no result yet, one after the other.
+    /// Runs those hooks of a `container` that have no result yet, one after the other. Returns the end of
+    /// the launch, or `None` if the container is to be started now.
     ///
     /// # Errors
     /// When a hook fails, the engine does not answer, or renew is asked to stop.
@@ -36,10 +40,10 @@ impl Launcher<'_> {
         container: &Inspected,
         version: &Version<'_>,
         aliases: Aliases,
-    ) -> Resumable<Launched> {
+    ) -> Resumable<Option<Launched>> {
         let service = &version.key.service;
-        for (index, declared) in hooks::pre_start(&version.definition["service"]).iter().enumerate()
-        {
+        let all = hooks::pre_start(&version.definition["service"]);
+        for (index, declared) in all.iter().enumerate() {
             let name = hook_name(container, version, index);
             let mut found = self.find_hook(&name)?;
             if found.is_none() {
@@ -47,14 +51,17 @@ impl Launcher<'_> {
             }
             let Some(hook) = found else {
                 log::info!(target: STEP_LOG, "{}: run pre_start[{index}] of {service} ({name})", self.service.name);
-                let started =
-                    self.start_hook(container, version, declared, NewHook { name, aliases });
+                let new = NewHook { name, aliases };
+                let Some(id) = self.create_hook(container, version, declared, &new)? else {
+                    return Ok(Some(self.leave_to_compose(container, version, &all[index..])?));
+                };
+                let started = self.start_hook(&id, service);
                 started.map_err(|problem| against_change(container, problem))?;
                 return Err(look_again(self.clients, POLL_INTERVAL));
             };
             if hook.has_process() {
                 if is_overdue(self.service, hook.created, self.clients.clock.now()) {
-                    return Ok(Launched::Later(still_running(&name)));
+                    return Ok(Some(Launched::Later(still_running(&name))));
                 }
                 return Err(look_again(self.clients, POLL_INTERVAL));
             }
@@ -65,7 +72,7 @@ impl Launcher<'_> {
                 return Err(against_change(container, problem).into());
             }
         }
-        Ok(Launched::Done)
+        Ok(None)
     }
 
     /// Finds a hook that runs or has a result. Removes one that never started, or that the end of
@@ -94,23 +101,53 @@ impl Launcher<'_> {
         Ok(failed.filter(|hook| hook.finished_at > Some(began)))
     }
 
-    fn start_hook(
+    /// Has compose create the container of a hook. Up to 5.5 it does so in `start`, and later only in `up`.
+    /// Both are tried, since a build of compose need not know its version.
+    fn create_hook(
         &self,
         container: &Inspected,
         version: &Version<'_>,
         declared: &Value,
-        hook: NewHook,
-    ) -> Result<(), Problem> {
-        let (engine, id) = (self.clients.engine()?, ContainerId(hook.name.clone()));
-        // Compose always complains, since it may not start what it has created.
-        let complaint =
-            self.by_compose(container, version, Launch::Start, Some((declared, hook)))?;
-        let complaint = match engine.inspect(&id)?.map(|hook| engine.start(&hook.id)) {
-            Some(Err(refusal @ EngineError::Refused { .. })) => refusal.to_string(),
-            Some(started) => return Ok(started?),
-            None => complaint.unwrap_or_default(),
-        };
-        Err(not_started(&version.key.service, &format!("its pre_start cannot run: {complaint}")))
+        hook: &NewHook,
+    ) -> Result<Option<ContainerId>, Problem> {
+        for launch in [Launch::Start, Launch::Up] {
+            // Compose always complains, since it may not start what it has created.
+            let creates = PreStart::Creates(declared, hook.clone());
+            let complaint = self.by_compose(container, version, launch, creates)?;
+            if let Some(created) =
+                self.clients.engine()?.inspect(&ContainerId(hook.name.clone()))?
+            {
+                return Ok(Some(created.id));
+            }
+            log::debug!("compose has not created {}: {}", hook.name, complaint.unwrap_or_default());
+        }
+        Ok(None)
+    }
+
+    fn start_hook(&self, id: &ContainerId, service: &str) -> Result<(), Problem> {
+        match self.clients.engine()?.start(id) {
+            Err(refusal @ EngineError::Refused { .. }) => {
+                Err(not_started(service, &format!("its pre_start cannot run: {refusal}")))
+            }
+            started => Ok(started?),
+        }
+    }
+
+    /// Lets compose run the `remaining` hooks and start the container.
+    fn leave_to_compose(
+        &self,
+        container: &Inspected,
+        version: &Version<'_>,
+        remaining: &[Value],
+    ) -> Result<Launched, Problem> {
+        log::warn!(
+            "{}: compose runs the pre_start of {} itself, so a timeout or a kill would cut it off",
+            self.service.name,
+            version.key.service
+        );
+        let launched =
+            self.start_by_compose(container, version, Launch::Up, PreStart::Runs(remaining));
+        launched.map_err(|problem| against_change(container, problem))
     }
 }
 
@@ -122,6 +159,22 @@ fn hook_name(container: &Inspected, version: &Version<'_>, index: usize) -> Stri
     let data: BTreeSet<&String> = data.map(|mount| &mount.source).collect();
     let start = json!([definition, files, container.image_id.as_str(), data, container.started_at]);
     format!("{}-{}-pre_start-{index}-{:.8}", key.project, key.service, sha256(&start.to_string()))
+}
+
+/// Lists the hooks of a project whose work or result an `up` would remove, from compose 5.6 on. The ended
+/// ones that compose has named itself, `…-pre_start-0`, are not among them: it needs their names.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn kept_hooks(engine: &Engine, project: &str) -> Result<Vec<ContainerId>, EngineError> {
+    let mut kept = Vec::new();
+    for hook in engine.hooks(project)? {
+        let is_own = hook.name.rsplit_once("-pre_start-").is_some_and(|(_, end)| end.contains('-'));
+        if is_own || hook.state == State::Running {
+            kept.push(hook.id);
+        }
+    }
+    Ok(kept)
 }
 
 /// Holds the failure of a hook against the version of a new `container`, unless the host is at fault.
@@ -154,8 +207,10 @@ fn clear(engine: &Engine, project: &str, verdicts: &Verdicts) -> Result<(), Engi
     for hook in reported.iter().chain(&new) {
         match verdicts.get(&hook.key()) {
             None | Some(Verdict::Undecided(_)) => {}
+            Some(_) if !has_begun(hook) => engine.remove(&hook.id)?,
             // No hook has run since the one that failed.
-            Some(Verdict::Bad(_)) if new.iter().all(|other| other.key() != hook.key()) => {}
+            Some(Verdict::Bad(_))
+                if !new.iter().any(|it| it.key() == hook.key() && has_begun(it)) => {}
             Some(Verdict::Bad(_))
                 if !hook.name.ends_with(FAILED)
                     && engine.inspect(&hook.id)?.is_some_and(|seen| seen.exit_code != 0) =>

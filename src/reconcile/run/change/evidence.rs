@@ -2,7 +2,7 @@
 //! Secrets and control characters are removed here. Changes nothing.
 
 use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
-use crate::docker::engine::{Container, HOOK, LogTail, State, log_tail};
+use crate::docker::engine::{Container, LogTail, State, has_begun, log_tail};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::Observation;
@@ -97,9 +97,7 @@ fn failed_hook(scope: RunScope<'_>, container: &Container) -> Option<Container> 
         return None;
     }
     let hooks = scope.cx.clients.engine().ok()?.hooks(&container.project).ok()?;
-    hooks
-        .into_iter()
-        .find(|hook| hook.belongs_to(&container.key()) && hook.labels.contains_key(HOOK))
+    hooks.into_iter().find(|hook| hook.belongs_to(&container.key()) && has_begun(hook))
 }
 
 fn read_log(scope: RunScope<'_>, container: &Container) -> Result<Option<LogTail>, Problem> {
