@@ -118,17 +118,35 @@ fn preview(
     let mut report = cx.report(fetch_error);
     cx.queue.set_pending(&request.services);
     let mut pulled = BTreeSet::new();
-    for service in &request.services {
+    for service in parents_first(cx, &request.services) {
         let (preview, images) = run::preview(RunScope { kind, ..RunScope::preview(cx, service) });
         pulled.extend(images);
         let error = preview.error.map(with_repair_hint);
         report.services.push(ServiceReport { error, ..preview });
     }
+    report.services.sort_by_cached_key(|report| {
+        request.services.iter().position(|it| it.name.as_str() == report.name)
+    });
     report.notes = cx.worktree.unowned_local_work_notes();
     report.notes.extend(unclaimed_stacks(cx).map(|problem| problem.to_string()));
     removed_services::preview(cx);
     report.measure(clients, &pulled);
     report
+}
+
+/// Orders the previews so that each knows which of the containers that it shares with will be replaced.
+fn parents_first<'s>(cx: &Context<'_>, services: &[&'s Service]) -> Vec<&'s Service> {
+    let mut left = services.to_vec();
+    let mut ordered = Vec::new();
+    while !left.is_empty() {
+        let ready = left.iter().position(|service| {
+            let parents = cx.pending_parents(service.name.as_str());
+            !parents.iter().any(|parent| left.iter().any(|it| it.name.as_str() == parent))
+        });
+        // In a circle the first one begins.
+        ordered.push(left.remove(ready.unwrap_or(0)));
+    }
+    ordered
 }
 
 /// Mentions the new stack folders that no service has. Call it after the services have resolved.

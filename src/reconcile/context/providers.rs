@@ -27,6 +27,15 @@ impl Context<'_> {
         Some((provider, can_wait))
     }
 
+    /// Lists the services that have yet to run in this pass, and have a container whose namespaces or volumes
+    /// the service `name` shares.
+    pub fn pending_parents(&self, name: &str) -> Vec<String> {
+        let parents = self.worktree.ownership().parents(name);
+        let providers =
+            parents.iter().filter_map(|it| self.provider(name, &format!("container {it}")));
+        providers.filter(|(_, can_wait)| *can_wait).map(|(provider, _)| provider).collect()
+    }
+
     /// Returns a service that does not resolve, and whose compose files seem to declare a network or volume.
     pub fn unresolved_provider(&self, resource: &str) -> Option<&Service> {
         self.config

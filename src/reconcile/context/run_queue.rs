@@ -6,6 +6,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::Service;
 
+/// The most runs for repairs that one service can give another in a pass. Two that share with each other and
+/// keep failing would otherwise take turns for ever.
+const REPAIRS_MAX: usize = 4;
+
 /// The progress of a pass through its services.
 #[derive(Debug, Default)]
 pub struct RunQueue(RefCell<Lineup>);
@@ -24,6 +28,8 @@ struct Lineup {
     postponed: BTreeSet<String>,
     /// Parked services that get another run after the present one.
     again: BTreeSet<String>,
+    /// The number of repairs that each service has asked of each other.
+    n_repairs: BTreeMap<(String, String), usize>,
     /// The postponements since a run last finished.
     n_postponed: usize,
     /// Services that may not be postponed again, because all remaining ones wait for each other.
@@ -176,6 +182,15 @@ impl RunQueue {
         lineup.finished.remove(other);
         if lineup.parked.contains(other) {
             lineup.again.insert(other.to_owned());
+        }
+    }
+
+    /// Like [`RunQueue::run_again`], for a `dependent` whose containers the run of `name` has damaged.
+    pub fn repair_next(&self, name: &str, dependent: &str) {
+        let pair = (name.to_owned(), dependent.to_owned());
+        let count = *self.0.borrow_mut().n_repairs.entry(pair).and_modify(|n| *n += 1).or_insert(1);
+        if count <= REPAIRS_MAX {
+            self.run_again(name, dependent);
         }
     }
 

@@ -29,6 +29,15 @@ pub fn ties(service: &Value) -> Vec<Tie> {
     ties
 }
 
+/// Lists the containers whose namespaces or volumes a service shares by their names. Only those can be of
+/// another stack.
+pub fn named_parents(service: &Value) -> impl Iterator<Item = String> + use<> {
+    ties(service).into_iter().filter_map(|tie| match tie.parent {
+        Parent::Container(name) => Some(name),
+        Parent::Service(_) => None,
+    })
+}
+
 /// Parses the entries of `volumes_from`: `x`, `x:ro`, `container:x` or `container:x:ro`.
 pub(super) fn volumes_from(service: &Value) -> impl Iterator<Item = Parent> {
     let entries = service["volumes_from"].as_array().into_iter().flatten();

@@ -12,6 +12,7 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::Container;
 use crate::git::{Git, Move};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::sharing::named_parents;
 use crate::state::{Record, StateDir, known_services, left_running};
 
 /// The owners of paths and compose services.
@@ -23,6 +24,8 @@ pub struct Ownership {
     recorded: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// The services that have begun to deploy each compose service, and have not verified it.
     begun: Arc<BTreeMap<ServiceKey, Vec<String>>>,
+    /// The names of the containers whose namespaces or volumes each service shares.
+    parents: Arc<BTreeMap<String, BTreeSet<String>>>,
     /// The mounted files with which each service has failed.
     failed: Arc<BTreeMap<String, Vec<FailedFile>>>,
     /// The configuration file. It always follows the branch, so that a push can fix a broken one.
@@ -100,6 +103,7 @@ impl Ownership {
             if !record.quarantine.is_empty() {
                 all.set_failed(name, failed_files(name, &record));
             }
+            all.add_parents(name, &record);
             let Record { mut paths, projects, attempts, .. } = record;
             if paths.is_empty() {
                 paths = folders(service, git.base());
@@ -132,7 +136,32 @@ impl Ownership {
         let used = [(service.to_owned(), self.paths(service))].into();
         let (recorded, failed) = (Arc::clone(&self.recorded), Arc::clone(&self.failed));
         let (begun, config) = (Arc::clone(&self.begun), self.config.clone());
-        Ownership { used, recorded, begun, failed, config, kept: BTreeSet::new() }
+        let parents = Arc::clone(&self.parents);
+        Ownership { used, recorded, begun, parents, failed, config, kept: BTreeSet::new() }
+    }
+
+    /// Notes the containers with which those of a record share something.
+    pub fn add_parents(&mut self, service: &str, record: &Record) {
+        let begun = record.attempts.values().flat_map(BTreeMap::values).map(|it| &it.goal);
+        for version in record.services().map(|(_, past)| past).chain(begun) {
+            for parent in named_parents(&version.definition["service"]) {
+                Arc::make_mut(&mut self.parents)
+                    .entry(service.to_owned())
+                    .or_default()
+                    .insert(parent);
+            }
+        }
+    }
+
+    /// The names of the containers whose namespaces or volumes a service shares.
+    pub fn parents(&self, service: &str) -> BTreeSet<String> {
+        self.parents.get(service).cloned().unwrap_or_default()
+    }
+
+    /// The services that share a namespace or the volumes of the container with this name.
+    pub fn dependents(&self, container: &str) -> Vec<String> {
+        let sharing = self.parents.iter().filter(|(_, parents)| parents.contains(container));
+        sharing.map(|(service, _)| service.clone()).collect()
     }
 
     /// The files with which services other than this one have failed.

@@ -17,7 +17,7 @@ use crate::config::{Config, Service};
 use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::clients::Clients;
-use crate::state::{StateDir, torn_files};
+use crate::state::{Record, StateDir, torn_files};
 use crate::sys::lock::Lock;
 
 /// The files of a service that may move to the target.
@@ -165,6 +165,11 @@ impl<'a> Worktree<'a> {
     /// Returns the owners of paths and compose services.
     pub fn ownership(&self) -> Ref<'_, Ownership> {
         self.ownership.borrow()
+    }
+
+    /// As [`Ownership::add_parents`].
+    pub fn add_parents(&self, service: &str, record: &Record) {
+        self.ownership.borrow_mut().add_parents(service, record);
     }
 
     /// As [`Ownership::set_failed`].

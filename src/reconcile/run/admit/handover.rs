@@ -38,6 +38,11 @@ pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem
     if footprint::follows_another_run(scope, plan) {
         return Err(postpone(scope));
     }
+    // A new container would lose its namespace again if the parent changes too.
+    if plan.actions.iter().any(Action::makes) && !scope.cx.pending_parents(scope.name()).is_empty()
+    {
+        return Err(postpone(scope));
+    }
     let (name, mut providers) = (scope.name(), providers(scope, plan)?.into_iter());
     let found = providers.find(|(other, can_go_first)| *can_go_first || is_due_too(scope, other));
     let Some((provider, is_in_pass)) = found else { return Ok(()) };

@@ -106,6 +106,7 @@ pub fn store(
     {
         stored = scope.cx.state.store(old.lock, &new);
     }
+    scope.cx.worktree.add_parents(scope.name(), &new);
     shared_files::tell_others(scope, &new);
     stored
 }

@@ -3,7 +3,7 @@
 
 use chrono::{DateTime, Utc};
 
-use super::slot_return;
+use super::{dependents, slot_return};
 use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
@@ -78,6 +78,7 @@ pub fn finish(
     result: &mut Result<Outcome, Problem>,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
+    dependents::queue_repairs(scope, plan, applied);
     ordered::report(scope, record, result, report);
     data_record::report(scope, record, applied, report);
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);

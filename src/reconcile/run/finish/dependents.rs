@@ -1,0 +1,26 @@
+//! Lines up the other services whose containers a run has cut off. Changes no container.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::{Action, Step};
+use crate::docker::engine::Container;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+
+/// Gives a run to each service that shares a namespace or the volumes of a container which this run has
+/// replaced or started. That run sees the damage in its own containers, and repairs it.
+pub fn queue_repairs(scope: RunScope<'_>, plan: &Plan, applied: &Applied) {
+    let mut started = applied.restarted.clone();
+    started.extend(applied.tried.iter().filter(|it| it.step != Step::Signal).map(Action::key));
+    started.extend(applied.stopped.iter().map(Container::key));
+    let mut dependents = BTreeSet::new();
+    for container in started.iter().flat_map(|key| plan.observation.containers_of(key)) {
+        dependents.extend(scope.cx.worktree.ownership().dependents(&container.name));
+    }
+    dependents.remove(scope.name());
+    for dependent in dependents {
+        log::debug!("{dependent} comes next: it shares with a container of {}", scope.name());
+        scope.cx.queue.repair_next(scope.name(), &dependent);
+    }
+}
