@@ -61,7 +61,7 @@ endless:
 chaos: setup $(if $(POINT)$(RESUME),,leases)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required cargo test $(CARGO_FLAGS) --test thorough -- self_update::kills --nocapture)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 cargo test $(CARGO_FLAGS) --test thorough -- rollback::random::random_ --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: builds::killed:: a_tag_comes_back_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: builds::killed:: a_tag_comes_back_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 
 # A hundred kills of the holder of a lease slot: between its requests to etcd, then in a change on three hosts. Part of `chaos`.
@@ -108,7 +108,8 @@ matrix: setup
 	scripts/matrix $(MATRIX)
 
 # The engine tests of `make test` and `make test-rest` on the newest engine of the matrix, with the containerd
-# store and the newest compose. TESTS="heal:: git::" selects among all engine tests instead.
+# store and the compose of the image. TESTS="heal:: git::" selects among all engine tests instead. COMPOSE=5.6.1,
+# COMPOSE=newest or COMPOSE_PLUGIN=FILE chooses another compose.
 current: $(if $(TESTS),setup,setup-rest)
 	scripts/matrix current $(if $(TESTS),-- $(TESTS),--main)
 

@@ -46,6 +46,7 @@ fn of_service(host: Host<'_>, facts: &ServiceFacts, running: &[Container]) -> Ve
     findings.extend(facts.snapshot_obstacles.iter().map(|it| Finding::fail("data", it.clone())));
     findings.extend(facts.covers.iter().map(super::data::of_cover));
     findings.extend(facts.references.iter().map(|it| Finding::warn("stack", it.clone())));
+    findings.extend(facts.extra_networks.iter().map(|it| Finding::warn("stack", it.clone())));
     findings.extend(facts.gaps.iter().map(|(gap, names)| of_gap(*gap, &names.join(", "))));
     for warning in &facts.exposures {
         let problem = Problem::setup(Cause::ExposesRepository, warning, MOUNT_LESS);

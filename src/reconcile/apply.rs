@@ -4,6 +4,7 @@ mod batch;
 pub mod blind;
 mod compose_up;
 mod drain;
+mod extra_networks;
 mod from_worktree;
 pub mod launch;
 mod leftovers;

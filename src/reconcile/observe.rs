@@ -8,6 +8,7 @@ pub mod definition;
 mod down;
 pub mod elsewhere;
 pub mod engine_outage;
+pub mod extra_networks;
 pub mod hooks;
 mod images;
 pub mod incidents;

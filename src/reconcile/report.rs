@@ -308,6 +308,7 @@ impl ServiceReport {
         matches!(self.result, Some(Outcome::Paused | Outcome::Unverified | Outcome::Failed))
             || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)
             || self.starts_by_hand().is_some()
+            || self.warnings.iter().any(|it| it.cause == Cause::NotConnected)
             || !self.tried.is_empty() && self.warnings.iter().any(is_misread)
     }
 }

@@ -16,6 +16,7 @@ pub(crate) mod departed;
 mod dir;
 pub mod event_log;
 pub mod event_summary;
+pub(crate) mod extra_network;
 pub(crate) mod failed_download;
 mod file;
 pub(crate) mod folder_files;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::extra_network::ExtraNetwork;
 use crate::decide::plan::ServiceKey;
 
 /// The part of a record that is about versions which do not run.
@@ -16,6 +17,9 @@ pub struct Pending {
     pub(crate) changes: Vec<PendingChange>,
     /// The stacks whose files are not simply those of the record's commit, by their first compose file.
     pub(crate) files: BTreeMap<PathBuf, StackFiles>,
+    /// The networks that were joined by hand, and that containers to come are to get.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) networks: Vec<ExtraNetwork>,
 }
 
 /// One compose service whose target does not run.

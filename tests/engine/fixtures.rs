@@ -59,3 +59,14 @@ pub fn slow_running() -> Option<Sandbox> {
 pub fn shell(sandbox: &Sandbox, script: &str) -> Output {
     sandbox.renew_by_shell(&sandbox.fill(&format!("set -e; {script}")), []).expect(0)
 }
+
+/// The first three octets of a subnet that no other test uses: one of 8,192 in 10.128.0.0/11, chosen by the
+/// sandbox's id. `n`, from 0 to 3, selects among those of one test.
+pub fn subnet(sandbox: &Sandbox, n: u32) -> String {
+    let id = sandbox
+        .id
+        .bytes()
+        .fold(7_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(u32::from(byte)));
+    let block = (id % 2048) * 4 + n;
+    format!("10.{}.{}", 128 + block / 256, block % 256)
+}

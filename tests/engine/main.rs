@@ -112,6 +112,11 @@ mod images {
 mod install {
     pub mod hardened_unit;
 }
+mod networks {
+    mod edge;
+    mod main_cases;
+    mod vpn;
+}
 mod no_harm {
     #[allow(dead_code, reason = "as above")]
     pub mod comparison;

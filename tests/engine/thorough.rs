@@ -134,6 +134,12 @@ mod install {
     pub mod systemd_boot;
     pub mod walkthroughs;
 }
+mod networks {
+    mod by_hand;
+    mod edge;
+    mod shared;
+    mod vpn;
+}
 mod no_harm {
     #[allow(dead_code, reason = "as above")]
     pub mod comparison;

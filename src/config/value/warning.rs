@@ -12,7 +12,7 @@ pub(crate) const KEYS: &[&str] = &[
     "quorum_unreachable", "restarts_proxy", "sealed_file",
     "shared_project", "snapshot_with_peers", "starts_by_hand", "state_mounted", "stops_first",
     "unset_variable", "unused_privilege", "window_missed", "own_stack", "path_unseen",
-    "ports_unseen", "unchecked", "unresolved_reference", "key_ignored",
+    "ports_unseen", "unchecked", "unresolved_reference", "key_ignored", "network_foreign",
     "certificate_due", "clock_behind", "clock_unsynchronized", "clock_wrong", "clone_behind",
     "disk_unknown", "engine_podman", "engine_rootless", "engine_snap", "listen", "new_stack",
     "namespace_missing", "command_missing", "not_enrolled", "notify_address", "old_timer",
@@ -30,7 +30,7 @@ const OF_SERVICES: &[Cause] = &[
     Cause::StateMounted, Cause::StopsFirst, Cause::UnsetVariable, Cause::UnusedPrivilege,
     Cause::WindowMissed, Cause::SnapshotWithPeers, Cause::RestartsProxy, Cause::SealedFile,
     Cause::OwnStack, Cause::PathUnseen, Cause::StartsByHand, Cause::PortsUnseen, Cause::Unchecked,
-    Cause::UnresolvedReference, Cause::KeyIgnored,
+    Cause::UnresolvedReference, Cause::KeyIgnored, Cause::NetworkForeign,
 ];
 
 /// Returns true if the list of one service silences this warning for that service only.

@@ -5,6 +5,7 @@ mod client;
 mod containers;
 mod convert;
 mod distribution;
+mod endpoints;
 mod error;
 mod events;
 mod exec;
@@ -26,6 +27,7 @@ mod wire;
 
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub(crate) use distribution::DigestLookup;
+pub(crate) use endpoints::{Endpoints, connect};
 pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub(crate) use events::{Ending, ending, signal_times};

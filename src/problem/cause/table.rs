@@ -393,7 +393,7 @@ causes! {
         RunsAlready = "runs_already" in Blocked: "Set `compose_project_name` to that name.";
         /// The subnet overlaps another, or docker has none left.
         SubnetTaken = "subnet_taken" in Blocked: "Choose another, or remove unused networks.";
-        /// Something else created a network of that name, and compose before 5.4 refuses it.
+        /// Something else created a network of that name, and compose before 5.4 refuses it. As a warning of `renew doctor`: a container was [joined to it by hand](rules/ordering.md#networks-that-were-joined-by-hand).
         NetworkForeign = "network_foreign" in Blocked: "Declare it `external`, or use another name.";
         /// An external volume does not exist.
         VolumeMissing = "volume_missing" in Blocked: "Create it, or start the stack that does.";

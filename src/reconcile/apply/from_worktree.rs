@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use super::extra_networks;
 use super::work::{Apply, StackWork, Tree};
 use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
 use crate::docker::engine::State;
@@ -273,11 +274,9 @@ fn still_matches_plan(apply: &Apply<'_>, stack: &Stack, up: &Up<'_>) -> bool {
 /// alone. Otherwise uses `--no-deps`.
 fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     let compose = work.apply.clients.compose()?;
-    let only_creates = work.has_pre_start(up.services);
-    let alone = || if only_creates { compose.create_alone(up) } else { compose.up(up) };
     let dependencies = work.stack.model().below(up.services);
     if dependencies.is_empty() {
-        return alone();
+        return up_alone(work, up);
     }
     let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     let (mut own, mut others) = (Vec::new(), Vec::new());
@@ -297,21 +296,34 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
         own.contains(&name) || owner.is_some_and(|owner| up.services.contains(&owner.as_str()))
     };
     if !keeps && !compose.leaves_others_alone(up, &scales, is_own, &others)? {
-        return alone();
+        return up_alone(work, up);
     }
     let existing = if keeps { Existing::Keep } else { up.existing };
     match compose.create(&Up { existing, ..*up }, &scales)? {
-        created if created.ok() && only_creates => Ok(created),
         created if created.ok() => start_created(work, up, created),
         // A dependency may be at fault. Missing containers can be created without it.
-        _ if keeps => alone(),
+        _ if keeps => up_alone(work, up),
         failed => Ok(failed),
     }
 }
 
+/// Leaves the dependencies out. One call of compose does it all, unless something has to precede the start.
+fn up_alone(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
+    let compose = work.apply.clients.compose()?;
+    if !work.has_pre_start(up.services) && extra_networks::owed(work, up.services).is_empty() {
+        return compose.up(up);
+    }
+    let created = compose.create_alone(up)?;
+    if created.ok() { start_created(work, up, created) } else { Ok(created) }
+}
+
 /// Starts new containers through the engine. Uses compose if it has to copy files in or run hooks,
-/// and after a failure, because its error messages are better.
+/// and after a failure, because its error messages are better. Those with a `pre_start` are left to their wave.
 fn start_created(work: &StackWork<'_>, up: &Up<'_>, created: Done) -> Result<Done, Problem> {
+    extra_networks::join(work, up.services)?;
+    if work.has_pre_start(up.services) {
+        return Ok(created);
+    }
     let model = work.stack.model();
     let mut names = up.services.iter();
     if names.all(|name| !work.is_created_together(name) && model.is_simply_started(name)) {

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::batch::containers_of;
+use super::extra_networks;
 use super::launch::{Launched, Version};
 use super::work::StackWork;
 use crate::decide::plan::Action;
@@ -22,6 +23,8 @@ pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Resumable<Launc
         true => Launch::Restart(work.stack.model().longest_stop(&[&action.compose_service])),
         false => Launch::Start,
     };
+    // A run may have been killed between the creation of a container and its start.
+    extra_networks::join(work, &[&action.compose_service])?;
     let ids = action.containers.iter().map(|id| ContainerId(id.clone()));
     all(ids.map(|id| work.launcher().advance(&id, launch)))
 }

@@ -22,6 +22,7 @@ use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::subject::{Outset, Subject, Watched};
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::StateDir;
+use crate::state::extra_network::ExtraNetwork;
 
 /// Carries out the plan of one service.
 pub struct Apply<'a> {
@@ -51,6 +52,8 @@ pub struct Apply<'a> {
     pub turns: &'a [Turn],
     /// The orders of the changes that are meant to start first.
     pub orders: &'a Overlaps,
+    /// The networks that the replaced containers were joined to by hand.
+    pub extra_networks: &'a [ExtraNetwork],
     /// Asks `health.local_url`.
     pub gate: QuorumGate<'a>,
 }

@@ -12,6 +12,7 @@ use crate::reconcile::data::cover::{self, Cover};
 use crate::reconcile::data::obstacles::Trial;
 use crate::reconcile::data::survey::Surveyor;
 use crate::reconcile::model::privileges::all_asked_paths;
+use crate::reconcile::observe::extra_networks;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
@@ -53,6 +54,8 @@ pub struct ServiceFacts {
     pub(crate) gaps: BTreeMap<Gap, Vec<String>>,
     /// A warning for each compose service that gets a reference in place of a secret.
     pub(crate) references: Vec<Problem>,
+    /// A warning for each network that was joined by hand.
+    pub(crate) extra_networks: Vec<Problem>,
 }
 
 /// A resolved stack.
@@ -163,6 +166,8 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     // The check of the engine reports if that does not answer.
     let gaps = coverage::gaps(cx.clients, service, &stacks.list).unwrap_or_default();
     let references = stacks.list.iter().flat_map(misreadings).collect();
+    let record = cx.state.record(service.name.as_str()).unwrap_or_default();
+    let advice = cx.clients.engine().and_then(|it| extra_networks::advice(it, &record, &stacks));
     Ok(ServiceFacts {
         stacks: facts.collect(),
         exposures,
@@ -170,5 +175,6 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         covers,
         gaps,
         references,
+        extra_networks: advice.unwrap_or_default(),
     })
 }

@@ -14,7 +14,7 @@ use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::overlap::{StopsFirst, changed_route, obstacle};
-use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::{Observation, extra_networks};
 use crate::reconcile::report::Order;
 use crate::reconcile::stack::{Stack, Stacks, declared};
 
@@ -74,6 +74,7 @@ impl OverlapCheck<'_> {
         let serves =
             old.iter().any(|it| it.is_working()) || self.observation.outgoing_of(key).count() > 0;
         Ok(obstacle(stack.model(), &key.service, image.as_ref(), sharing)
+            .or(self.address_by_hand(old)?)
             .or_else(|| self.is_joined(key).then_some(StopsFirst::SharedNamespace))
             .or_else(|| {
                 old.iter().find_map(|it| changed_route(definition, image.as_ref(), &it.labels))
@@ -82,6 +83,18 @@ impl OverlapCheck<'_> {
             .or_else(|| self.hands_over(key).then_some(StopsFirst::Handover))
             .or_else(|| (!serves).then_some(StopsFirst::NothingServes))
             .or_else(|| self.undoes_silence(key, stack).then_some(StopsFirst::SilentUrl)))
+    }
+
+    /// Finds a fixed address that a new container takes over with a network that was joined by hand.
+    fn address_by_hand(&self, old: &[&Container]) -> Result<Option<StopsFirst>, Problem> {
+        for container in old {
+            let extras =
+                extra_networks::find(self.clients.engine()?, &self.observation.record, container)?;
+            if let Some(address) = extras.iter().flat_map(extra_networks::fixed_addresses).next() {
+                return Ok(Some(StopsFirst::Address(address.to_string())));
+            }
+        }
+        Ok(None)
     }
 
     /// The new image. In a preview it may not be here yet, and the old one stands in for it.

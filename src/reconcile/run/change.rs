@@ -4,6 +4,7 @@
 pub mod archive;
 pub mod early;
 pub mod evidence;
+pub mod extra_networks;
 pub mod files;
 pub mod ordered;
 pub mod overlap;
@@ -125,6 +126,11 @@ impl Applying {
             {
                 applied.outset = plan.outset(scope, record, actions)?;
             }
+            // A start ends in a new container if a network of the old one is gone.
+            let at_risk =
+                actions.iter().filter(|it| it.makes() || it.starts_again()).map(Action::key);
+            self.todo.extra_networks.clone_from(&record.pending.networks);
+            extra_networks::remember(scope, plan, at_risk, &mut self.todo.extra_networks)?;
             let (outgoing, stored) = store_attempt(scope, plan, record, &self.todo, applied);
             self.give_up(plan, stored, Action::starts_again);
             let moved = tags::move_for(scope, plan, record, &self.todo.actions);
@@ -230,6 +236,7 @@ fn store_attempt(
     let mut begun =
         attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved, outset);
     succession::begin(&mut begun, &plan.successors);
+    begun.pending.networks.clone_from(&todo.extra_networks);
     begun.local_url_answered = plan.gate(scope).answered();
     let comparison = Comparison::new(plan, record);
     let mut changes: Vec<_> =
@@ -289,6 +296,7 @@ fn applier<'a>(
         tree: if scope.cx.trusts_tree() { Tree::Mixed } else { Tree::Barred },
         turns: &todo.turns,
         orders: &todo.orders,
+        extra_networks: &todo.extra_networks,
         gate: plan.gate(scope),
     }
 }

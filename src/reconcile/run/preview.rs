@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::admit::{Admission, Course, blocked, way_back};
-use super::change::overlap;
+use super::change::{extra_networks, overlap};
 use super::copies::outlook;
 use super::finish::summary;
 use super::images::{builds, old_images, pull, skipped_updates};
@@ -122,7 +122,7 @@ fn problem_of(halt: Halt) -> Problem {
     }
 }
 
-/// Adds notes on overlaps, snapshots and the way back. They stand below one table, so they
+/// Adds notes on overlaps, networks, snapshots and the way back. They stand below one table, so they
 /// name one of several services.
 fn add_course(
     scope: RunScope<'_>,
@@ -134,6 +134,7 @@ fn add_course(
     let first = report.notes.len();
     report.notes.extend(outlook::foresee(scope, plan));
     overlap::choose(scope, plan, (&plan.actions, &plan.turns), report)?;
+    report.notes.extend(extra_networks::foresee(scope, plan, record)?);
     report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));
     if scope.cx.config.services.len() > 1 {
         report.notes[first..]

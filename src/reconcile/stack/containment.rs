@@ -206,6 +206,12 @@ impl Contained {
         asked
     }
 
+    /// Returns true if its containers may be in a network.
+    pub fn may_join(&self, network: &str) -> bool {
+        self.own.contains(&format!("network {network}"))
+            || self.allows(&Ask::One(Thing::Network, network.to_owned()))
+    }
+
     /// Returns true if the configuration allows a request. An allowed path covers all paths below
     /// it, with links resolved. A path inside a folder that a container writes needs its own entry.
     pub fn allows(&self, asked: &Ask) -> bool {

@@ -5,7 +5,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::heal::networks::subnet;
+use crate::fixtures::subnet;
 use crate::support::{Sandbox, free_address, label};
 
 /// A database with data in every kind of mount, and a server with a published port, in a network with a

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::heal::networks::subnet;
+use crate::fixtures::subnet;
 use crate::rollback::failure_isolation::stack;
 use crate::support::{Sandbox, free_address};
 

@@ -3,6 +3,7 @@
 
 use serde_json::json;
 
+use crate::fixtures::subnet;
 use crate::preflight::checks::obstacle;
 use crate::support::{Sandbox, free_address, needs};
 use crate::{THREE, three_pushed, three_running};
@@ -71,17 +72,6 @@ fn a_container_that_lost_a_network_is_recreated() {
     sandbox.plan_then_sync(0);
     assert_eq!(networks_of(&sandbox, "web"), "_default _status");
     sandbox.settled();
-}
-
-/// The first three octets of a subnet that no other test uses: one of 8,192 in 10.128.0.0/11, chosen by the
-/// sandbox's id. `n`, from 0 to 3, selects among those of one test.
-pub fn subnet(sandbox: &Sandbox, n: u32) -> String {
-    let id = sandbox
-        .id
-        .bytes()
-        .fold(7_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(u32::from(byte)));
-    let block = (id % 2048) * 4 + n;
-    format!("10.{}.{}", 128 + block / 256, block % 256)
 }
 
 /// The preflight finds it before anything stops, and the target is not quarantined: once the network is

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use crate::heal::networks::subnet;
+use crate::fixtures::subnet;
 use crate::support::Sandbox;
 use crate::takeover::init::init;
 use crate::takeover::leave::run_printed_up;

@@ -1,7 +1,7 @@
 //! Keys of the compose specification that not every host or version supports, each in a compose service of
 //! its own. For every key that compose accepts here, renew creates the same container.
 
-use crate::heal::networks::subnet;
+use crate::fixtures::subnet;
 use crate::support::{Sandbox, label};
 
 /// One compose service a line; top-level keys follow ` --- `. `all_keys.rs` has the rest of the

@@ -6,7 +6,7 @@ use std::process::Command;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::heal::networks::subnet;
+use crate::fixtures::subnet;
 use crate::preflight::checks::{obstacle, web_with};
 use crate::support::{Sandbox, run, wait_for};
 use crate::{THREE, three_pushed, three_running};

@@ -1,7 +1,7 @@
 //! When compose or the engine refuses one compose service, the error names that one, and the others are
 //! changed in the same run. Also covers the handover of ports, names and addresses within a stack.
 
-use crate::heal::networks::subnet;
+use crate::fixtures::subnet;
 use crate::support::{Sandbox, free_address, text as text_at};
 
 /// Three independent compose services. `b` is one extra line for the second.

@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, UdpSocket};
 
 use serde_json::json;
 
-use crate::heal::networks::subnet;
+use crate::fixtures::subnet;
 use crate::support::{Sandbox, free_address, wait_for};
 
 /// How the new version fails.
@@ -47,6 +47,8 @@ struct Case {
     addressed: bool,
     host_network: bool,
     device: bool,
+    /// True if somebody has joined its first container to a further network.
+    joined: bool,
 }
 
 /// A seeded pseudo-random generator (xorshift64*, Vigna 2016).
@@ -94,6 +96,7 @@ impl Case {
             addressed: rng.of(&[true, false, false]),
             host_network: rng.of(&[true, false, false, false, false]),
             device: rng.of(&[true, false, false]),
+            joined: rng.of(&[true, false]),
         };
         if case.replicas > 1 {
             (case.named, case.addressed) = (false, false);
@@ -103,6 +106,7 @@ impl Case {
         }
         if case.host_network {
             (case.ports, case.addressed) = (Ports::None, false);
+            case.joined = false;
         }
         // A container that exits with 0, and has no ports and no policy that restarts it, counts as
         // completed.
@@ -208,14 +212,33 @@ fn run_case(seed: u64) {
     let context = format!("SEED={seed}: {case:?}");
     let first = sandbox.renew(["sync"]);
     assert_eq!(first.code, 0, "{context}\n{first}");
+    let edge = sandbox.fill("SANDBOX-edge");
+    if case.joined {
+        sandbox.docker([
+            "network",
+            "create",
+            "--subnet",
+            &format!("{}.0/24", subnet(&sandbox, 1)),
+            &edge,
+        ]);
+        sandbox.docker(["network", "connect", "--alias", "shop", &edge, &sandbox.ids()["web"][0]]);
+    }
+    let alias = format!("/NetworkSettings/Networks/{edge}/Aliases/0");
     let essence = |sandbox: &Sandbox| -> Vec<_> {
         let all = sandbox.inspect("web");
         let part = |one: &serde_json::Value, at: &str| one.pointer(at).cloned();
         all.iter()
             .map(|one| {
-                ["/Name", "/Image", "/Config/Env", "/Config/Cmd", "/HostConfig/PortBindings"]
-                    .map(|at| part(one, at))
-                    .to_vec()
+                [
+                    "/Name",
+                    "/Image",
+                    "/Config/Env",
+                    "/Config/Cmd",
+                    "/HostConfig/PortBindings",
+                    &alias,
+                ]
+                .map(|at| part(one, at))
+                .to_vec()
             })
             .collect()
     };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::ordered;
+use super::{extra_networks, ordered};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::apply::vacate;
@@ -56,6 +56,7 @@ pub fn with_data(
     let mut begun = record.clone();
     enter_copies(&clearing, &plan.members(scope)?, &mut begun);
     enter_containers(&clearing, plan, &mut begun);
+    extra_networks::remember(scope, plan, clearing.removed.clone(), &mut begun.pending.networks)?;
     ordered::begin(scope, plan, record, begun)?;
 
     let Clearing { ties, places, stopping, .. } = clearing;

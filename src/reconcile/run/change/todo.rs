@@ -12,6 +12,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::source::unmoved::Unmoved;
+use crate::state::extra_network::ExtraNetwork;
 
 /// Actions that are ready to be applied.
 #[derive(Default)]
@@ -24,6 +25,8 @@ pub struct Todo {
     pub turns: Vec<Turn>,
     /// The orders of the actions; none until the apply begins.
     pub orders: Overlaps,
+    /// The networks that were joined by hand; none until the apply begins.
+    pub extra_networks: Vec<ExtraNetwork>,
 }
 
 impl Todo {

@@ -26,9 +26,10 @@ pub fn after_run(
     new: &Record,
 ) -> Result<Pending, Problem> {
     let record = &plan.observation.record;
+    let networks = new.pending.networks.clone();
     // A first deployment that has failed has no version to protect.
     if !record.is_release() && !plan.target.has_waits() {
-        return Ok(Pending::default());
+        return Ok(Pending { networks, ..Pending::default() });
     }
     let left = left_undone(plan, applied);
     let redeclared = stack_files::redeclared(&plan.target, record, &left);
@@ -63,7 +64,7 @@ pub fn after_run(
             changes.push(PendingChange { key, has_new_image, in_tree, left_by_rollback });
         }
     }
-    Ok(Pending { changes, files })
+    Ok(Pending { changes, files, networks })
 }
 
 /// The containers that nobody has started by hand, although they may not be of the release. A rollback

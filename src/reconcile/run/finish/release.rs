@@ -15,7 +15,7 @@ use crate::reconcile::record::{Deployment, after_run, opened_files};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::backoff;
-use crate::reconcile::run::change::{archive, ordered};
+use crate::reconcile::run::change::{archive, extra_networks, ordered};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::plan::Plan;
@@ -83,6 +83,9 @@ pub fn store(
         ordered::settle(applied, &mut new);
         data_record::settle(scope, plan, applied, &mut new);
         report.notes.extend(data_record::expire(scope, plan, (old, n_kept), &mut new));
+    }
+    if let Err(problem) = extra_networks::settle(scope, plan, &mut new, report) {
+        log::debug!("the next run looks at the networks that were joined by hand: {problem}");
     }
     // If this cannot be found out, the release must be stored all the same.
     if let Err(problem) = note_pending(scope, plan, applied, &mut new, report) {

@@ -1,0 +1,75 @@
+//! The settings with which a container has joined its networks, and the request that joins one.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::client::Engine;
+use super::error::EngineError;
+use super::outgoing::usual_name;
+use super::types::Container;
+use crate::docker::temporary_name::real_name;
+use crate::sys::http::escape;
+
+/// The keys of an endpoint that `docker network connect` can set. The engine fills in the others.
+const CHOSEN: [&str; 5] = ["Aliases", "IPAMConfig", "Links", "DriverOpts", "GwPriority"];
+
+/// The networks of a container.
+#[derive(Debug, Default)]
+pub(crate) struct Endpoints {
+    /// The network in which it was created.
+    pub first: String,
+    /// The settings of those that somebody other than compose has added, by the name of the network.
+    pub added: BTreeMap<String, Value>,
+}
+
+impl Endpoints {
+    /// Inspects a container. One that is gone has no networks.
+    pub fn read(engine: &Engine, container: &Container) -> Result<Endpoints, EngineError> {
+        let path = format!("/containers/{}/json", container.id.as_str());
+        let shown: Value = engine.read_optional(&path)?.unwrap_or_default();
+        let first = match shown["HostConfig"]["NetworkMode"].as_str() {
+            Some("default") | None => "bridge",
+            Some(name) => name,
+        };
+        let mut added = BTreeMap::new();
+        for (name, endpoint) in
+            shown["NetworkSettings"]["Networks"].as_object().into_iter().flatten()
+        {
+            let is_first = name == first || endpoint["NetworkID"] == first;
+            if !is_first && !is_of_compose(endpoint, container) {
+                added.insert(name.clone(), chosen(endpoint, container));
+            }
+        }
+        Ok(Endpoints { first: first.to_owned(), added })
+    }
+}
+
+/// Joins a container to a network, with settings from [`Endpoints::added`].
+pub(crate) fn connect(
+    engine: &Engine,
+    container: &Container,
+    network: &str,
+    settings: &Value,
+) -> Result<(), EngineError> {
+    let body = json!({ "Container": container.id.as_str(), "EndpointConfig": settings });
+    engine.post_json(&format!("/networks/{}/connect", escape(network)), &body).map(drop)
+}
+
+/// Compose begins the aliases of each endpoint with the names of the container and of its service
+/// (docker/compose `getAliases`). During a change, the container's name has a prefix or a suffix.
+fn is_of_compose(endpoint: &Value, container: &Container) -> bool {
+    let aliases = &endpoint["Aliases"];
+    let name = usual_name(container);
+    aliases[0] == real_name(name).unwrap_or(name) && aliases[1] == container.compose_service
+}
+
+/// The settings of an endpoint, without the alias that the engine makes of the container's id.
+fn chosen(endpoint: &Value, container: &Container) -> Value {
+    let mut settings = endpoint.as_object().cloned().unwrap_or_default();
+    settings.retain(|key, value| CHOSEN.contains(&key.as_str()) && !value.is_null());
+    if let Some(Value::Array(aliases)) = settings.get_mut("Aliases") {
+        aliases.retain(|alias| alias.as_str() != container.id.as_str().get(..12));
+    }
+    Value::Object(settings)
+}

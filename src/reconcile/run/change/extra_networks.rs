@@ -1,0 +1,127 @@
+//! Keeps the networks that were joined by hand in the record while their containers are replaced.
+//!
+//! The container is the only witness of such a network, and compose removes it before renew can join its
+//! successor. So the networks are stored with the attempt, and forgotten once the successor has run. From then
+//! on that is the witness, and a network that somebody disconnects stays away.
+
+use crate::decide::plan::{Action, ServiceKey};
+use crate::docker::engine::{Container, State};
+use crate::events::Event;
+use crate::problem::Problem;
+use crate::reconcile::observe::extra_networks::{Fate, find, fixed_addresses, is_for, loss};
+use crate::reconcile::record::publish;
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+use crate::state::extra_network::{ExtraNetwork, Heir};
+
+/// Enters the extra networks of compose services whose containers may be about to go.
+pub fn remember(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    keys: impl IntoIterator<Item = ServiceKey>,
+    known: &mut Vec<ExtraNetwork>,
+) -> Result<(), Problem> {
+    let engine = scope.cx.clients.engine()?;
+    for key in keys {
+        for container in plan.observation.containers_of(&key) {
+            known.retain(|old| old.container != container.id.0);
+            for extra in find(engine, &plan.observation.record, container)? {
+                known.retain(|old| !is_for(old, container) || old.name != extra.name);
+                known.push(extra);
+            }
+        }
+        let goes_back = plan.target.waits().get(&key).is_some_and(|wait| wait.restores());
+        for extra in known.iter_mut().filter(|it| it.key == key) {
+            if goes_back && Fate::by_git(extra, plan.target.effective_stacks()).is_none() {
+                extra.heir = Heir::Successor;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Says what a sync would do with the extra networks.
+pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Vec<String>, Problem> {
+    let keys = Vec::from_iter(plan.actions.iter().filter(|it| it.makes()).map(Action::key));
+    let mut known = record.pending.networks.clone();
+    remember(scope, plan, keys.clone(), &mut known)?;
+    let mut notes = Vec::new();
+    for extra in known.iter().filter(|it| it.heir == Heir::Successor && keys.contains(&it.key)) {
+        let ExtraNetwork { key, name, .. } = extra;
+        match Fate::of(extra, plan.target.effective_stacks(), scope.cx.clients.engine()?)? {
+            Fate::Joined => {
+                notes.push(format!(
+                    "{} keeps the network {name}, which was joined by hand",
+                    key.service
+                ));
+            }
+            fate => notes.extend(fate.loss(extra).map(|it| it.into_parts().message)),
+        }
+    }
+    notes.sort();
+    notes.dedup();
+    Ok(notes)
+}
+
+/// Takes the networks out of the `new` record whose successors have run, and announces what those have lost.
+pub fn settle(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    new: &mut Record,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let stacks = plan.target.effective_stacks();
+    let mut kept = Vec::new();
+    for extra in &new.pending.networks {
+        let present = plan.observation.containers.iter().find(|it| is_for(extra, it));
+        let Some(successor) = present.filter(|it| it.state != State::Created) else {
+            let wanted = plan.target.effective().service(&extra.key);
+            if wanted.is_some_and(|it| extra.replica <= Some(it.replicas)) {
+                kept.push(extra.clone());
+            }
+            continue;
+        };
+        if successor.id.0 == extra.container {
+            continue;
+        }
+        if Fate::by_git(extra, stacks).is_some() {
+            kept.push(ExtraNetwork { heir: Heir::Rollback, ..extra.clone() });
+        }
+        if extra.heir == Heir::Successor
+            && let Some(loss) = lost_by(scope, plan, extra, successor)?
+            && !report.warnings.contains(&loss)
+        {
+            let message = &format!("{}: {}", scope.name(), loss.message);
+            let event = Event::Announcement { reason: loss.cause.key(), message };
+            publish::event(scope.cx.clients, scope.cx.config, event);
+            report.warn(loss);
+        }
+    }
+    new.pending.networks = kept;
+    Ok(())
+}
+
+/// Compares a successor with what it was to get.
+fn lost_by(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    extra: &ExtraNetwork,
+    successor: &Container,
+) -> Result<Option<Problem>, Problem> {
+    let fate = Fate::of(extra, plan.target.effective_stacks(), scope.cx.clients.engine()?)?;
+    Ok(match (successor.networks.iter().find(|it| it.name == extra.name), fate) {
+        (_, Fate::Declared) => None,
+        (Some(joined), _) => {
+            let lacking = fixed_addresses(extra).find(|address| !joined.chosen.contains(address));
+            lacking.and_then(|address| Fate::JoinedWithout(address).loss(extra))
+        }
+        (None, Fate::Joined | Fate::JoinedWithout(_)) => Some(loss(
+            extra,
+            &format!("the network {}", extra.name),
+            "its new container is not in it",
+        )),
+        (None, fate @ (Fate::OtherMode | Fate::Forbidden | Fate::Gone)) => fate.loss(extra),
+    })
+}
