@@ -14,7 +14,7 @@ use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::{Done, ExecError, Exit, Job, Output, Progress};
 
-/// Settings of every git process: no hooks, no background work, no helpers that a tree could
+/// Settings of every git process: no hook files, no background work, no helpers that a tree could
 /// supply, and a timeout for stalled connections (git-config(1)).
 const SETTINGS: &[&str] = &[
     "core.hooksPath=/dev/null",
@@ -45,6 +45,10 @@ const SETTINGS: &[&str] = &[
 /// in one pack. Unpacking would also update the times of objects that the repository has.
 const CHECKS: &[&str] =
     &["fetch.fsckObjects=true", "transfer.fsckObjects=true", "fetch.unpackLimit=1"];
+
+/// The variable that says how a new repository stores references. Git 3 would take a reftable, which
+/// renew cannot repair and an older git cannot read. Unlike `--ref-format`, it suits every version.
+pub(super) const REF_FORMAT: &str = "GIT_DEFAULT_REF_FORMAT";
 
 /// The time for which a download may go on while data arrives.
 pub(crate) const DOWNLOAD_MAX: Duration = Duration::from_secs(3600);
@@ -235,6 +239,7 @@ impl Git<'_> {
             // (git-replace(1)).
             .env("GIT_NO_REPLACE_OBJECTS", "1")
             .env("GIT_LITERAL_PATHSPECS", "1")
+            .env(REF_FORMAT, "files")
             .env("GIT_LFS_SKIP_SMUDGE", "1");
         for name in sys::env::NETWORK {
             if let Some(value) = sys::env::var(name) {

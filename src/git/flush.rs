@@ -24,7 +24,7 @@ pub(super) fn folder(git: &Git<'_>, path: &Path) -> Result<(), Problem> {
 /// Flushes a reference with its log, and the names of the packs that it may need.
 pub(super) fn reference(git: &Git<'_>, name: &str) -> Result<(), Problem> {
     let log = Path::new("logs").join(name);
-    own_files(git, &["objects/pack".as_ref(), name.as_ref(), &log])
+    own_files(git, &["objects/pack".as_ref(), name.as_ref(), &log, "reftable".as_ref()])
 }
 
 /// Flushes these paths of the git directory.

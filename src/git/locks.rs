@@ -103,6 +103,7 @@ fn lock_files(git: &Git<'_>) -> Vec<PathBuf> {
         let named = LOCKABLE.iter().map(|name| dir.join(format!("{name}.lock")));
         found.extend(named.filter(|path| path.symlink_metadata().is_ok()));
         find_locks(git.files(), &dir.join("refs"), &mut found);
+        find_locks(git.files(), &dir.join("reftable"), &mut found);
     }
     found
 }
@@ -152,7 +153,8 @@ fn find_unfinished(files: Files, objects: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// No reference may end in `.lock` (git-check-ref-format(1)), so every such file is one.
+/// Neither a reference (git-check-ref-format(1)) nor a table of them ends in `.lock`, so every such
+/// file is one.
 fn find_locks(files: Files, dir: &Path, found: &mut Vec<PathBuf>) {
     for path in files.list(dir).unwrap_or_default() {
         match path.symlink_metadata() {

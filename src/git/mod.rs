@@ -31,6 +31,7 @@ pub mod locks;
 mod login;
 mod moves;
 mod names;
+pub(crate) mod object_format;
 mod objects;
 mod open;
 pub mod outgoing;

@@ -4,7 +4,9 @@
 use std::io;
 use std::path::Path;
 
+use super::command::REF_FORMAT;
 use super::handle::Git;
+use super::object_format::ObjectFormat;
 use super::objects::is_id;
 use super::unreachable::check_fetch;
 use crate::problem::{Cause, Problem};
@@ -117,8 +119,12 @@ fn fetch_fresh_copy<'a>(
     remote: &str,
     branch: &str,
 ) -> Result<Git<'a>, Problem> {
-    let fresh = git.relocated(dir);
-    fresh.check(&["init", "--quiet", "--template=", "."])?;
+    let mut fresh = git.relocated(dir);
+    // Those settings name the formats, so the fresh repository must have the same.
+    let storage =
+        git.check(&["config", "--local", "--default=files", "--get", "extensions.refStorage"])?;
+    fresh.env.push((REF_FORMAT.to_owned(), storage.text().trim().into()));
+    ObjectFormat::of(git)?.init(&fresh)?;
     let (files, config) = (git.files(), fresh.git_dir.join("config"));
     let linked = files.remove(&config).and_then(|()| files.link(&common.join("config"), &config));
     linked.map_err(|cause| {

@@ -17,9 +17,10 @@ const DEPTH_MAX: u32 = 10;
 
 /// The other parts of a git directory that decide a checkout or that git writes to, each with the
 /// number of levels to check.
-const PARTS: [(&str, u32); 8] = [
+const PARTS: [(&str, u32); 9] = [
     ("HEAD", 0),
     ("packed-refs", 0),
+    ("reftable", 1),
     ("info", 1),
     ("objects", 1),
     ("objects/info", 1),

@@ -9,6 +9,7 @@ use std::path::Path;
 use super::handle::Git;
 use super::index::{self, push_entry};
 use super::moves::{Move, Moves};
+use super::object_format::scratch;
 use super::objects::{EMPTY_TREES, FILE};
 use crate::problem::{Cause, Problem};
 use crate::sys::fs::Stamp;
@@ -41,9 +42,7 @@ pub(super) fn left_out<'p>(
         return Ok(BTreeSet::new());
     }
     let space = git.temp_dir()?;
-    let mut scratch = git.relocated(space.path());
-    (scratch.env, scratch.alternates, scratch.record) = (Vec::new(), Vec::new(), None);
-    scratch.check(&["init", "--quiet", "--template=", "--object-format=sha1", "."])?;
+    let scratch = scratch(git, space.path())?;
     copy_patterns(git, &scratch).map_err(|cause| {
         let message = format!("cannot copy {}: {cause}", git.git_dir.join(PATTERNS).display());
         Problem::setup(Cause::TempDir, message, "make it readable for the owner of the tree")

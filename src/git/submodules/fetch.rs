@@ -8,6 +8,7 @@ use super::connected::{self, StoreLink};
 use super::gitmodules::place_of;
 use crate::git::fetch::FETCH;
 use crate::git::handle::{DEPTH_MAX, Git, is_git_dir};
+use crate::git::object_format::ObjectFormat;
 use crate::git::objects::Commit;
 use crate::git::redact;
 use crate::git::remote_url::{BareUser, check_url};
@@ -109,8 +110,7 @@ fn fetch_into(
         return Ok(Ok(()));
     }
     if !store.join("HEAD").exists() {
-        let format = if id.len() > 40 { "sha256" } else { "sha1" };
-        let format = format!("--object-format={format}");
+        let format = format!("--object-format={}", ObjectFormat::of_id(id).name());
         let init = ["init", "--quiet", "--template=", "--bare", &format];
         let plain = Git { env: Vec::new(), ..module.clone() };
         plain.check(&[&init[..], &["--", &store.to_string_lossy()]].concat())?;

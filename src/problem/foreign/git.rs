@@ -63,7 +63,7 @@ impl GitMessage {
             Self::UnknownOption => &["unknown option"],
             Self::UnknownRevision => &["unknown revision"],
             Self::DubiousOwnership => &["dubious ownership"],
-            Self::Locked => &[".lock': File exists"],
+            Self::Locked => &[".lock': File exists", "cannot lock references"],
             Self::Corrupt => &[
                 "cannot read existing object",
                 "is corrupt",

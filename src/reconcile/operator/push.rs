@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::config::{self, Config, PushFollow};
 use crate::git::incoming::{self, IncomingPack};
+use crate::git::object_format::ObjectFormat;
 use crate::git::{self, AllowedSigners, Git, Listing, TreePosition};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
@@ -40,6 +41,26 @@ impl<'a> PushIntake<'a> {
     /// # Errors
     /// Fails if the repository or the state directory is unusable, or others could write to them.
     pub fn open(clients: &'a Clients<'a>, config: &'a Config) -> Result<PushIntake<'a>, Problem> {
+        PushIntake::open_or_create(clients, config, ObjectFormat::Sha1)
+    }
+
+    /// As [`PushIntake::open`], for a push of the commit `id`, whose hash a blank repository gets.
+    pub(crate) fn open_for(
+        clients: &'a Clients<'a>,
+        config: &'a Config,
+        id: &str,
+    ) -> Result<PushIntake<'a>, Problem> {
+        let format = ObjectFormat::of_id(id);
+        let intake = PushIntake::open_or_create(clients, config, format)?;
+        git::blank::adapt(&intake.git, format)?;
+        Ok(intake)
+    }
+
+    fn open_or_create(
+        clients: &'a Clients<'a>,
+        config: &'a Config,
+        format: ObjectFormat,
+    ) -> Result<PushIntake<'a>, Problem> {
         let request = PassRequest::for_all(config);
         let deadline = pass::git_deadline(&request);
         let git = match open_or_clone(clients, config, deadline) {
@@ -50,7 +71,7 @@ impl<'a> PushIntake<'a> {
                         Some(PushFollow::Both | PushFollow::Branch)
                     ) =>
             {
-                git::blank::create(&config.repo.dir, deadline, clients.exec.as_ref())?;
+                git::blank::create_with(format, &config.repo.dir, deadline, clients.exec.as_ref())?;
                 open(clients, config, deadline)?
             }
             opened => opened?,
