@@ -2,6 +2,7 @@
 
 mod enrolment;
 mod following;
+mod hashes;
 mod leases;
 mod listener;
 mod namespaces;

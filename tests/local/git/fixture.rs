@@ -85,6 +85,8 @@ impl World {
             .env("HOME", home)
             .env("GIT_CONFIG_NOSYSTEM", "1")
             .args(["-c", "protocol.file.allow=always", "-c", "core.safecrlf=false"])
+            // A newer git would repack in the background, while a test compares the repository.
+            .args(["-c", "maintenance.auto=false"])
             .args(args);
         for who in ["AUTHOR", "COMMITTER"] {
             job = job

@@ -3,6 +3,7 @@
 
 mod branch;
 mod credentials;
+mod formats;
 mod layout;
 mod malformed_commits;
 mod owner;
