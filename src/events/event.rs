@@ -70,7 +70,7 @@ pub enum Event<'a> {
         /// The fact in words.
         message: &'a str,
     },
-    /// A change of renew itself, which is notified as `changed`.
+    /// A change of renew itself or of its working tree, which is notified as `changed`.
     Announcement {
         /// Its stable key.
         reason: &'a str,

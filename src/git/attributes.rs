@@ -39,11 +39,7 @@ impl<'a> Attributes<'a> {
     /// When git fails, or the temporary folder cannot be written.
     pub fn of(git: &Git<'a>, tree: &str, paths: Vec<&'a OsStr>) -> Result<Self, Problem> {
         let dir = git.temp_dir()?;
-        let folders = paths.iter().flat_map(|path| Path::new(path).ancestors().skip(1));
-        let files: BTreeSet<PathBuf> = folders.map(|folder| folder.join(FILE)).collect();
-        for some in Vec::from_iter(files).chunks(PATHS_AT_ONCE) {
-            write_files(git, tree, some, dir.path())?;
-        }
+        write_rules(git, tree, FILE, &paths, dir.path())?;
         let variables = [
             ("RENEW_WORK_TREE", git.top.clone()),
             ("GIT_DIR", git.git_dir.clone()),
@@ -78,6 +74,22 @@ impl<'a> Attributes<'a> {
         let git = Git { top: self.dir.path().to_path_buf(), redirect: to, ..self.git.clone() };
         git.run(&[&self.filters[..], &command].concat())
     }
+}
+
+/// Writes the tree's files of this `name` below `root`, from all folders above `paths`.
+pub(super) fn write_rules(
+    git: &Git<'_>,
+    tree: &str,
+    name: &str,
+    paths: &[&OsStr],
+    root: &Path,
+) -> Result<(), Problem> {
+    let folders = paths.iter().flat_map(|path| Path::new(path).ancestors().skip(1));
+    let files: BTreeSet<PathBuf> = folders.map(|folder| folder.join(name)).collect();
+    for some in Vec::from_iter(files).chunks(PATHS_AT_ONCE) {
+        write_files(git, tree, some, root)?;
+    }
+    Ok(())
 }
 
 /// Writes those `files` below `root` that are regular files in the tree.

@@ -107,7 +107,7 @@ impl Git<'_> {
     }
 
     /// Like [`Git::run`], with standard input.
-    fn run_with_input<S: AsRef<OsStr>>(
+    pub(super) fn run_with_input<S: AsRef<OsStr>>(
         &self,
         args: &[S],
         stdin: Option<Vec<u8>>,

@@ -58,6 +58,7 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             in_place,
             is_left_out,
             is_denied: false,
+            is_reclaimed: false,
         });
     }
     mark_denied(git, &mut moves);
@@ -71,8 +72,17 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
         }
         let (to, indexed) = (Some(blob.clone()), Some(blob.clone()));
         let path = name.to_string_lossy().into_owned();
-        let (on_disk, in_place, is_left_out, is_denied) = (None, false, false, false);
-        let change = Move { path, to, indexed, on_disk, name, in_place, is_left_out, is_denied };
+        let change = Move {
+            path,
+            to,
+            indexed,
+            on_disk: None,
+            name,
+            in_place: false,
+            is_left_out: false,
+            is_denied: false,
+            is_reclaimed: false,
+        };
         // A submodule whose commit is not available cannot move.
         if !updates::list(git, &[&change], target)?.is_empty() {
             moves.push(change);

@@ -8,6 +8,7 @@
 pub mod access;
 mod attributes;
 pub mod blank;
+pub(crate) mod ceding;
 pub mod checkout;
 pub mod clone;
 mod command;

@@ -43,6 +43,9 @@ pub struct Move {
     pub(super) is_left_out: bool,
     /// True if the owner of the tree may not read or replace the file, so that it cannot move.
     pub(crate) is_denied: bool,
+    /// True if the target tracks a file again that was ceded to the host. Whoever moves it calls
+    /// `ceding::save` first.
+    pub(crate) is_reclaimed: bool,
 }
 
 impl Move {

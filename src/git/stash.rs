@@ -75,6 +75,11 @@ impl LocalWork {
 pub fn local_work(git: &Git<'_>, moves: &Moves<'_>) -> Result<LocalWork, Problem> {
     let moving = movable(moves);
     let mut edited = edited_paths(git, moves, &moving)?;
+    for change in moving.iter().filter(|change| change.is_reclaimed) {
+        if change.on_disk.as_ref().map(|file| &file.oid) != change.to.as_ref().map(|to| &to.oid) {
+            edited.push(change.path.clone());
+        }
+    }
     edited.extend(edited_in_submodules(git, &moving, moves.target)?);
     Ok(LocalWork { edited, commits: local_commits(git, moves)? })
 }
@@ -128,7 +133,7 @@ pub(super) fn save_edits(
 }
 
 /// Creates a reference to `commit` under the first free name, and returns that name.
-fn save(git: &Git<'_>, commit: &str, save_as: &str) -> Result<String, Problem> {
+pub(super) fn save(git: &Git<'_>, commit: &str, save_as: &str) -> Result<String, Problem> {
     for count in 1..=NAMES_MAX {
         let name = match count {
             1 => format!("{SAVED}/{save_as}"),
@@ -290,7 +295,7 @@ fn never_committed<'o>(
 
 /// Searches the commits that the command `list` prints. The result contains each of `oids` that one
 /// of them added or removed.
-fn added_or_removed(
+pub(super) fn added_or_removed(
     git: &Git<'_>,
     list: &[&str],
     oids: &BTreeSet<&String>,

@@ -20,7 +20,7 @@ const PROGRAMS_MAX: usize = 2;
 
 /// Host, instance, service and what happened.
 pub(super) fn title(line: &EventLine) -> String {
-    // A change without a service is news about renew itself, which its reason names.
+    // A change without a service is news about renew or its working tree, which its reason names.
     let is_own = line.service.is_none() && line.is(EventName::Changed);
     let what =
         if is_own || line.asks_approval() { line.reason.clone() } else { line.event.to_string() };

@@ -80,6 +80,7 @@ impl<'a> Context<'a> {
         let temp = if is_sync { state.temp() } else { sys::trust::temp_dir() };
         let skip = config.state_dir.clone();
         let revision = Revision {
+            ceded: &choice.ceded,
             commit: &choice.target,
             listing: choice.listing.clone(),
             services: &config.services,

@@ -42,12 +42,15 @@ use crate::reconcile::model::private_paths::refuse_private;
 use crate::reconcile::model::privileges::all_asked_paths;
 use crate::reconcile::model::providers::refuse_providers;
 use crate::reconcile::model::{Model, parse};
+use crate::reconcile::source::ceded::Ceded;
 use crate::reconcile::source::repository::Repository;
+use crate::state::ceded_files::{self, CededFiles};
 use crate::state::{Resolved, StateDir, UnsetVariable};
 use crate::sys::mutex::locked;
 use crate::sys::overlap::overlap;
 use crate::sys::sha256::sha256;
 use env_file::Env;
+use export::ceded::HostContent;
 use export::selection::Selection;
 use export::{Export, Opened};
 use inputs::detour::Detour;
@@ -72,6 +75,8 @@ pub struct Revision<'a> {
     pub listing: Option<Arc<Listing>>,
     /// The services whose stacks may be resolved.
     pub services: &'a [Service],
+    /// The files that git leaves to the host.
+    pub ceded: &'a Ceded,
 }
 
 /// Resolves stacks of one target commit.
@@ -82,6 +87,8 @@ pub struct Resolver<'a> {
     compose: &'a Compose<'a>,
     temp: PathBuf,
     state_dir: PathBuf,
+    /// The ceded files as they are stored, if the commit is older than the target.
+    ceded_earlier: CededFiles,
     /// The results so far, which may be moved to another resolver of the same commit.
     pub memory: ResolverMemory,
 }
@@ -121,20 +128,30 @@ impl<'a> Resolver<'a> {
         state_dir: PathBuf,
     ) -> Resolver<'a> {
         let memory = ResolverMemory::default();
-        Resolver { git, repository, revision, compose, temp, state_dir, memory }
+        Resolver {
+            git,
+            repository,
+            revision,
+            compose,
+            temp,
+            state_dir,
+            ceded_earlier: CededFiles::new(),
+            memory,
+        }
     }
 
     /// A resolver for another commit.
     pub(crate) fn of_commit<'c>(&'c self, commit: &'c Commit) -> Resolver<'c> {
-        let revision = Revision { commit, listing: None, services: self.revision.services };
-        Resolver::new(
+        let revision = Revision { commit, listing: None, ..self.revision };
+        let resolver = Resolver::new(
             self.git,
             self.repository,
             revision,
             self.compose,
             self.temp.clone(),
             self.state_dir.clone(),
-        )
+        );
+        Resolver { ceded_earlier: ceded_files::load(&StateDir::at(&self.state_dir)), ..resolver }
     }
 
     /// The repository.
@@ -194,7 +211,8 @@ impl<'a> Resolver<'a> {
         let env_hash = env.sha256().key_text();
         let more = if self.git.follows_submodules() { " submodules" } else { "" };
         let sparse = git::sparse::stamp(self.git).map(|it| it.key_text()).unwrap_or_default();
-        sha256(&format!("({}) {env_hash}{more}{sparse}", parts.join(", ")))
+        let ceded = self.revision.ceded.key();
+        sha256(&format!("({}) {env_hash}{more}{sparse}{ceded}", parts.join(", ")))
     }
 
     /// Puts the folder of a stack into the export. From now on, every path of the commit that is
@@ -406,8 +424,10 @@ impl<'a> Resolver<'a> {
         let Revision { commit, listing, .. } = &self.revision;
         let listing = listing.as_ref().or(self.memory.listing.get());
         let (git, temp, state_dir) = (self.git, &self.temp, &self.state_dir);
-        let export =
-            self.with_repair(&mut || Export::make(git, commit, listing.cloned(), temp, state_dir))?;
+        let ceded = HostContent::of(git, self.revision.ceded, &self.ceded_earlier)?;
+        let export = self.with_repair(&mut || {
+            Export::make(git, commit, listing.cloned(), ceded.clone(), temp, state_dir)
+        })?;
         Ok(self.memory.export.get_or_init(|| export))
     }
 

@@ -1,5 +1,6 @@
 //! The git side of a pass: the repository, the target commit and the working tree.
 
+pub mod ceded;
 pub mod clean_tree;
 pub(crate) mod download;
 pub mod fetch;

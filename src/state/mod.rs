@@ -7,6 +7,7 @@ mod attempt;
 pub mod backup;
 mod builds;
 mod cache;
+pub(crate) mod ceded_files;
 mod checksum;
 pub mod clean_tree;
 pub mod commits;

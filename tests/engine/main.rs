@@ -88,6 +88,9 @@ mod folders {
 }
 mod git {
     pub mod cached_models;
+    mod ceded_files;
+    #[allow(dead_code, reason = "as above")]
+    mod ceding;
     pub mod commit_cost;
     pub mod repository;
     pub mod signatures;

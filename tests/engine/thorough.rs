@@ -95,6 +95,8 @@ mod folders {
 }
 mod git {
     pub mod broken_tree;
+    mod ceded_crossings;
+    mod ceding;
     pub mod large_repository;
     pub mod unreadable_files;
 }

@@ -72,8 +72,12 @@ impl ByHand {
         let git = open(clients, config, service.timeouts.git)?;
         let position = target::position(config, &git)?;
         let choice = target::choose(config, &state, &git, &position, position.head.clone(), None)?;
-        let revision =
-            Revision { commit: &choice.target, listing: None, services: &config.services };
+        let revision = Revision {
+            commit: &choice.target,
+            listing: None,
+            services: &config.services,
+            ceded: &choice.ceded,
+        };
         let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
         let resolver =
             Resolver::new(&git, None, revision, &compose, temp, config.state_dir.clone());

@@ -2,6 +2,7 @@
 //! working tree changes. Untracked files of the working tree (`.env`, secrets) are linked in. It
 //! starts empty and grows by what stacks ask for, so that its cost is not that of the repository.
 
+pub mod ceded;
 mod external;
 mod filtered;
 mod lay_out;
@@ -27,6 +28,7 @@ use crate::sys::open_watch::OpenWatch;
 use crate::sys::overlap::overlap;
 use crate::sys::path::{follow_links, is_yaml};
 use crate::sys::temp::TempDir;
+use ceded::HostContent;
 use filtered::Filters;
 use links::Links;
 use selection::{file_name, is_yaml_or_env};
@@ -46,6 +48,8 @@ pub struct Export {
     links: Links,
     /// The paths of the index, which are not linked in.
     tracked: Tracked,
+    /// The exceptions among them.
+    ceded: BTreeMap<PathBuf, HostContent>,
     state_dir: PathBuf,
     /// The folders that are laid out.
     folders: RefCell<BTreeSet<PathBuf>>,
@@ -80,6 +84,7 @@ impl Export {
         git: &Git<'_>,
         target: &Commit,
         listing: Option<Arc<Listing>>,
+        ceded: BTreeMap<PathBuf, HostContent>,
         parent: &Path,
         state_dir: &Path,
     ) -> Result<Export, Problem> {
@@ -105,6 +110,7 @@ impl Export {
             listing,
             links,
             tracked: tracked?,
+            ceded,
             state_dir: state_dir.to_path_buf(),
             folders: RefCell::default(),
             untracked: RefCell::default(),

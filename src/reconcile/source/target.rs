@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::ceded::Ceded;
 use super::clean_tree;
 use super::fetch::{self, Fetched};
 use super::open::open;
@@ -33,6 +34,8 @@ pub struct TargetChoice {
     pub refused: Option<Problem>,
     /// The paths of the target, if validation had to list them.
     pub listing: CheckedListing,
+    /// The files that git leaves to the host.
+    pub(crate) ceded: Arc<Ceded>,
     /// The commit to stay on if the working tree cannot move to the target.
     fallback: Option<Commit>,
 }
@@ -42,11 +45,12 @@ impl TargetChoice {
     ///
     /// # Errors
     /// Returns `refused` if there is no fallback.
-    pub fn fall_back(&self, refused: Problem) -> Result<TargetChoice, Problem> {
-        TargetChoice::from_fallback(&self.position, self.fallback.as_ref(), refused)
+    pub fn fall_back(&self, state: &StateDir, refused: Problem) -> Result<TargetChoice, Problem> {
+        TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refused)
     }
 
     fn from_fallback(
+        state: &StateDir,
         position: &TreePosition,
         fallback: Option<&Commit>,
         refused: Problem,
@@ -54,7 +58,8 @@ impl TargetChoice {
         let Some(target) = fallback.cloned() else { return Err(refused) };
         let (position, fallback) = (position.clone(), fallback.cloned());
         let (differences, listing, refused) = (None, None, Some(refused));
-        Ok(TargetChoice { position, target, differences, refused, listing, fallback })
+        let ceded = Arc::new(Ceded::stored(state));
+        Ok(TargetChoice { position, target, differences, refused, listing, ceded, fallback })
     }
 }
 
@@ -129,7 +134,7 @@ fn stay_after(
     let accepted = commits::accepted(state).filter(|_| has_rules(config));
     let fallback =
         fallback_commit(config, state, git, position, accepted.as_deref()).unwrap_or_default();
-    TargetChoice::from_fallback(position, fallback.as_ref(), problem)
+    TargetChoice::from_fallback(state, position, fallback.as_ref(), problem)
 }
 
 /// Records that the target passed the deploy rules, once the tree follows it. The entry is kept up
@@ -202,7 +207,7 @@ pub fn choose_commit(
 ) -> Result<TargetChoice, Problem> {
     let accepted = commits::accepted(state).filter(|_| has_rules(config));
     let fallback = fallback_commit(config, state, git, position, accepted.as_deref())?;
-    let refuse = |problem| TargetChoice::from_fallback(position, fallback.as_ref(), problem);
+    let refuse = |problem| TargetChoice::from_fallback(state, position, fallback.as_ref(), problem);
     // A push has passed the rules on arrival, and the branch need not build on it.
     let last = push.and_then(|push| push.accepted.as_deref()).or(accepted.as_deref());
     if has_rules(config)
@@ -225,12 +230,25 @@ pub fn choose_commit(
         Err(problem) if problem.cause == Cause::Unmerged => return refuse(problem),
         found => found?,
     };
+    let ceded = match Ceded::at(config, state, git, &wanted, fallback.as_ref(), &differences) {
+        Err(problem) if problem.cause == Cause::TempDir => return refuse(problem),
+        found => Arc::new(found?),
+    };
+    let differences = ceded.adjust(git, differences);
     let moving: Vec<&Move> = differences.iter().collect();
     if let Err(problem) = git::in_the_way::check(git, &moving, &wanted) {
         return refuse(problem);
     }
     let (position, differences) = (position.clone(), Some(Arc::new(differences)));
-    Ok(TargetChoice { position, target: wanted, differences, refused: None, listing, fallback })
+    Ok(TargetChoice {
+        position,
+        target: wanted,
+        differences,
+        refused: None,
+        listing,
+        ceded,
+        fallback,
+    })
 }
 
 /// Refuses a branch that lacks what it had before a restore of data. That data may have been the
@@ -333,7 +351,9 @@ pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<
     let path = path.to_string_lossy().into_owned();
     let Some(incoming) = fetched.git.content_at(&choice.target.id, &path)? else { return Ok(None) };
     let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
-    Ok((incoming != present && git::tracked::list(&git)?.has(Path::new(&path))).then_some(incoming))
+    let moves = incoming != present
+        && (choice.ceded.paths.contains(&path) || git::tracked::list(&git)?.has(Path::new(&path)));
+    Ok(moves.then_some(incoming))
 }
 
 /// Returns the path of the configuration file within the repository, if it lies there.

@@ -1,6 +1,7 @@
 //! Moves the working tree to the target: unused paths at once, the others in the run of a service
 //! that uses them. Changes no container.
 
+mod ceding;
 mod local_work;
 
 use std::cell::{Ref, RefCell};
@@ -8,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use super::ceded::Ceded;
 use super::clean_tree;
 use super::path_owners::{FailedFile, Ownership, overlaps};
 use super::repository::Repository;
@@ -96,10 +98,9 @@ impl<'a> Worktree<'a> {
         choice: &'a TargetChoice,
     ) -> Worktree<'a> {
         let ownership = Ownership::read(clients, config, git, state);
-        Worktree {
-            repository,
-            ..Worktree::read_only(clients, config, state, git, choice, ownership)
-        }
+        let worktree = Worktree::read_only(clients, config, state, git, choice, ownership);
+        worktree.assign_reclaimed();
+        Worktree { repository, ..worktree }
     }
 
     /// Creates a working tree that moves nothing, with known owners.
@@ -203,8 +204,10 @@ impl<'a> Worktree<'a> {
         if let Some(Move { path, .. }) = denied.first().filter(|_| behind) {
             log::warn!("{path} does not follow git: the tree's owner may not read or replace it");
         }
-        if behind || !moving.is_empty() {
+        if behind || !moving.is_empty() || !self.choice.ceded.leaving.is_empty() {
             check(self, &self.choice.target, &moving)?;
+            self.cede(lock)?;
+            self.save_reclaimed(lock, &moving, None)?;
             let saved = self.move_tree(self.git, &moving, &staying)?;
             self.report_saved_work(lock, saved, None);
         }
@@ -274,6 +277,7 @@ impl<'a> Worktree<'a> {
         }
         if !moving.is_empty() {
             check(self, &self.choice.target, &moving)?;
+            repository.with_repair(&lock, |_| self.save_reclaimed(&lock, &moving, Some(used)))?;
             let saved =
                 repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
             self.report_saved_work(&lock, saved, Some(used));
@@ -295,7 +299,7 @@ impl<'a> Worktree<'a> {
     }
 
     /// Restores `paths` from an earlier commit, except those that another service uses. A torn file,
-    /// and one that this service has failed with, is restored all the same.
+    /// and one that this service has failed with, is restored all the same. A ceded file stays the host's.
     ///
     /// # Errors
     /// As [`Worktree::follow_branch`], or the commit is not there any more.
@@ -319,6 +323,9 @@ impl<'a> Worktree<'a> {
         let list = || git::differences::list(self.git, &target);
         // Another run may just have replaced a file.
         let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
+        // A later pass may have ceded more while this run was parked.
+        let ceded = Ceded::stored(self.state);
+        let changes = ceded.adjust(self.git, changes);
         let (ownership, torn) = (self.ownership.borrow(), torn_files::load(self.state));
         let mut moving = Vec::new();
         for change in &changes {
@@ -328,11 +335,16 @@ impl<'a> Worktree<'a> {
             if is_own
                 && !self.is_config(change)
                 && change.changes_file()
+                && !change.is_reclaimed
                 && overlaps(paths, &change.path)
             {
                 moving.push(change);
             }
         }
+        let (reclaimed, moving): (Vec<&Move>, Vec<&Move>) = moving
+            .into_iter()
+            .partition(|change| change.to.is_none() && ceded.paths.contains(&change.path));
+        self.cede_again(service, &reclaimed, check)?;
         if moving.is_empty() {
             return Ok(());
         }
@@ -409,7 +421,8 @@ impl<'a> Worktree<'a> {
         if let Some(known) = self.differences.borrow().as_ref() {
             return Ok(Arc::clone(known));
         }
-        let found = Arc::new(git::differences::list(self.git, &self.choice.target)?);
+        let found = git::differences::list(self.git, &self.choice.target)?;
+        let found = Arc::new(self.choice.ceded.adjust(self.git, found));
         *self.differences.borrow_mut() = Some(Arc::clone(&found));
         Ok(found)
     }

@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use super::ceded::HostContent;
 use super::selection::{FILE_BYTES_MAX, Selection, is_exportable, is_yaml_or_env};
 use super::{Export, WriteError, is_folder};
 use crate::git::{EntryKind, Git, TreeEntry};
@@ -201,10 +202,14 @@ impl Export {
                 if is_internal || in_target.is_some() || place.is_symlink() {
                     continue;
                 }
-                if !self.tracked.has(&path) {
+                let ceded = self.ceded.get(&path);
+                if !self.tracked.has(&path) || ceded == Some(&HostContent::InPlace) {
                     Files::OWN.create_dirs(&self.root.join(&folder))?;
                     Files::OWN.link(&real, &place)?;
                     self.untracked.borrow_mut().push(real);
+                } else if let Some(HostContent::Saved(content)) = ceded {
+                    Files::OWN.create_dirs(&self.root.join(&folder))?;
+                    Files::OWN.write(&place, content)?;
                 } else if entry.file_type()?.is_dir() {
                     // Git leaves the untracked files of a folder that the commit removes.
                     folders.push(path);

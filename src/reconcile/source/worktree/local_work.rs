@@ -13,14 +13,17 @@ use crate::sys::lock::Lock;
 const FILES_NAMED: usize = 10;
 
 impl Worktree<'_> {
-    /// Describes the local work that a sync would save when it moves the paths no service uses.
+    /// Describes the local work that a sync would save when it moves the paths no service uses, and
+    /// the files that it would cede.
     pub fn unowned_local_work_notes(&self) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         if self.only_observes() {
             return Vec::new();
         }
         let free = changes.iter().filter(|change| self.ownership.borrow().is_free(change));
-        self.preview_saved_work(free.collect(), None)
+        let mut notes = self.preview_saved_work(free.collect(), None);
+        notes.extend(self.ceding_note());
+        notes
     }
 
     /// Describes the local work that a sync would save when it moves the files of a service.
@@ -131,12 +134,10 @@ fn mounting(used: Option<&UsedPaths>, paths: &[String]) -> Vec<String> {
 
 /// Describes local work for a message. Returns `None` if there is none.
 fn describe(work: &LocalWork, mounted_by: &[String]) -> Option<String> {
-    let (named, rest) = work.edited.split_at(work.edited.len().min(FILES_NAMED));
-    let edited = match (named, rest.len()) {
-        ([], _) => None,
-        ([file], _) => Some(format!("{file} was edited")),
-        (_, 0) => Some(format!("{} were edited", named.join(", "))),
-        (_, more) => Some(format!("{} and {more} more files were edited", named.join(", "))),
+    let edited = match &work.edited[..] {
+        [] => None,
+        [file] => Some(format!("{file} was edited")),
+        files => Some(format!("{} were edited", name_files(files))),
     };
     let edited = edited.map(|edited| match mounted_by {
         [] => edited,
@@ -147,6 +148,14 @@ fn describe(work: &LocalWork, mounted_by: &[String]) -> Option<String> {
     });
     let parts: Vec<String> = edited.into_iter().chain(commits).collect();
     (!parts.is_empty()).then(|| parts.join(", and "))
+}
+
+/// Names the first files, and counts the others.
+pub(super) fn name_files(files: &[String]) -> String {
+    match files.split_at(files.len().min(FILES_NAMED)) {
+        (named, []) => named.join(", "),
+        (named, rest) => format!("{} and {} more files", named.join(", "), rest.len()),
+    }
 }
 
 /// Splits entries, oldest first, into kept and expired ones.

@@ -2,6 +2,7 @@
 //! is assigned to this host, so a pass does only its git work.
 
 mod branch;
+mod ceded_files;
 mod credentials;
 mod formats;
 mod layout;

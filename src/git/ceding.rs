@@ -1,0 +1,165 @@
+//! Git's part in ceding a file to the host, and in tracking it again. Never writes a file of the
+//! working tree.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::path::Path;
+
+use super::attributes::write_rules;
+use super::handle::Git;
+use super::index::{self, push_entry};
+use super::moves::Move;
+use super::object_format::scratch;
+use super::objects::{Commit, LINK, SUBMODULE};
+use super::stash::{self, LocalWork, SavedWork};
+use super::tracked;
+use crate::problem::Problem;
+use crate::sys::exec::Exit;
+
+/// The object ids that the index has for some paths.
+pub(crate) type Indexed = BTreeMap<String, String>;
+
+/// Finds the regular files among `differences` that `target` lacks and ignores, unless it needs their
+/// place. Starts no process if no file is removed.
+pub(crate) fn removed_and_ignored(
+    git: &Git<'_>,
+    target: &Commit,
+    differences: &[Move],
+) -> Result<Indexed, Problem> {
+    let written = differences.iter().filter(|change| change.to.is_some());
+    let written: BTreeSet<&Path> = written.map(|change| Path::new(&change.name)).collect();
+    let folders: BTreeSet<&Path> = written.iter().flat_map(|path| path.ancestors()).collect();
+    let mut removed = Indexed::new();
+    for change in differences {
+        let (None, Some(blob)) = (&change.to, &change.indexed) else { continue };
+        let path = Path::new(&change.path);
+        let is_displaced =
+            folders.contains(path) || path.ancestors().any(|above| written.contains(above));
+        if blob.mode != LINK
+            && blob.mode != SUBMODULE
+            && !is_displaced
+            && may_be_file(git, &change.path)
+        {
+            removed.insert(change.path.clone(), blob.oid.clone());
+        }
+    }
+    if !removed.is_empty() {
+        let ignored = ignored(git, target, &removed)?;
+        removed.retain(|path, _| ignored.contains(path));
+    }
+    Ok(removed)
+}
+
+/// Asks git which of `files` the target ignores. It reads the rules from a working tree, so it gets one
+/// with only those of the target. The host's own lists do not count: every host has to decide alike.
+fn ignored(git: &Git<'_>, target: &Commit, files: &Indexed) -> Result<BTreeSet<String>, Problem> {
+    let dir = git.temp_dir()?;
+    let paths: Vec<&OsStr> = files.keys().map(OsStr::new).collect();
+    write_rules(git, &target.tree, ".gitignore", &paths, dir.path())?;
+    if git.files().list(dir.path()).is_ok_and(|rules| rules.is_empty()) {
+        return Ok(BTreeSet::new());
+    }
+    let mut scratch = scratch(git, dir.path())?;
+    // The command refuses literal paths. Behind `./`, a colon is no magic either.
+    scratch.env.push(("GIT_LITERAL_PATHSPECS".to_owned(), "0".into()));
+    let feed: String = files.keys().flat_map(|path| ["./", path, "\0"]).collect();
+    let args = ["-c", "core.excludesFile=/dev/null", "check-ignore", "--no-index", "-z", "--stdin"];
+    let done = scratch.run_with_input(&args, Some(feed.into_bytes()))?;
+    if !matches!(done.exit, Exit::Code(0 | 1)) {
+        return Err(scratch.failed(&args, &done));
+    }
+    Ok(done
+        .text()
+        .split('\0')
+        .filter_map(|path| path.strip_prefix("./"))
+        .map(str::to_owned)
+        .collect())
+}
+
+/// Returns true if the working tree has a regular file at `path`, or a container has closed its folder.
+pub(crate) fn may_be_file(git: &Git<'_>, path: &str) -> bool {
+    match git.top.join(path).symlink_metadata() {
+        Ok(meta) => meta.is_file(),
+        Err(cause) => cause.kind() == std::io::ErrorKind::PermissionDenied,
+    }
+}
+
+/// Keeps those of `files` whose content is in the history of `commits`.
+pub(crate) fn retain_committed(
+    git: &Git<'_>,
+    files: &mut Indexed,
+    commits: &[&str],
+) -> Result<(), Problem> {
+    let list = [&["rev-list"], commits].concat();
+    let committed = stash::added_or_removed(git, &list, &files.values().collect())?;
+    files.retain(|_, oid| committed.contains(oid));
+    Ok(())
+}
+
+/// Takes paths out of the index, all or none. `head` tells the length of an id.
+pub(crate) fn untrack(
+    git: &Git<'_>,
+    head: &Commit,
+    paths: &BTreeSet<String>,
+) -> Result<(), Problem> {
+    let nothing = "0".repeat(head.id.len());
+    let mut feed = Vec::new();
+    for path in paths {
+        push_entry(&mut feed, "0", &nothing, path.as_ref());
+    }
+    index::update(git, feed)
+}
+
+/// Notes that the path of a move was ceded, so that the host's file there is no obstacle.
+pub(crate) fn mark(git: &Git<'_>, change: &mut Move) {
+    change.is_reclaimed = change.indexed.is_none()
+        && change.to.as_ref().is_some_and(|to| to.mode != SUBMODULE)
+        && may_be_file(git, &change.path);
+}
+
+/// Keeps those of `paths` that are untracked files.
+pub(crate) fn untracked_among<'p>(
+    git: &Git<'_>,
+    mut paths: Vec<&'p str>,
+) -> Result<Vec<&'p str>, Problem> {
+    if !paths.is_empty() {
+        let tracked = tracked::list(git)?;
+        paths.retain(|path| !tracked.has(Path::new(path)) && may_be_file(git, path));
+    }
+    Ok(paths)
+}
+
+/// Saves the host's content of files that `target` tracks again, unless it has the same. Returns the
+/// id of a commit with that content too.
+///
+/// `git stash create` leaves untracked files out, so this makes a commit of the same form.
+pub(crate) fn save(
+    git: &Git<'_>,
+    target: &Commit,
+    paths: &[&str],
+    save_as: &str,
+) -> Result<(String, Option<SavedWork>), Problem> {
+    let dir = git.temp_dir()?;
+    let mut apart = git.clone();
+    apart.env.push(("GIT_INDEX_FILE".to_owned(), dir.path().join("index")));
+    apart.check(&["read-tree", &target.tree])?;
+    let feed: String = paths.iter().flat_map(|path| [path, "\0"]).collect();
+    apart.check_with_input(&["update-index", "-z", "--stdin"], Some(feed.into_bytes()))?;
+    let differing = apart.check(&["diff-index", "--cached", "--name-only", "-z", &target.tree])?;
+    let edited: Vec<String> = differing.text().split_terminator('\0').map(str::to_owned).collect();
+    if edited.is_empty() {
+        return Ok((target.id.clone(), None));
+    }
+    let tree = new_object(&apart, &["write-tree", "--missing-ok"])?;
+    let index = new_object(git, &["commit-tree", "-m", "index", "-p", &target.id, &target.tree])?;
+    let message = "files of the host that git tracks again";
+    let commit =
+        new_object(git, &["commit-tree", "-m", message, "-p", &target.id, "-p", &index, &tree])?;
+    let reference = stash::save(git, &commit, save_as)?;
+    let work = LocalWork { edited, commits: Vec::new() };
+    Ok((commit, Some(SavedWork::new(git, reference, work))))
+}
+
+fn new_object(git: &Git<'_>, args: &[&str]) -> Result<String, Problem> {
+    Ok(git.check(args)?.text().trim().to_owned())
+}

@@ -1,0 +1,118 @@
+//! Decides which files git cedes to the host: those that the target has removed and ignores, as after
+//! `git rm --cached .env`. Changes nothing.
+//!
+//! Such a file keeps its content, so nothing has to wait for a window or an approval. It leaves the index
+//! when the branch moves, and is no difference to the target even before. A plan thus sees the same
+//! working tree as the runs of a sync.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::config::Config;
+use crate::git::{Commit, Git, Move, ceding};
+use crate::key_text::KeyText;
+use crate::problem::Problem;
+use crate::state::{StateDir, ceded_files};
+use crate::sys::path::{is_yaml, normal};
+use crate::text::yaml::Yaml;
+
+/// The top-level keys with which a compose file adds to a stack.
+const SECTIONS: [&str; 7] =
+    ["services", "include", "networks", "volumes", "configs", "secrets", "x-renew"];
+
+/// The ceded files, as they are once the branch is at the target.
+#[derive(Debug, Default)]
+pub struct Ceded {
+    /// All of their paths, also those that git has reclaimed since.
+    pub paths: BTreeSet<String>,
+    /// Those that were still in the index when the pass began.
+    pub leaving: BTreeSet<String>,
+}
+
+impl Ceded {
+    /// The files that earlier targets have ceded.
+    pub fn stored(state: &StateDir) -> Ceded {
+        Ceded { paths: ceded_files::load(state).into_keys().collect(), leaving: BTreeSet::new() }
+    }
+
+    /// The same, with those that `target` cedes. `accepted` is the last commit that could be deployed.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn at(
+        config: &Config,
+        state: &StateDir,
+        git: &Git<'_>,
+        target: &Commit,
+        accepted: Option<&Commit>,
+        differences: &[Move],
+    ) -> Result<Ceded, Problem> {
+        let mut ceded = Ceded::stored(state);
+        // Files that are gone are forgotten only with a commit, since a settled pass writes nothing.
+        if accepted != Some(target) {
+            let moving: BTreeSet<&String> = differences.iter().map(|change| &change.path).collect();
+            ceded.paths.retain(|path| moving.contains(path) || ceding::may_be_file(git, path));
+        }
+        let mut files = ceding::removed_and_ignored(git, target, differences)?;
+        if files.is_empty() {
+            return Ok(ceded);
+        }
+        // After a pull by hand, the index may have a file that nobody has signed.
+        if config.repo.allowed_signers.is_some() {
+            ceding::retain_committed(
+                git,
+                &mut files,
+                &[&target.id, &accepted.unwrap_or(target).id],
+            )?;
+        }
+        let inputs = compose_inputs(config, state);
+        for (path, oid) in files {
+            let is_compose_file = has_compose_name(config, git, Path::new(&path))
+                || is_yaml(&path) && inputs.contains(&path) && has_sections(&git.content_of(&oid)?);
+            if !is_compose_file {
+                ceded.paths.insert(path.clone());
+                ceded.leaving.insert(path);
+            }
+        }
+        Ok(ceded)
+    }
+
+    /// Drops the `differences` that would remove a ceded file, and marks those that track one again.
+    pub fn adjust(&self, git: &Git<'_>, mut differences: Vec<Move>) -> Vec<Move> {
+        differences.retain(|change| !self.leaving.contains(&change.path));
+        for change in differences.iter_mut().filter(|change| self.paths.contains(&change.path)) {
+            ceding::mark(git, change);
+        }
+        differences
+    }
+
+    /// A part of the key of a cached model. A commit that only ignores a file which an earlier one has
+    /// removed changes no input of compose, and yet lets it see that file.
+    pub fn key(&self) -> String {
+        self.paths.iter().map(KeyText::key_text).collect()
+    }
+}
+
+/// Returns true for a file that is named like `compose.yaml` or `docker-compose.prod.yml`, or that a service lists.
+fn has_compose_name(config: &Config, git: &Git<'_>, path: &Path) -> bool {
+    let mut listed = config.services.iter().flat_map(|service| service.stacks.iter().flatten());
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    is_yaml(path) && name.trim_start_matches("docker-").starts_with("compose.")
+        || listed.any(|file| normal(&git.base().join(file)) == path)
+}
+
+/// The files that compose has read for the current releases, as by `include` and `extends`. Mounted files
+/// are left out: the settings of many programs have `services` too.
+fn compose_inputs(config: &Config, state: &StateDir) -> BTreeSet<String> {
+    let mut inputs = BTreeSet::new();
+    for service in config.here() {
+        let record = state.record(service.name.as_str()).unwrap_or_default();
+        let mounted = record.services().flat_map(|(_, past)| past.files.keys().cloned()).collect();
+        inputs.extend(&record.paths - &mounted);
+    }
+    inputs
+}
+
+fn has_sections(content: &[u8]) -> bool {
+    Yaml::read(&String::from_utf8_lossy(content)).keys(&[]).iter().any(|key| SECTIONS.contains(key))
+}

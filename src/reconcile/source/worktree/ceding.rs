@@ -1,0 +1,134 @@
+//! Cedes files to the host, and keeps the host's content when git reclaims one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::local_work::name_files;
+use super::{MoveCheck, UsedPaths, Worktree};
+use crate::config::Service;
+use crate::events::{self, Event};
+use crate::git::{Move, ceding};
+use crate::problem::Problem;
+use crate::state::ceded_files::{self, CededFile, CededFiles};
+use crate::sys::lock::Lock;
+
+impl Worktree<'_> {
+    /// Takes the files that the target cedes out of the index. They are listed first, so that after a
+    /// kill the next pass finishes the work and does not announce it again.
+    pub(super) fn cede(&self, lock: &Lock) -> Result<(), Problem> {
+        let ceded = &self.choice.ceded;
+        let stored = ceded_files::load(self.state);
+        let news = self.newly_ceded(&stored);
+        let mut files = stored.clone();
+        files.retain(|path, _| ceded.paths.contains(path));
+        for path in &news {
+            let services =
+                self.ownership().others("", path).into_iter().map(str::to_owned).collect();
+            files.insert(path.clone(), CededFile { services, saved_in: None });
+        }
+        if files != stored {
+            ceded_files::save(self.state, lock, files)?;
+        }
+        if let Some(message) = &describe(&news) {
+            // The daemon logs every event by itself.
+            if self.repository.is_some_and(|repository| repository.doorbell.is_none()) {
+                log::warn!("{message}");
+            }
+            let event = Event::Announcement { reason: "file_kept", message };
+            events::publish(self.config, self.clients.clock.now(), None, event);
+        }
+        ceding::untrack(self.git, &self.choice.target, &ceded.leaving)
+    }
+
+    /// The notice that a sync would give of ceded files.
+    pub(super) fn ceding_note(&self) -> Option<String> {
+        describe(&self.newly_ceded(&ceded_files::load(self.state)))
+    }
+
+    fn newly_ceded(&self, stored: &CededFiles) -> Vec<String> {
+        let mut paths = Vec::from_iter(self.choice.ceded.leaving.iter().cloned());
+        paths.retain(|path| stored.get(path).is_none_or(|file| file.saved_in.is_some()));
+        paths
+    }
+
+    /// Lets each reclaimed file wait for the services that used it. Other new files move at once, but
+    /// this one replaces what their containers read.
+    pub(super) fn assign_reclaimed(&self) {
+        if self.choice.ceded.paths.is_empty() {
+            return;
+        }
+        let stored = ceded_files::load(self.state);
+        // An error comes again when the differences are needed.
+        let changes = self.differences().unwrap_or_default();
+        for Move { path, .. } in changes.iter().filter(|change| change.is_reclaimed) {
+            let Some(file) = stored.get(path) else { continue };
+            for name in self.config.here().map(|service| service.name.as_str()) {
+                if file.services.contains(name) {
+                    self.ownership.borrow_mut().add(name, [path.clone()].into());
+                }
+            }
+        }
+    }
+
+    /// Saves the host's content of the reclaimed files among `moving` as local work.
+    pub(super) fn save_reclaimed(
+        &self,
+        lock: &Lock,
+        moving: &[&Move],
+        used: Option<&UsedPaths>,
+    ) -> Result<(), Problem> {
+        let reclaimed = moving.iter().filter(|change| change.is_reclaimed);
+        let paths = reclaimed.map(|change| change.path.as_str()).collect();
+        // Another run may have moved one since the comparison.
+        let paths = ceding::untracked_among(self.git, paths)?;
+        if paths.is_empty() {
+            return Ok(());
+        }
+        let (commit, saved) = ceding::save(self.git, &self.choice.target, &paths, &self.save_as())?;
+        self.report_saved_work(lock, Vec::from_iter(saved), used);
+        let mut files = ceded_files::load(self.state);
+        for path in paths {
+            if let Some(file) = files.get_mut(path) {
+                file.saved_in = Some(commit.clone());
+            }
+        }
+        ceded_files::save(self.state, lock, files)
+    }
+
+    /// Gives reclaimed files back to the host, with the content that they had there. A rollback would
+    /// delete them otherwise, since its commit lacks them.
+    pub(super) fn cede_again(
+        &self,
+        service: &Service,
+        files: &[&Move],
+        check: MoveCheck,
+    ) -> Result<(), Problem> {
+        let Some(repository) = self.repository.filter(|_| !files.is_empty()) else { return Ok(()) };
+        let stored = ceded_files::load(self.state);
+        let mut by_commit: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for Move { path, .. } in files {
+            if let Some(commit) = stored.get(path).and_then(|file| file.saved_in.as_deref()) {
+                by_commit.entry(commit).or_default().insert(path.clone());
+            }
+        }
+        for (commit, paths) in by_commit {
+            // Saved work expires. Then git's content is better than none.
+            if self.git.commit(commit)?.is_some() {
+                self.move_back(service, &paths, commit, check)?;
+            }
+        }
+        let paths = files.iter().map(|change| change.path.clone()).collect();
+        *self.differences.borrow_mut() = None;
+        repository.with_repair(&repository.lock()?, |git| {
+            ceding::untrack(git, &self.choice.target, &paths)
+        })
+    }
+}
+
+fn describe(paths: &[String]) -> Option<String> {
+    let fate = match paths {
+        [] => return None,
+        [_] => "it stays on this host as an untracked file",
+        _ => "they stay on this host as untracked files",
+    };
+    Some(format!("git has removed and ignores {}: {fate}", name_files(paths)))
+}
