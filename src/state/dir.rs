@@ -30,6 +30,7 @@ const FILES: &[&str] = &[
     "last-good-config.json",
     "failed-download.json",
     "torn-files.json",
+    "ceded-files.json",
     "folders.json",
     "left-running.json",
     "accepted",

@@ -183,3 +183,35 @@ fn all_data_goes_back_beside_a_neighbour_that_is_seen_to_be_silent() {
     push("2", "exit 1");
     nas.sync().expect(2).shows(&["set aside"]);
 }
+
+#[test]
+fn what_a_person_has_added_on_the_host_survives_an_update() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    let sandbox = &nas.sandbox;
+    let vpn = "name: SANDBOX-vpn\nservices: {vpn: {image: 'IMAGES/db:1', env_file: .env}}\n";
+    let app = "name: SANDBOX-app\n\
+               services: {app: {image: 'IMAGES/db:1', network_mode: 'container:SANDBOX-vpn-vpn-1'}}\n";
+    let files = [
+        ("stacks/vpn/compose.yaml", vpn),
+        ("stacks/vpn/.env", "KEY=1"),
+        ("stacks/app/compose.yaml", app),
+    ];
+    sandbox.commit(&files, "Two more stacks");
+    nas.sync().expect(0);
+    nas.await_idle();
+    nas.types(
+        "docker network create SANDBOX-edge; docker network connect SANDBOX-edge SANDBOX-vpn-vpn-1",
+    )
+    .expect(0);
+
+    let before = sandbox.ids();
+    sandbox.git(&sandbox.root().join("author"), &["rm", "stacks/vpn/.env"]);
+    let changed = vpn.replace("env_file", "hostname: new, env_file");
+    sandbox
+        .commit(&[("stacks/vpn/compose.yaml", &changed), (".gitignore", ".env")], "Hide the key");
+    nas.sync().expect(0);
+    sandbox.only_changed(&before, &["app", "vpn"]);
+    assert!(sandbox.has_env("vpn", "KEY=1"));
+    nas.types("docker exec SANDBOX-app-app-1 busybox ip link").expect(0).shows(&["eth0", "eth1"]);
+}
