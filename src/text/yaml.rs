@@ -1,6 +1,10 @@
-//! Reads the plain values of a YAML file, well enough to recognise a stack without compose. Follows
-//! no alias, and never fails: compose has the last word.
+//! Reads the plain values of a YAML file, well enough to recognise a stack without compose. Merges
+//! nothing, and never fails: compose has the last word.
 
+use std::collections::BTreeMap;
+
+/// The most bytes that aliases may copy, since each can double a document.
+const COPIED_BYTES_MAX: usize = 1 << 20;
 /// Values below longer paths are of no interest.
 const PATH_BYTES_MAX: usize = 256;
 
@@ -10,6 +14,10 @@ pub struct Yaml {
     scalars: Vec<Scalar>,
     /// The number of the line that is being read.
     line: usize,
+    /// The position of the first scalar of each anchor.
+    anchors: BTreeMap<String, usize>,
+    /// The size of what aliases have copied so far.
+    copied_bytes: usize,
 }
 
 /// One value, which is empty for a key with a collection below it.
@@ -41,15 +49,19 @@ impl Yaml {
                 open.push((indent, scalar(&rest[..at])));
                 rest = rest[at + 1..].trim_start();
             }
-            while rest.starts_with(['&', '!']) {
-                rest = rest.split_once(' ').map_or("", |(_, value)| value.trim_start());
-            }
+            rest = yaml.take_properties(rest);
             let path: Vec<&str> = open.iter().map(|(_, key)| *key).collect();
             if rest.starts_with(['|', '>']) {
                 let is_inside = |(next, _): &(&str, usize)| {
                     next.is_empty() || next.len() - next.trim_start().len() > indent
                 };
-                while lines.next_if(is_inside).is_some() {}
+                let mut block = Vec::new();
+                while let Some((next, _)) = lines.next_if(is_inside) {
+                    block.push(next.trim());
+                }
+                block.retain(|line| !line.is_empty());
+                // A text of several lines is no name.
+                yaml.add(&path, if let [only] = block[..] { only } else { "" });
             } else if rest.starts_with(['[', '{']) {
                 let (mut flow, mut depth) = (rest.to_owned(), nesting(rest));
                 while let Some((next, _)) = lines.next_if(|_| depth > 0) {
@@ -58,7 +70,7 @@ impl Yaml {
                 }
                 yaml.add_flow(path, &flow);
             } else {
-                yaml.add(&path, scalar(rest));
+                yaml.add_word(&path, rest);
             }
         }
         yaml
@@ -89,7 +101,7 @@ impl Yaml {
 
     /// Returns true for a compose file that can be a stack by itself, unlike an override or other YAML.
     pub(crate) fn is_stack(&self) -> bool {
-        self.keys(&["services"]).iter().any(|name| self.has_image(name))
+        self.keys(&["services"]).iter().any(|name| *name == "<<" || self.has_image(name))
             || self.included().iter().any(|it| it.ends_with("ml") && !it.contains('*'))
     }
 
@@ -116,19 +128,58 @@ impl Yaml {
         let (mut depths, mut from) = (Vec::new(), 0);
         for (at, c) in unquoted(text).filter(|(at, c)| "{[,]}".contains(*c) || ends_key(text, *at))
         {
-            let word = scalar(&text[from..at]);
+            let word = self.take_properties(text[from..at].trim());
             from = at + 1;
             match c {
-                ':' => path.push(word),
-                '{' | '[' => depths.push(path.len()),
+                ':' => path.push(scalar(word)),
+                '{' | '[' => {
+                    self.add(&path, "");
+                    depths.push(path.len());
+                }
                 _ => {
-                    self.add(&path, word);
+                    self.add_word(&path, word);
                     if c != ',' {
                         depths.pop();
                     }
                     path.truncate(depths.last().copied().unwrap_or_default());
                 }
             }
+        }
+    }
+
+    /// Notes the anchor at the start of a value, and returns what follows it and the tag.
+    fn take_properties<'t>(&mut self, mut text: &'t str) -> &'t str {
+        while text.starts_with(['&', '!']) {
+            let (property, rest) = text.split_once([' ', '\t']).unwrap_or((text, ""));
+            if let Some(name) = property.strip_prefix('&') {
+                self.anchors.insert(name.to_owned(), self.scalars.len());
+            }
+            text = rest.trim_start();
+        }
+        text
+    }
+
+    /// Adds a scalar, or the scalar or mapping that an alias stands for.
+    fn add_word(&mut self, path: &[&str], word: &str) {
+        let anchor = word.strip_prefix('*').and_then(|name| self.anchors.get(name));
+        let Some((first, later)) = anchor.and_then(|at| self.scalars[*at..].split_first()) else {
+            return self.add(path, scalar(word));
+        };
+        let below = later
+            .iter()
+            .take_while(|it| first.value.is_empty() && it.keys.starts_with(&first.keys));
+        let mut copies = Vec::new();
+        for Scalar { keys, value, .. } in [first].into_iter().chain(below) {
+            if self.copied_bytes > COPIED_BYTES_MAX {
+                break;
+            }
+            self.copied_bytes += PATH_BYTES_MAX + value.len();
+            copies.push((keys[first.keys.len()..].to_vec(), value.clone()));
+        }
+        self.add(path, "");
+        for (keys, value) in &copies {
+            let keys = path.iter().copied().chain(keys.iter().map(String::as_str));
+            self.add(&Vec::from_iter(keys), value);
         }
     }
 
@@ -141,6 +192,19 @@ impl Yaml {
     }
 }
 
+/// Returns true if a text has `services` or `include` at its top, even in a spelling that [`Yaml`] misreads.
+pub(crate) fn may_be_stack(text: &str) -> bool {
+    // This leaves the ASCII of a text in UTF-16.
+    let text = text.replace(['\0', '\u{fffd}'], "");
+    let code = Vec::from_iter(lines(&text).map(code_of).filter(|line| !line.is_empty()));
+    // The settings of other programs have a list there, which compose refuses.
+    if code.windows(2).any(|it| it[0] == "services:" && it[1].trim_start().starts_with("- ")) {
+        return false;
+    }
+    code.iter().any(|line| !line.starts_with([' ', '\t']) && line.contains("services"))
+        || Yaml::read(&text).keys(&[]).iter().any(|key| ["services", "include", "<<"].contains(key))
+}
+
 /// The lines of a YAML file. A carriage return ends one, also without a line feed.
 pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
     text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'))
@@ -149,13 +213,17 @@ pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
 /// The characters outside of quotes, with their offsets. Only a word can begin with a quote.
 fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
     let (mut quote, mut before) = (None, ' ');
+    let mut has_just_closed = false;
     text.char_indices().filter(move |(_, c)| {
         let was_quoted = quote.is_some();
         quote = match quote {
+            // Within single quotes, two stand for one.
+            None if has_just_closed && *c == '\'' => Some(*c),
             None => Some(*c).filter(|c| "'\"".contains(*c) && " \t[{,:".contains(before)),
             Some(open) => Some(open).filter(|open| open != c || (*open, before) == ('"', '\\')),
         };
         before = *c;
+        has_just_closed = was_quoted && quote.is_none();
         !was_quoted && quote.is_none()
     })
 }
@@ -184,7 +252,44 @@ fn scalar(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::Yaml;
+    use super::{Yaml, may_be_stack};
+
+    #[test]
+    fn aliases_blocks_and_doubled_quotes_hide_no_value() {
+        for text in [
+            "x-n: &n shop\nx-d: &d\n  image: w\nx-e: 1\nname: *n\nservices:\n  web: *d\n",
+            "x: [&n shop, &d {image: w}]\nname: *n\nservices: {web: *d}\n",
+            "x-i: &i w\nx-s: &s\n  web: {image: *i}\nname: shop\nservices: *s\n",
+            "name: |-\n  shop\nservices:\n  web:\n    image: >- # why\n      w\n\n",
+            "x: ['it''s [', '']\nname: shop\nservices:\n  web:\n    image:\n      w\n",
+        ] {
+            let yaml = Yaml::read(text);
+            assert!(yaml.is_stack(), "{text}");
+            assert_eq!(yaml.values(&["name"]), ["shop"], "{text}");
+            assert_eq!(yaml.values(&["services", "web", "image"]), ["w"], "{text}");
+        }
+    }
+
+    #[test]
+    fn aliases_that_double_each_other_end() {
+        let levels = (0..60).map(|n| format!("k{n}: &a{} [*a{n}, *a{n}]\n", n + 1));
+        assert!(Yaml::read(&levels.collect::<String>()).scalars().len() < 10_000);
+    }
+
+    #[test]
+    fn a_stack_that_is_not_recognised_is_suspected() {
+        for (text, expected) in [
+            ("--- {services: {web: {image: w}}}", true),
+            ("? services\n: web: {image: w}", true),
+            ("x: &all\n  services: {web: {image: w}}\n<<: *all", true),
+            ("include: ['${PART}']", true),
+            ("\u{fffd}\u{fffd}s\0e\0r\0v\0i\0c\0e\0s\0:\0", true),
+            ("services:\n  - name: a", false),
+            ("# services\nhttp:\n  services:\n    web: {}", false),
+        ] {
+            assert_eq!(may_be_stack(text), expected, "{text}");
+        }
+    }
 
     #[test]
     fn every_spelling_of_a_document_has_the_same_values() {
