@@ -12,6 +12,7 @@ use std::path::Path;
 use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
 use serde::Serialize;
 
+use super::clients::clients;
 use super::command::{Args, Command, Flag, JSON, Operands, VERBOSE};
 use super::diagnostics::{HOW_TO_SILENCE, Paragraph, paragraphs};
 use super::group::{Detail, FEW, classes};
@@ -21,8 +22,10 @@ use super::screen::Screen;
 use super::table::Table;
 use crate::cli::output;
 use crate::config::value::{ValueError, warning};
-use crate::config::{self, ConfigFile, Diagnostic, LoadError, Service, disk};
+use crate::config::{self, ConfigFile, Diagnostic, LoadError, Loaded, Service, disk};
+use crate::reconcile::folders_in_working_tree;
 use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::stop::Stop;
 use crate::sys::{env, zone};
 
 /// The `validate` command.
@@ -41,7 +44,7 @@ const STACK_SCHEMA: Flag =
 
 const HELP: &str = "Usage: renew [--config PATH] validate [NAME]... [OPTIONS]
 
-Checks renew.json offline: no git, no docker, no network. Shows how compose
+Checks renew.json offline, and works without git or docker. Shows how compose
 files group into stacks, each schedule with its next five times, and the
 warnings and errors by cause, with file, line and column. Also checks the
 x-renew of each stack; --verbose, or the NAME of a service, shows where each
@@ -187,7 +190,7 @@ where
 {
     let path = &file.path;
     let mut loaded = match config::load(file) {
-        Ok(loaded) => config::discover::with_working_tree(loaded, path),
+        Ok(loaded) => with_discovered(loaded, path),
         Err(LoadError { errors }) => return ValidationReport { errors, ..Default::default() },
     };
     let checked = disk::check(&loaded, path);
@@ -224,6 +227,14 @@ where
         });
     }
     ValidationReport { services, warnings, errors }
+}
+
+/// Adds the services that `discover` finds in the working tree.
+fn with_discovered(loaded: Loaded, path: &Path) -> Loaded {
+    let clock = SystemClock::default();
+    let clients = clients(&clock, &loaded.config, Stop::default());
+    let folders = folders_in_working_tree(&clients, &loaded.config);
+    config::discover::with_working_tree(loaded, path, &folders)
 }
 
 fn next_ticks(service: &Service, now: DateTime<Utc>, zone: &impl TimeZone) -> Vec<String> {

@@ -11,6 +11,9 @@ pub(super) const OVERRIDE: [&str; 4] = [
     "docker-compose.override.yaml",
 ];
 
+/// The file whose `COMPOSE_FILE` replaces those names.
+pub(crate) const ENV: &str = ".env";
+
 /// The usual name of an encrypted `.env`, which compose does not find.
 pub(crate) const SEALED_ENV: &str = ".env.sops";
 

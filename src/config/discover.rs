@@ -2,8 +2,11 @@
 //! folders of a [`Catalogue`] it gives ordinary services, which follow the written ones.
 
 pub(super) mod catalogue;
+mod choice;
 mod entry;
 mod offline;
+mod omissions;
+mod reasons;
 #[cfg(test)]
 mod tests;
 mod unclaimed;
@@ -19,14 +22,18 @@ use super::{Config, SELF_LEASE, Service};
 use crate::config::default_files::compose_files_among;
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
+use crate::sys::sha256::sha256;
 use catalogue::StoredCatalogue;
 
 pub use catalogue::Member;
 pub(crate) use catalogue::{Catalogue, Departure, Extent, Moved, StackFolder, file_in};
+pub(crate) use choice::{Choice, Evidence, Folder, InGit, NoEvidence, Rules};
 pub(crate) use entry::Entry;
 pub(super) use entry::{fill_in_names, read};
 pub(crate) use offline::with_working_tree;
+pub(crate) use omissions::Omission;
 pub(crate) use unclaimed::unclaimed;
+pub(crate) use working_tree::as_if_committed;
 
 /// The entries of a configuration that find their stacks by folder.
 #[derive(Debug, Clone, Default)]
@@ -35,6 +42,8 @@ pub struct Discovery {
     pub(crate) entries: Vec<Entry>,
     /// A problem for each match that cannot have the name of its folder.
     pub(crate) clashes: Vec<Problem>,
+    /// The files that the entries leave out.
+    pub(crate) omissions: Vec<Omission>,
 }
 
 /// The services that the entries make of a catalogue.
@@ -66,7 +75,44 @@ impl Config {
             .map(|(position, _)| position)
     }
 
-    /// The compose files of a folder that `has` some names: those of its entry, else compose's own.
+    /// The folder at a path, if its entry leaves the files to [`Folder::choose`].
+    pub(crate) fn folder<'a>(&'a self, path: &'a str) -> Option<Folder<'a>> {
+        let entry = &self.discovery.entries[self.entry_of(path)?];
+        let rules = match (&entry.template.contained, &self.repo.allowed_signers) {
+            (Some(_), _) => Rules::Contained,
+            (None, Some(_)) => Rules::Signed,
+            (None, None) => Rules::Open,
+        };
+        (entry.files.is_empty() && !path.is_empty()).then_some(Folder {
+            root: &self.repo.dir,
+            path,
+            rules,
+        })
+    }
+
+    /// Returns true if the files of a service come from [`Folder::choose`], which names the unused ones too.
+    pub(crate) fn has_chosen_files(&self, service: &Service) -> bool {
+        service.discovered.iter().any(|it| !it.is_file() && self.folder(&it.folder).is_some())
+    }
+
+    /// The compose project that its entry gives the stack in a folder.
+    pub(crate) fn project_for(&self, folder: &str) -> Option<String> {
+        let entry = &self.discovery.entries[self.entry_of(folder)?];
+        let name = ServiceName::parse(&name_of(folder)).ok()?;
+        entry.service(name, Member::new(folder, &StackFolder::default())).compose_project_name
+    }
+
+    /// Hash of the settings that say for which folders files are chosen; empty without `discover`.
+    pub(crate) fn selection_hash(&self) -> String {
+        if !self.discovers() {
+            return String::new();
+        }
+        let mut parts = Vec::from_iter(self.discovery.entries.iter().map(Entry::selection));
+        parts.extend(self.written_folders().iter().map(|it| it.display().to_string()));
+        sha256(&parts.join("\n"))
+    }
+
+    /// The compose files of any other folder that `has` some names: those of its entry, else compose's own.
     pub(crate) fn files_of(&self, folder: &str, has: impl Fn(&str) -> bool) -> Vec<String> {
         match self
             .entry_of(folder)
@@ -110,7 +156,7 @@ impl Config {
     }
 
     fn known_folders(&self) -> Catalogue {
-        let on_disk = || self.folders_on_disk();
+        let on_disk = || self.folders_on_disk(&as_if_committed);
         self.stored_folders().load().unwrap_or_else(on_disk)
     }
 
@@ -148,7 +194,37 @@ impl Config {
         config.services.retain(|service| service.discovered.is_none());
         config.services.extend(found.into_iter().map(|(_, service)| service));
         config.discovery.clashes = clashes;
+        config.discovery.omissions = config.omissions(catalogue);
         config
+    }
+
+    /// The omissions of the `stored` catalogue, with the files that the host has got or lost since.
+    pub(crate) fn present_omissions(&self, mut stored: Catalogue) -> Vec<Omission> {
+        for (path, choice) in &mut stored.choices {
+            if let Some(folder) = self.folder(path) {
+                *choice = folder.choose(&choice.in_git, choice, &NoEvidence);
+            }
+        }
+        self.omissions(&stored)
+    }
+
+    /// Lists the omissions of a catalogue that no entry acknowledges.
+    fn omissions(&self, catalogue: &Catalogue) -> Vec<Omission> {
+        let claimed = self.written_folders();
+        let mut found = Vec::new();
+        for (path, warning) in omissions::warnings(catalogue, &|folder| self.project_for(folder)) {
+            let Some(entry) = self.entry_of(path) else { continue };
+            let template = &self.discovery.entries[entry].template;
+            if claimed.contains(Path::new(path))
+                || self.acknowledges(Some(template), &warning.cause)
+            {
+                continue;
+            }
+            let mut services = self.services.iter();
+            let service = services.find(|it| it.discovered.iter().any(|own| own.folder == *path));
+            found.push(Omission { entry, service: service.map(|it| it.name.to_string()), warning });
+        }
+        found
     }
 
     /// Names the folders that the entries select, and adds the members that are to be taken down.
@@ -160,6 +236,10 @@ impl Config {
         };
         let mut folders: Vec<_> =
             catalogue.folders.iter().filter(|(folder, _)| entry_of(folder).is_some()).collect();
+        // A `COMPOSE_FILE` may name nothing but the files of a written entry in another folder.
+        folders.retain(|(folder, stack)| {
+            !stack.files.iter().all(|name| claimed.contains(&*file_in(folder, name)))
+        });
         // A name stays with the folder that had it.
         let is_member = |it| catalogue.members.get(&name_of(it)).is_some_and(|m| m.folder == it);
         folders.sort_by_cached_key(|(folder, _)| !is_member(folder.as_str()));

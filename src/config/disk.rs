@@ -20,8 +20,6 @@ use crate::text::yaml::Yaml;
 pub const OVERRIDES: &[&str] = &default_files::OVERRIDE;
 /// A compose file larger than this is not searched for its project name.
 const COMPOSE_BYTES_MAX: u64 = 1 << 20;
-/// Limit for a project name with its variables expanded.
-const NAME_BYTES_MAX: usize = 1_000;
 
 /// The result of checking the files of a configuration.
 #[derive(Debug, Clone, Default)]
@@ -129,6 +127,13 @@ fn check_files(loaded: &Loaded, found: &mut Findings) {
             continue;
         };
         named.insert(file);
+        if let Some(member) = &loaded.config.services[place.service].discovered
+            && let Some(flaw) = &member.flaw
+        {
+            let problem = flaw.problem(&member.folder);
+            found.fail(place, ValueError::new(&problem.message, &problem.resolution));
+            continue;
+        }
         let path = dir.join(file);
         let is_stack = matches!(place.subject, PlaceKind::ComposeFile(_));
         let problem = match path.canonicalize() {
@@ -163,7 +168,8 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
     let mut seen: HashSet<PathBuf> = HashSet::new();
     for place in &loaded.places {
         let PlaceKind::ComposeFile(file) = &place.subject else { continue };
-        if dir.join(file).is_dir()
+        if loaded.config.has_chosen_files(&loaded.config.services[place.service])
+            || dir.join(file).is_dir()
             || !seen.insert(file.parent().unwrap_or(Path::new("")).to_path_buf())
         {
             continue;
@@ -290,38 +296,11 @@ fn project_of(
     let declared = dotenv::value_of(&env, "COMPOSE_PROJECT_NAME")
         .or_else(|| files.iter().rev().find_map(|file| outlines.get(file)?.name.clone()));
     match declared {
-        Some(name) => expanded(&name, &env),
+        Some(name) => dotenv::expanded(&name, &|name| dotenv::value_of(&env, name)),
         None => name::normalised_project(&dir.file_name().unwrap_or_default().to_string_lossy()),
     }
 }
 
 fn text_of(path: &Path) -> Option<String> {
     String::from_utf8(fs::read_bounded(path, COMPOSE_BYTES_MAX).ok()?).ok()
-}
-
-/// Expands the variables in `value` from the text of an `.env` file, or from their defaults. A
-/// variable with neither is kept, and expansion stops at the length limit of a name.
-pub(super) fn expanded(value: &str, env: &str) -> String {
-    let mut whole = String::new();
-    let mut rest = value;
-    while value.len() + whole.len() <= NAME_BYTES_MAX
-        && let Some((before, variable)) = rest.split_once('$')
-    {
-        whole.push_str(before);
-        let braced = variable.strip_prefix('{').and_then(|inner| inner.split_once('}'));
-        let (inner, behind) = braced.unwrap_or_else(|| variable.split_at(name_length(variable)));
-        let (name, default) = inner.split_at(name_length(inner));
-        let default = default.strip_prefix(":-").or_else(|| default.strip_prefix('-'));
-        match dotenv::value_of(env, name).as_deref().or(default) {
-            Some(known) => whole.push_str(known),
-            None => whole.push_str(&format!("${{{inner}}}")),
-        }
-        rest = behind;
-    }
-    whole + rest
-}
-
-/// Returns the length of the variable name at the start of `text`.
-fn name_length(text: &str) -> usize {
-    text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len())
 }

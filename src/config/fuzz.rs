@@ -7,7 +7,6 @@ use chrono::{DateTime, Utc};
 use serde_json::{Map, Value as Json};
 use ureq::http::Uri;
 
-use super::disk::expanded;
 use super::json::{self, Node, Value};
 use super::last_good::likely_state_dirs;
 use super::value::choice::FilesAction;
@@ -18,6 +17,7 @@ use super::value::{duration, git, name, path, size, window};
 use super::{Diagnostic, Loaded, parse};
 use crate::decide::schedule::Schedule;
 use crate::fuzz::{Parser, seen, text};
+use crate::text::dotenv;
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
@@ -211,8 +211,10 @@ fn setting(input: &[u8]) -> Option<u64> {
     let endpoint = HttpUrl::parse_endpoint(&text).ok();
     assert!(url.is_none() || endpoint == url, "{text} is another address as an endpoint");
     let others = (window::parse(&text).ok(), FilesAction::parse(&text).ok());
-    let whole = expanded(&text, &text);
+    let whole = dotenv::expanded(&text, &|name| dotenv::value_of(&text, name));
     assert!(whole.len() <= 2 * text.len() + 2_000, "a name stays bearable");
+    let items = dotenv::compose_files(&format!("COMPOSE_FILE={text}"));
+    assert!(!items.contains(&String::new()), "an empty name would be the folder itself");
     let found = (duration, size, url, file, on_host, glob, names, others);
     match &found {
         (None, None, None, None, None, None, names, (None, None))

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::finding::{Finding, Host};
+use crate::config::discover::Omission;
 use crate::config::disk::OVERRIDES;
 use crate::config::risks::MOUNT_LESS;
 use crate::docker::engine::Container;
@@ -24,15 +25,24 @@ pub fn check(
     let mut findings = Vec::new();
     for (name, facts) in services {
         let found = match facts {
-            Ok(facts) => of_service(host, &facts, &running),
+            Ok(facts) => of_service(host, &name, &facts, &running),
             Err(problem) => vec![Finding::fail("stack", problem)],
         };
         findings.extend(found.into_iter().map(|finding| finding.about(&name)));
     }
+    for Omission { service, warning, .. } in &host.config.discovery.omissions {
+        let finding = Finding::warn("overrides", warning.clone());
+        findings.push(Finding { service: service.clone(), ..finding });
+    }
     findings
 }
 
-fn of_service(host: Host<'_>, facts: &ServiceFacts, running: &[Container]) -> Vec<Finding> {
+fn of_service(
+    host: Host<'_>,
+    name: &str,
+    facts: &ServiceFacts,
+    running: &[Container],
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     for stack in &facts.stacks {
         findings.push(match swarm::stacks(running).get(stack.project.as_str()) {
@@ -40,7 +50,7 @@ fn of_service(host: Host<'_>, facts: &ServiceFacts, running: &[Container]) -> Ve
             None => resolved(stack),
         });
         findings.extend(super::container::unseen(stack));
-        let unlisted = unlisted_files(host, stack, running).into_iter();
+        let unlisted = unlisted_files(host, name, stack, running).into_iter();
         findings.extend(unlisted.map(|problem| Finding::warn("overrides", problem)));
     }
     findings.extend(facts.snapshot_obstacles.iter().map(|it| Finding::fail("data", it.clone())));
@@ -94,7 +104,12 @@ fn resolved(StackFacts { project, unset, encrypted, .. }: &StackFacts) -> Findin
 
 /// Finds compose files that are not in the configuration, although containers were created from
 /// them or a plain `docker compose up` would read them.
-fn unlisted_files(host: Host<'_>, stack: &StackFacts, running: &[Container]) -> Vec<Problem> {
+fn unlisted_files(
+    host: Host<'_>,
+    name: &str,
+    stack: &StackFacts,
+    running: &[Container],
+) -> Vec<Problem> {
     let folder = stack.files.first().and_then(|file| file.parent()).unwrap_or(Path::new("/"));
     let mut in_use = BTreeSet::new();
     for container in running {
@@ -104,7 +119,10 @@ fn unlisted_files(host: Host<'_>, stack: &StackFacts, running: &[Container]) -> 
         }
     }
     let beside = OVERRIDES.iter().map(|name| real(&folder.join(name)));
-    let candidates: BTreeSet<PathBuf> = beside.chain(in_use.iter().cloned()).collect();
+    let beside: BTreeSet<PathBuf> = beside.collect();
+    // The unused overrides of a discovered folder are reported with their reason.
+    let is_chosen = host.config.service(name).is_some_and(|it| host.config.has_chosen_files(it));
+    let candidates = if is_chosen { &in_use - &beside } else { &in_use | &beside };
     let models = real(&StateDir::at(&host.config.state_dir).models());
     let (repo, config) = (real(&host.config.repo.dir), host.config.path.display());
     let mut problems = Vec::new();

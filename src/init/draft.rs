@@ -10,7 +10,7 @@ use super::entry::{DraftService, Entry, Fields, Pattern};
 use super::output::{Earlier, Output};
 use super::selection::Selection;
 use super::tree::listed;
-use crate::config::discover::with_working_tree;
+use crate::config::discover::{as_if_committed, with_working_tree};
 use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
 use crate::docker::engine::{Container, DEFAULT_HOST};
@@ -230,7 +230,9 @@ impl Draft {
     /// Parses the draft, and makes services of the folders that its patterns match.
     pub(super) fn load(&self) -> Result<Loaded, Problem> {
         let loaded = config::parse(self.text().as_bytes(), &self.path);
-        Ok(with_working_tree(loaded.map_err(|errors| invalid(&errors))?, &self.path))
+        let loaded = loaded.map_err(|errors| invalid(&errors))?;
+        let folders = loaded.config.folders_on_disk(&as_if_committed);
+        Ok(with_working_tree(loaded, &self.path, &folders))
     }
 
     /// Checks the draft as `renew validate` would, and notes the warnings.

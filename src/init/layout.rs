@@ -11,7 +11,7 @@ impl Layout {
     /// The files of the stack that it finds at the place of a compose file.
     pub fn files_at(&self, tree: &Tree, file: &Path) -> Vec<PathBuf> {
         match self {
-            Layout::Default => tree.default_files(folder_of(file)),
+            Layout::Default => tree.discovered_files(folder_of(file)),
             Layout::Named(names) => names
                 .iter()
                 .map(|it| file.with_file_name(it))

@@ -28,9 +28,12 @@ pub fn add(tree: &Tree, draft: &mut Draft) {
         return;
     };
     let yaml_files = tree.files.iter().filter(|it| is_yaml(it) && !is_hidden(it));
-    let mains = Vec::from_iter(
+    let mut mains = Vec::from_iter(
         yaml_files.filter(|it| layout.files_at(tree, it).first() == Some(it)).cloned(),
     );
+    if matches!(layout, Layout::Default) {
+        mains.extend(tree.envs_of_other_stacks());
+    }
     for (service, is_usual) in draft.services.iter_mut().zip(usual) {
         service.is_usual = is_usual;
     }

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::config::default_files::compose_files_among;
+use crate::config::default_files::{ENV, compose_files_among};
+use crate::config::discover::{Choice, Folder, NoEvidence, Rules, file_in};
 use crate::config::value::name::normalised_project;
 use crate::git::{self, EntryKind, Git};
 use crate::problem::Problem;
@@ -59,6 +60,35 @@ impl Tree {
         default_files(folder, &|file| self.files.contains(file))
     }
 
+    /// The files that `discover` deploys in a folder on any host.
+    pub(super) fn discovered_files(&self, folder: &Path) -> Vec<PathBuf> {
+        let choice = self.choice(folder);
+        let names = choice.files.iter().filter(|_| choice.flaw.is_none());
+        names.map(|name| normal(&folder.join(name))).collect()
+    }
+
+    /// The `.env` of each folder that `discover` takes for a stack, although none begins with a file there:
+    /// its `COMPOSE_FILE` leads elsewhere, or has a flaw.
+    pub(super) fn envs_of_other_stacks(&self) -> Vec<PathBuf> {
+        let mut envs = Vec::new();
+        for env in self.files.iter().filter(|file| file.ends_with(ENV)) {
+            let Choice { files, flaw, .. } = self.choice(folder_of(env));
+            if files.first().is_some_and(|first| flaw.is_some() || first.contains('/')) {
+                envs.push(env.clone());
+            }
+        }
+        envs
+    }
+
+    fn choice(&self, folder: &Path) -> Choice {
+        let path = &folder.to_string_lossy();
+        let has = |name: &str| self.files.contains(&file_in(path, name));
+        let env = if has(ENV) { self.text(&folder.join(ENV)) } else { String::new() };
+        let folder = Folder { root: &self.top, path, rules: Rules::Open };
+        let in_git = folder.in_git(dotenv::compose_files(&env), &has);
+        folder.choose(&in_git, &Choice::default(), &NoEvidence)
+    }
+
     /// The text of a file; empty behind a link that leaves the tree.
     pub fn text(&self, file: &Path) -> String {
         let path = Some(real(&self.top.join(file))).filter(|path| path.starts_with(&self.top));
@@ -84,15 +114,19 @@ impl Tree {
         sample.filter(|_| !self.top.join(&own).exists()).cloned().unwrap_or(own)
     }
 
-    /// The files in the `COMPOSE_FILE` of that file.
+    /// The files in the `COMPOSE_FILE` of that file; none if renew cannot follow it.
     pub fn listed_files(&self, folder: &Path) -> Vec<PathBuf> {
         let env = self.env_or_sample(folder);
-        let names = dotenv::compose_files(&self.text(&env));
-        let names = names.iter().filter(|_| !names.iter().any(|it| is_encrypted(it)));
-        let files: Vec<PathBuf> = names.map(|name| normal(&folder.join(name))).collect();
+        let items = dotenv::compose_files(&self.text(&env));
+        if items.iter().any(|it| is_encrypted(it)) {
+            return Vec::new();
+        }
+        let path = &folder.to_string_lossy();
+        let names = Folder { root: &self.top, path, rules: Rules::Open }.names_of(&items);
+        let files = names.unwrap_or_default().into_iter().map(|name| file_in(path, &name));
         // A sample may name a file that each host is to write.
         let is_real = |file: &PathBuf| name_of(&env) == ".env" || self.files.contains(file);
-        files.into_iter().filter(is_real).collect()
+        files.filter(is_real).collect()
     }
 
     /// The folder of the stack that a compose file belongs to. That is one above, if the file is laid over

@@ -75,6 +75,7 @@ pub(crate) use preflight::create_by_hand;
 pub use report::{Commits, Gate, Order, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
 pub use resolve::env_file::Env;
 pub use run::pause::describe as pause_in_words;
+pub(crate) use source::choices::folders_in_working_tree;
 pub(crate) use source::open::awaits_first_push;
 pub use source::open::open_for_plan;
 pub use source::pushed::{PUSH_TRIGGER, follows_branch};

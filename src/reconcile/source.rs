@@ -1,8 +1,10 @@
 //! The git side of a pass: the repository, the target commit and the working tree.
 
 pub mod ceded;
+pub(crate) mod choices;
 pub mod clean_tree;
 pub(crate) mod download;
+mod evidence;
 pub mod fetch;
 pub mod folders;
 pub mod open;

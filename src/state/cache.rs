@@ -141,6 +141,13 @@ pub struct UnsetVariable {
 }
 
 impl Resolved {
+    /// The compose files of its `spec`, from the root of the working tree. They are the first list in
+    /// that text, which reads as JSON unless a name has unprintable characters.
+    pub(crate) fn files(&self) -> Vec<PathBuf> {
+        let list = self.spec.trim_start_matches(|c| c != '[');
+        Vec::deserialize(&mut serde_json::Deserializer::from_str(list)).unwrap_or_default()
+    }
+
     /// Returns true if the key and the untracked files are unchanged, and the model has not expired.
     /// A model from the future, after the clock stepped back, counts as expired.
     pub fn is_valid(&self, key: &str, now: DateTime<Utc>) -> bool {

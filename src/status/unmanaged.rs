@@ -1,12 +1,12 @@
-//! What lies outside renew's care: stacks that were left running, new ones in git, and copies of data
-//! that have no service or that a build would take in.
+//! What lies outside renew's care: stacks that were left running, new ones in git, unused compose files,
+//! and copies of data that have no service or that a build would take in.
 
 use std::path::Path;
 
 use super::needs_human::Attention;
 use super::{HostStatus, ServiceStatus, stray_copies};
 use crate::config::Config;
-use crate::config::discover::unclaimed;
+use crate::config::discover::{Omission, unclaimed};
 use crate::problem::Cause;
 use crate::state::{StateDir, left_running};
 
@@ -29,10 +29,10 @@ impl HostStatus {
             let mut paths = self.services.iter().flat_map(|service| &service.record.paths);
             paths.any(|path| Path::new(path).ends_with(file))
         };
-        let new = config
-            .stored_folders()
-            .load()
-            .and_then(|all| unclaimed(&all, config, self.at, &is_used));
-        self.warnings.extend(new.map(Attention::from));
+        let Some(stored) = config.stored_folders().load() else { return };
+        self.warnings.extend(unclaimed(&stored, config, self.at, &is_used).map(Attention::from));
+        for Omission { service, warning, .. } in config.present_omissions(stored) {
+            self.warnings.push(Attention { service, ..warning.into() });
+        }
     }
 }

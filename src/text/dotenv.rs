@@ -1,5 +1,10 @@
-//! Parses env files as compose does (compose-go `dotenv/parser.go`). Expands nothing, and stops
-//! where compose would refuse the file.
+//! Parses env files as compose does (compose-go `dotenv/parser.go`). Expands only `COMPOSE_FILE`,
+//! and stops where compose would refuse the file.
+
+use std::collections::BTreeMap;
+
+/// The length at which expansion stops, so that values cannot multiply each other.
+const EXPANDED_BYTES_MAX: usize = 1_000;
 
 /// One name that an env file sets.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,11 +30,52 @@ pub(crate) fn value_of(text: &str, name: &str) -> Option<String> {
     Some(last.value).filter(|value| !value.is_empty())
 }
 
-/// The files in the `COMPOSE_FILE` of an env file, as it names them.
+/// The files in the `COMPOSE_FILE` of an env file, with the variables of the lines above it expanded.
 pub(crate) fn compose_files(text: &str) -> Vec<String> {
-    let separator = value_of(text, "COMPOSE_PATH_SEPARATOR").unwrap_or_else(|| ":".to_owned());
-    let list = value_of(text, "COMPOSE_FILE").unwrap_or_default();
-    list.split(&separator).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    if !text.contains("COMPOSE_FILE") {
+        return Vec::new();
+    }
+    let mut values = BTreeMap::from([("PWD".to_owned(), ".".to_owned())]);
+    for Assignment { key, value, .. } in assignments(text) {
+        let known =
+            |name: &str| values.get(name).filter(|it| it.len() <= EXPANDED_BYTES_MAX).cloned();
+        let value = expanded(&value, &known);
+        values.insert(key, value);
+    }
+    values.retain(|_, value| !value.is_empty());
+    let separator = values.get("COMPOSE_PATH_SEPARATOR").map_or(":", String::as_str);
+    let list = values.get("COMPOSE_FILE").map_or("", String::as_str);
+    list.split(separator).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
+/// Expands the variables in `value` from the `known` ones, or from their defaults. A variable with
+/// neither is kept.
+pub(crate) fn expanded(value: &str, known: &dyn Fn(&str) -> Option<String>) -> String {
+    let mut whole = String::new();
+    let mut rest = value;
+    while value.len() + whole.len() <= EXPANDED_BYTES_MAX
+        && let Some((before, variable)) = rest.split_once('$')
+    {
+        whole.push_str(before);
+        let braced = variable.strip_prefix('{').and_then(|inner| inner.split_once('}'));
+        let (inner, behind) = braced.unwrap_or_else(|| variable.split_at(name_length(variable)));
+        let (name, operator) = inner.split_at(name_length(inner));
+        // With a colon, an empty variable counts as unset.
+        let set = known(name).filter(|it| !it.is_empty() || !operator.starts_with(':'));
+        match (set, operator.trim_start_matches(':').split_at_checked(1)) {
+            (Some(_), Some(("+", text))) | (None, Some(("-", text))) => whole.push_str(text),
+            (None, Some(("+", _))) => {}
+            (Some(set), _) => whole.push_str(&set),
+            (None, _) => whole.push_str(&format!("${{{inner}}}")),
+        }
+        rest = behind;
+    }
+    whole + rest
+}
+
+/// Returns the length of the variable name at the start of `text`.
+fn name_length(text: &str) -> usize {
+    text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len())
 }
 
 /// The unread rest of a file, and its line number.

@@ -80,6 +80,7 @@ mod fleet {
     pub mod lease_rollout;
 }
 mod folders {
+    mod files;
     pub mod main_cases;
     #[allow(dead_code, reason = "as above")]
     pub mod repository;

@@ -86,7 +86,9 @@ mod fleet {
     pub mod lease;
 }
 mod folders {
+    mod compose_file;
     pub mod finding;
+    mod host_files;
     mod layouts;
     pub mod removal;
     #[allow(dead_code, reason = "as above")]

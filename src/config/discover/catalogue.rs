@@ -8,9 +8,13 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use super::choice::Choice;
+use super::reasons::Flaw;
 use crate::sys::fs::{self, Stamp};
 use crate::sys::lock::Lock;
+use crate::sys::path::normal;
 use crate::sys::trust::{self, Owners};
+use crate::text::yaml::{Yaml, may_be_stack};
 
 const FORMAT: u32 = 1;
 const FILE: &str = "folders.json";
@@ -30,6 +34,15 @@ pub(crate) struct Catalogue {
     pub folders: BTreeMap<String, StackFolder>,
     /// The services that entries have made, by name. Only these are ever taken down.
     pub members: BTreeMap<String, Member>,
+    /// Hash of the settings that selected the folders of `choices`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub selection: String,
+    /// The way in which each selected folder came to its files, also if it has none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub choices: BTreeMap<String, Choice>,
+    /// The selected files that are not taken for stacks, although they may be some.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub skipped: BTreeSet<String>,
 }
 
 /// A folder in which compose finds a stack by itself.
@@ -44,6 +57,9 @@ pub(crate) struct StackFolder {
     /// The stack whose compose file was moved here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<Moved>,
+    /// The flaw of its `COMPOSE_FILE`, which keeps it from being deployed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flaw: Option<Flaw>,
 }
 
 impl StackFolder {
@@ -55,7 +71,7 @@ impl StackFolder {
 
 /// The path of one of the `files` of a stack.
 pub(crate) fn file_in(folder: &str, name: &str) -> PathBuf {
-    Path::new(folder).join(name).components().collect()
+    normal(&Path::new(folder).join(name))
 }
 
 /// The earlier place of a stack.
@@ -101,6 +117,9 @@ pub struct Member {
     /// Set once the target no longer has its compose file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) departure: Option<Departure>,
+    /// The flaw of its `COMPOSE_FILE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) flaw: Option<Flaw>,
 }
 
 /// The circumstances in which a stack left git.
@@ -156,12 +175,43 @@ impl Catalogue {
     pub fn of_folders(folders: BTreeMap<String, StackFolder>) -> Catalogue {
         Catalogue { folders, ..Catalogue::default() }
     }
+
+    /// Enters the choice for a folder, and the stack that it gives.
+    pub fn enter(&mut self, folder: String, choice: Choice) {
+        if !choice.files.is_empty() {
+            let Choice { files, flaw, .. } = choice.clone();
+            self.folders
+                .insert(folder.clone(), StackFolder { files, flaw, ..StackFolder::default() });
+        }
+        self.choices.insert(folder, choice);
+    }
+
+    /// Enters a file that a pattern selects, with its `content` if that can be read.
+    pub fn enter_file(&mut self, file: String, content: Option<&[u8]>) {
+        let text = content.map(String::from_utf8_lossy);
+        if text.as_ref().is_some_and(|text| Yaml::read(text).is_stack()) {
+            self.folders.insert(file, StackFolder::of_file());
+        } else if text.is_none_or(|text| may_be_stack(&text)) {
+            self.skipped.insert(file);
+        }
+    }
+
+    /// Returns true if it was stored by a renew that followed no `COMPOSE_FILE`.
+    pub fn predates_choices(&self) -> bool {
+        self.selection.is_empty() && !self.tree.is_empty()
+    }
 }
 
 impl Member {
     pub(super) fn new(folder: &str, stack: &StackFolder) -> Member {
         let (files, moved) = (stack.files.clone(), stack.moved.clone());
-        Member { folder: folder.to_owned(), files, moved, departure: None }
+        Member {
+            folder: folder.to_owned(),
+            files,
+            moved,
+            departure: None,
+            flaw: stack.flaw.clone(),
+        }
     }
 
     /// Its compose files, relative to `repo.dir`.

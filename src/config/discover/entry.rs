@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::catalogue::Member;
+use crate::config::default_files::ENV;
 use crate::config::place::PlaceKind;
 use crate::config::read::Reader;
 use crate::config::service::{self, Service};
@@ -118,6 +119,10 @@ impl Entry {
             folder.file_name().unwrap_or_default().to_string_lossy().into_owned()
         };
         fill_in_name(&mut service, &own_name);
+        if member.files.first().is_some_and(|first| first.contains('/')) {
+            // The project directory is another, and compose also reads the `.env` that led there.
+            service.variable_files.push(folder.join(ENV));
+        }
         if member.departure.is_some() {
             // Scripts run from the target, which no longer has these.
             for script in [&mut service.pre_script, &mut service.clean_script] {

@@ -1,8 +1,8 @@
-//! Expands `discover` from the working tree, for the commands that use no git.
+//! Expands `discover` from the working tree, for the commands that fetch nothing.
 
 use std::path::Path;
 
-use super::{Entry, working_tree};
+use super::{Catalogue, Entry, Omission, working_tree};
 use crate::config::diagnostic::Sink;
 use crate::config::stack::Mark;
 use crate::config::value::ValueError;
@@ -10,18 +10,13 @@ use crate::config::{Config, Diagnostic, Loaded, PlaceKind, places};
 use crate::problem::Cause;
 use crate::sys::env;
 
-/// Returns a copy in which the matches of the working tree are services.
-fn in_working_tree(config: &Config) -> Config {
-    config.with_folders(&config.folders_on_disk())
-}
-
-/// The same with the positions of their values, and with warnings for a clash of names and for
-/// stacks that are not found. `file` is the configuration as the caller named it.
-pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path) -> Loaded {
+/// Makes services of the `folders` of the working tree, with the positions of their values, and with
+/// warnings for a clash of names and for what is left out. `file` is the configuration as the caller named it.
+pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path, folders: &Catalogue) -> Loaded {
     if !loaded.config.discovers() {
         return loaded;
     }
-    loaded.config = in_working_tree(&loaded.config);
+    loaded.config = loaded.config.with_folders(folders);
     let (config, mut marks) = (&loaded.config, Vec::new());
     let mut is_idle = vec![true; config.discovery.entries.len()];
     for (index, service) in config.services.iter().enumerate() {
@@ -49,6 +44,15 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path) -> Loaded {
         let (warnings, pattern) = (sink.finish(file, &loaded.text).1, entry.pattern.to_string());
         if !config.acknowledges(Some(&entry.template), &Cause::NoEffect) {
             loaded.warnings.extend(warnings.into_iter().map(|warning| warning.about(&pattern)));
+        }
+    }
+    for Omission { entry, service, warning } in &config.discovery.omissions {
+        let Entry { position: (path, offset), pattern, .. } = &config.discovery.entries[*entry];
+        let mut sink = Sink::default();
+        sink.warning(*offset, path, ValueError::new(&warning.message, &warning.resolution));
+        let subject = service.clone().unwrap_or_else(|| pattern.to_string());
+        for found in sink.finish(file, &loaded.text).1 {
+            loaded.warnings.push(found.about(&subject).because(&warning.cause));
         }
     }
     for clash in &config.discovery.clashes {

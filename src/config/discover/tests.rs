@@ -107,12 +107,23 @@ fn the_name_is_filled_into_paths_and_the_project() {
 
 #[test]
 fn the_first_format_of_the_catalogue_is_read_for_ever() {
-    let golden = include_str!("../../../tests/golden/folders-v1.json");
+    let catalogue = read_back(include_str!("../../../tests/golden/folders-v1.json"));
+    let config = config(&json!({ "services": [{ "discover": "apps/*", "on_removed": "down" }] }));
+    assert_eq!(names(&config.with_folders(&catalogue)), "-wiki ballots");
+}
+
+#[test]
+fn stored_choices_are_read_for_ever() {
+    let catalogue = read_back(include_str!("../../../tests/golden/folders-v1-choices.json"));
+    assert!(!catalogue.predates_choices());
+}
+
+/// Reads a stored catalogue, which must be written in the same way.
+fn read_back(golden: &str) -> Catalogue {
     let stored = &serde_json::from_str::<Value>(golden).unwrap()["configs"]["/srv/renew.json"];
     let catalogue: Catalogue = serde_json::from_value(stored.clone()).unwrap();
     assert_eq!(serde_json::to_value(&catalogue).unwrap(), *stored);
-    let config = config(&json!({ "services": [{ "discover": "apps/*", "on_removed": "down" }] }));
-    assert_eq!(names(&config.with_folders(&catalogue)), "-wiki ballots");
+    catalogue
 }
 
 #[test]

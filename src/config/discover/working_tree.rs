@@ -3,28 +3,37 @@
 use std::path::Path;
 
 use super::catalogue::{Catalogue, StackFolder};
+use super::choice::{Choice, Folder, NoEvidence};
 use super::entry::Entry;
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::sys::env;
-use crate::sys::fs::text_or_empty;
-use crate::text::yaml::Yaml;
+use crate::sys::fs::read_bounded;
 
 impl Config {
-    /// Lists the stacks that a pattern reaches.
-    pub(super) fn folders_on_disk(&self) -> Catalogue {
-        let (root, mut found) = (&self.repo.dir, Catalogue::default());
+    /// Lists the stacks that a pattern reaches. `choose` has the facts for [`Folder::choose`].
+    pub(crate) fn folders_on_disk(&self, choose: &dyn Fn(Folder<'_>) -> Choice) -> Catalogue {
+        let root = &self.repo.dir;
+        let mut found = Catalogue::default();
         for path in self.discovery.entries.iter().flat_map(|entry| reached(root, entry)) {
-            let files = compose_files_in(self, &path);
-            if !files.is_empty() {
-                found.folders.insert(path, StackFolder { files, ..StackFolder::default() });
-            } else if self.selects_file(&path)
-                && Yaml::read(&text_or_empty(&root.join(&path), FILE_BYTES_MAX)).is_stack()
-            {
-                found.folders.insert(path, StackFolder::of_file());
+            let place = root.join(&path);
+            if self.selects_file(&path) && !place.is_dir() {
+                found.enter_file(path, read_bounded(&place, FILE_BYTES_MAX).ok().as_deref());
+            } else if let Some(choice) = self.folder(&path).map(choose) {
+                found.enter(path, choice);
+            } else {
+                let files = self.files_of(&path, |name| place.join(name).is_file());
+                if !files.is_empty() {
+                    found.folders.insert(path, StackFolder { files, ..StackFolder::default() });
+                }
             }
         }
         found
     }
+}
+
+/// Chooses the files of a folder without git, as if all of them were tracked.
+pub(crate) fn as_if_committed(folder: Folder<'_>) -> Choice {
+    folder.choose(&folder.as_checked_out(&|_| true), &Choice::default(), &NoEvidence)
 }
 
 /// Lists a file that looks like a compose file for each folder that an entry selects, and in which
@@ -40,7 +49,7 @@ pub(super) fn misnamed(config: &Config, entry: &Entry) -> Vec<String> {
     folders.retain(|it| {
         entry.selects(it, &host)
             && entry.files.is_empty()
-            && compose_files_in(config, it).is_empty()
+            && config.folder(it).is_some_and(|folder| as_if_committed(folder).files.is_empty())
     });
     folders.sort();
     folders.iter().filter_map(|it| paths_in(root, it).into_iter().filter(is_meant).min()).collect()
@@ -54,10 +63,6 @@ fn reached(root: &Path, Entry { pattern, .. }: &Entry) -> Vec<String> {
         folders.retain(|folder| pattern.fits_so_far(folder, &host));
     }
     folders
-}
-
-fn compose_files_in(config: &Config, folder: &str) -> Vec<String> {
-    config.files_of(folder, |name| config.repo.dir.join(folder).join(name).is_file())
 }
 
 fn paths_in(root: &Path, folder: &str) -> Vec<String> {

@@ -21,6 +21,13 @@ pub(super) const PROJECT: &str = "com.docker.compose.project";
 /// `True` on containers of `compose run`.
 const ONE_OFF: &str = "com.docker.compose.oneoff";
 
+impl Container {
+    /// Returns false for a container of `compose run` or of a hook.
+    pub(crate) fn is_of_a_service(&self) -> bool {
+        is_of_a_service(&self.labels)
+    }
+}
+
 impl Engine {
     /// All containers of a compose project, running or not, without those of `compose run` and of
     /// lifecycle hooks, and without those that renew has renamed for their successors.
@@ -63,6 +70,12 @@ impl Engine {
             .into_iter()
             .filter(|one| !is_one_off(&one.labels) && !one.labels.contains_key(HOOK));
         Ok(lasting.map(Container::from).collect())
+    }
+
+    /// All containers of the host, of any kind, running or not.
+    pub(crate) fn every_container(&self) -> Result<Vec<Container>, EngineError> {
+        let listed: Vec<wire::Listed> = self.read("/containers/json?all=1")?;
+        Ok(listed.into_iter().map(Container::from).collect())
     }
 
     /// The images that containers of any kind were made from, running or not.

@@ -335,6 +335,17 @@ impl Engine {
         Ok(options.get("device").filter(|_| binds).map(|device| Path::new("/").join(device)))
     }
 
+    /// The `device` of each volume that has one, read as a path of the host.
+    pub(crate) fn bound_paths(&self) -> Result<BTreeMap<String, PathBuf>, EngineError> {
+        let mut paths = BTreeMap::new();
+        for volume in self.read::<wire::Volumes>("/volumes")?.volumes {
+            if let Some(device) = volume.options.get("device") {
+                paths.insert(volume.name, Path::new("/").join(device));
+            }
+        }
+        Ok(paths)
+    }
+
     /// The volumes of compose projects that have a `device`, read as a path of the host.
     ///
     /// # Errors

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use super::choices::{Choices, Snapshot};
+use super::evidence::EngineEvidence;
 use super::outlines::{Outlines, file_at};
 use super::target::TargetChoice;
 use crate::config::discover::{
@@ -18,7 +20,6 @@ use crate::state::{Record, StateDir};
 use crate::sys::fs::real;
 use crate::sys::lock::Lock;
 use crate::sys::path::{is_yaml, normal};
-use crate::text::yaml::Yaml;
 
 /// Whether git could tell which folders were renamed.
 #[derive(Clone, Copy, PartialEq)]
@@ -75,25 +76,35 @@ impl Folders<'_> {
         let Folders { config, git, choice, .. } = self;
         let tree = if config.discovers() { choice.target.tree.as_str() } else { "" };
         let choice_of_files = config.choice_of_files();
-        let is_current = stored
-            .as_ref()
-            .is_some_and(|old| old.tree == tree && old.choice_of_files == choice_of_files);
+        let selection = config.selection_hash();
+        let is_current = stored.as_ref().is_some_and(|old| {
+            old.tree == tree && old.choice_of_files == choice_of_files && old.selection == selection
+        });
         let old = stored.map(|old| Catalogue { members: config.matches(&old).members, ..old });
         let old = old.or_else(|| self.before_renew());
         let since = old.is_some().then(|| self.clients.clock.now());
-        let mut catalogue =
-            Catalogue { dir: config.repo.dir.clone(), choice_of_files, ..old.unwrap_or_default() };
+        let old = old.unwrap_or_default();
+        let evidence = &EngineEvidence::new(self.clients, config);
+        let differences = choice.differences.as_deref().map(Vec::as_slice);
+        let choices = Choices { config, git, differences, evidence, old: &old };
         let listed;
         let listing = match &choice.listing {
             Some(listing) => listing.as_ref(),
-            None if is_current => return Ok(catalogue),
+            None if is_current && choices.are_current() => return evidence.check().map(|()| old),
             None => {
                 listed = git::tree::list(git, &choice.target.tree)?;
                 &listed
             }
         };
-        let before = std::mem::replace(&mut catalogue.folders, self.stack_folders(listing)?);
-        catalogue.folders.extend(self.stack_files(listing, &before)?);
+        let before = &old.folders;
+        let mut catalogue = Catalogue {
+            dir: config.repo.dir.clone(),
+            tree: old.tree.clone(),
+            choice_of_files,
+            selection,
+            members: old.members.clone(),
+            ..self.stacks_of_target(listing, &choices)?
+        };
         let present: BTreeSet<String> = catalogue.folders.keys().cloned().collect();
         for (folder, stack) in &mut catalogue.folders {
             match before.get(folder) {
@@ -111,14 +122,36 @@ impl Folders<'_> {
                     || !listing.is_whole() && is_below(EntryKind::Link))
         };
         catalogue.folders.extend(before.clone().into_iter().filter(|(it, _)| is_unknown(it)));
-        let moves = match self.note_moves(&mut catalogue, &before, listing) {
+        catalogue.choices.extend(old.choices.clone().into_iter().filter(|(it, _)| is_unknown(it)));
+        let moves = match self.note_moves(&mut catalogue, before, listing) {
             Err(problem) if problem.trouble != Trouble::Interrupted => Moves::Unknown,
             moves => moves?,
         };
+        choices.follow_moves(&mut catalogue);
+        evidence.check()?;
         self.note_departures(&mut catalogue, listing, moves);
         catalogue.note_claims(config);
         tree.clone_into(&mut catalogue.tree);
         Ok(catalogue)
+    }
+
+    /// Finds the stacks of the target, without their past.
+    fn stacks_of_target(
+        &self,
+        listing: &Listing,
+        choices: &Choices<'_>,
+    ) -> Result<Catalogue, Problem> {
+        let links =
+            if self.config.discovers() { self.git.links(listing)? } else { BTreeMap::new() };
+        let target = Snapshot { id: &self.choice.target.tree, listing, links };
+        let mut found = Catalogue::of_folders(self.stack_folders(&target));
+        if self.config.discovers() {
+            for (folder, choice) in choices.of(&target)? {
+                found.enter(folder, choice);
+            }
+            self.add_stack_files(&target, &choices.old.folders, &mut found)?;
+        }
+        Ok(found)
     }
 
     /// The folders of the commit that is checked out, if the first target is another.
@@ -128,11 +161,13 @@ impl Folders<'_> {
             return None;
         }
         let listing = git::tree::list(self.git, &head.tree).ok()?;
-        Some(Catalogue::of_folders(self.stack_folders(&listing).ok()?))
+        let tree = Snapshot { id: &head.tree, listing: &listing, links: BTreeMap::new() };
+        Some(Catalogue::of_folders(self.stack_folders(&tree)))
     }
 
-    /// Lists the folders below `repo.dir` in which compose finds a stack.
-    fn stack_folders(&self, listing: &Listing) -> Result<BTreeMap<String, StackFolder>, Problem> {
+    /// Lists the folders below `repo.dir` that are stacks by the names of their files.
+    fn stack_folders(&self, tree: &Snapshot<'_>) -> BTreeMap<String, StackFolder> {
+        let listing = tree.listing;
         let listed =
             self.config.discovery.entries.iter().flat_map(|entry| &entry.files).map(String::as_str);
         let mut names: BTreeSet<&str> = default_files::names().collect();
@@ -142,19 +177,8 @@ impl Folders<'_> {
             .filter(|(_, name)| names.contains(name))
             .map(|(folder, _)| Path::new(folder))
             .collect();
-        // A folder for each host is often made of links to shared stacks.
-        let links =
-            if self.config.discovers() { self.git.links(listing)? } else { BTreeMap::new() };
-        let mut linked = Vec::new();
-        for (link, target) in &links {
-            let target = normal(&Path::new(link).with_file_name(target));
-            for &folder in &found {
-                let below = folder.strip_prefix(&target).ok();
-                linked.extend(below.map(|below| (normal(&Path::new(link).join(below)), folder)));
-            }
-        }
         let mut folders = BTreeMap::new();
-        for (path, place) in found.iter().map(|&path| (path.to_owned(), path)).chain(linked) {
+        for (path, place) in tree.ways_to(&found) {
             let Some(folder) = self.below_dir(&path).filter(|folder| !folder.is_empty()) else {
                 continue;
             };
@@ -167,20 +191,20 @@ impl Folders<'_> {
                 folders.insert(folder, StackFolder { files, ..StackFolder::default() });
             }
         }
-        Ok(folders)
+        folders
     }
 
-    /// Lists the selected files that are stacks. One that was a stack `before` stays one, so that a
+    /// Enters the selected files. One that was a stack `before` stays one, so that a
     /// typing error takes nothing down.
-    fn stack_files(
+    fn add_stack_files(
         &self,
-        listing: &Listing,
+        Snapshot { listing, links, .. }: &Snapshot<'_>,
         before: &BTreeMap<String, StackFolder>,
-    ) -> Result<Vec<(String, StackFolder)>, Problem> {
+        found: &mut Catalogue,
+    ) -> Result<(), Problem> {
         if self.config.discovery.entries.iter().all(|entry| !entry.pattern.is_of_files()) {
-            return Ok(Vec::new());
+            return Ok(());
         }
-        let (links, mut found) = (self.git.links(listing)?, Vec::new());
         for path in
             listing.entries().map(|entry| Path::new(entry.path)).filter(|path| is_yaml(path))
         {
@@ -188,16 +212,18 @@ impl Folders<'_> {
             else {
                 continue;
             };
-            let is_stack = match file_at(path, listing, &links) {
-                _ if before.contains_key(&file) => true,
-                Some(entry) => {
-                    Yaml::read(&String::from_utf8_lossy(&self.git.content(entry)?)).is_stack()
-                }
-                None => false,
-            };
-            found.extend(is_stack.then(|| (file, StackFolder::of_file())));
+            if before.contains_key(&file) {
+                found.folders.insert(file, StackFolder::of_file());
+            } else if let Some(entry) = file_at(path, listing, links) {
+                found.enter_file(file, Some(&self.git.content(entry)?));
+            } else if !matches!(
+                kind_of(listing, path),
+                Some(EntryKind::Folder | EntryKind::LeftOut)
+            ) {
+                found.enter_file(file, None);
+            }
         }
-        Ok(found)
+        Ok(())
     }
 
     fn below_dir(&self, path: &Path) -> Option<String> {
@@ -238,7 +264,7 @@ impl Folders<'_> {
             let to = to.and_then(|to| {
                 normal(&to)
                     .ancestors()
-                    .take(2)
+                    .take(Path::new(&moved.file).iter().count().max(1) + 1)
                     .filter_map(|it| self.below_dir(it))
                     .find(|it| new.contains_key(it))
             });
@@ -271,7 +297,10 @@ impl Folders<'_> {
             |it: &Record| it.hold.is_some() || it.went_back && !it.pending.changes.is_empty();
         // Where that cannot be told, the data guard gets to judge.
         let had_data = record.is_none_or(|it| holds_back(it) || self.has_data(it).unwrap_or(true));
-        let (folder, file) = (member.folder.clone(), member.files.first()?.clone());
+        let folder = member.folder.clone();
+        // A file that it shares with other folders does not move with it.
+        let own = member.files.iter().find(|name| !name.starts_with("../"));
+        let file = own.or(member.files.first())?.clone();
         let before = member.moved.iter().flat_map(Moved::folders).cloned().collect();
         Some(Moved { folder, file, had_data, recorded_as, before })
     }

@@ -82,9 +82,18 @@ pub(super) fn file_at<'l>(
     listing: &'l Listing,
     links: &BTreeMap<String, PathBuf>,
 ) -> Option<TreeEntry<'l>> {
-    let target_of = |link: &Path| links.get(link.to_str()?.strip_prefix('/')?).cloned();
-    let end = follow_links(&Path::new("/").join(path), target_of)?;
-    let entry = listing.entry(end.to_str()?.strip_prefix('/')?)?;
+    let entry = entry_at(path, listing, links)?;
     let is_file = matches!(entry.kind, EntryKind::File | EntryKind::Program);
     (is_file && entry.size <= FILE_BYTES_MAX).then_some(entry)
+}
+
+/// The entry at which a path of the tree ends.
+pub(super) fn entry_at<'l>(
+    path: &Path,
+    listing: &'l Listing,
+    links: &BTreeMap<String, PathBuf>,
+) -> Option<TreeEntry<'l>> {
+    let target_of = |link: &Path| links.get(link.to_str()?.strip_prefix('/')?).cloned();
+    let end = follow_links(&Path::new("/").join(path), target_of)?;
+    listing.entry(end.to_str()?.strip_prefix('/')?)
 }

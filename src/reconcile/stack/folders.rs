@@ -5,9 +5,8 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::config::default_files::compose_files_among;
+use crate::config::Service;
 use crate::config::discover::{Member, file_in};
-use crate::config::{Service, default_files};
 use crate::problem::Problem;
 use crate::reconcile::resolve::Resolver;
 use crate::state::folder_files::FolderFiles;
@@ -29,11 +28,15 @@ pub(super) struct TargetFiles {
 impl TargetFiles {
     /// Finds the files. Starts no git if the stored answers are those of the target.
     pub fn find(service: &Service, resolver: &Resolver<'_>, state: &StateDir) -> TargetFiles {
-        if let Some(Member { folder, .. }) = &service.discovered
-            && let Some(newer) = resolver.memory.newer_folders.get(folder)
-        {
-            let files = newer.files.iter().map(|name| file_in(folder, name)).collect();
-            return TargetFiles { stacks: vec![files], ..TargetFiles::default() };
+        if let Some(Member { folder, files, flaw, .. }) = &service.discovered {
+            let newer = resolver.memory.newer_folders.get(folder);
+            let files = newer.map_or(files, |it| &it.files);
+            let flaw = newer.map_or(flaw, |it| &it.flaw);
+            return TargetFiles {
+                stacks: vec![files.iter().map(|name| file_in(folder, name)).collect()],
+                problem: flaw.as_ref().map(|flaw| flaw.problem(folder)),
+                ..TargetFiles::default()
+            };
         }
         if !service.may_have_folders() {
             return TargetFiles { stacks: service.stacks.clone(), ..TargetFiles::default() };
@@ -71,17 +74,11 @@ impl TargetFiles {
         state: &StateDir,
     ) -> Option<Vec<PathBuf>> {
         let Some(member) = &service.discovered else { return self.earlier.get(index).cloned() };
-        let (folder, record) =
-            (Path::new(&member.folder), state.record(service.name.as_str()).ok()?);
-        let was_used =
-            |name: &str| record.paths.contains(&*base.join(folder).join(name).to_string_lossy());
-        let mut names: Vec<&str> = member.files.iter().map(String::as_str).collect();
-        if names.iter().all(|name| default_files::names().any(|it| it == *name)) {
-            names = compose_files_among(was_used);
+        let mut files = Vec::new();
+        for file in state.cached(service.name.as_str(), index)?.files() {
+            files.push(file.strip_prefix(base).ok()?.to_owned());
         }
-        Some(
-            names.into_iter().filter(|name| was_used(name)).map(|name| folder.join(name)).collect(),
-        )
+        files.iter().any(|file| file.starts_with(&member.folder)).then_some(files)
     }
 
     /// Stores the answers, once the stacks have resolved. A failure must not prevent healing.

@@ -1,8 +1,10 @@
 //! A repository with a stack in each folder of `apps`, and an entry that discovers them.
 
+use std::process::Command;
+
 use serde_json::{Value, json};
 
-use crate::support::Sandbox;
+use crate::support::{Sandbox, run};
 
 /// A sandbox whose only entry has `discover` and these `settings`.
 pub fn discovering(settings: &Value) -> Option<Sandbox> {
@@ -28,6 +30,19 @@ pub fn stack(name: &str, more: &str) -> String {
     format!("services:\n  {name}:\n    image: IMAGES/web:1\n{more}")
 }
 
+/// A sandbox in which renew has started the stack `wiki`.
+pub fn with_wiki(settings: &Value) -> Option<Sandbox> {
+    let sandbox = discovering(settings)?;
+    sandbox.push_stacks(&[("wiki", "")]);
+    sandbox.renew(["sync"]).expect(0);
+    Some(sandbox)
+}
+
+/// An override that sets `LEVEL` in that stack.
+pub fn level(value: u8) -> String {
+    format!("services:\n  wiki:\n    environment: [LEVEL={value}]\n")
+}
+
 impl Sandbox {
     /// Pushes stacks in one commit. Folder and compose service have the same name.
     pub fn push_stacks(&self, stacks: &[(&str, &str)]) {
@@ -43,6 +58,33 @@ impl Sandbox {
     pub fn push_after(&self, command: &str) {
         self.git(&self.root().join("author"), &command.split(' ').collect::<Vec<_>>());
         self.commit(&[], command);
+    }
+
+    /// Writes a file in `apps/wiki` of the host's working tree.
+    pub fn write_beside_wiki(&self, name: &str, text: &str) {
+        std::fs::write(self.host.join("apps/wiki").join(name), self.fill(text)).expect("a file");
+    }
+
+    /// Runs compose in that folder as a person does, who names no files.
+    pub fn wiki_by_hand(&self, command: &str) -> String {
+        let mut compose = Command::new(self.real_compose());
+        compose.current_dir(self.host.join("apps/wiki"));
+        compose.env("DOCKER_HOST", format!("unix://{}", self.engine_socket()));
+        compose.args(["-p", &self.fill("SANDBOX-wiki")]).args(command.split(' '));
+        run(compose).expect(0).stdout
+    }
+
+    /// Fails unless `status`, `validate` and `doctor` all say this.
+    #[track_caller]
+    pub fn all_warn(&self, words: &str) {
+        for command in ["status", "validate", "doctor"] {
+            self.renew([command, "--json"]).shows(&[words]);
+        }
+    }
+
+    /// The files that `validate` gives the first stack.
+    pub fn validated_files(&self) -> Value {
+        self.renew(["validate", "--json"]).expect(0).json()["services"][0]["stacks"][0].clone()
     }
 
     /// The warnings of `renew status`, as text.

@@ -137,6 +137,15 @@ fn compose_file_is_read_with_its_separator_and_from_a_sample() {
 }
 
 #[test]
+fn a_pattern_stands_for_a_folder_with_compose_file() {
+    let env = ("apps/a/.env", "STAGE=prod\nCOMPOSE_FILE=compose.yaml:${STAGE}.yaml\n");
+    let world = repository(&["apps/a", "apps/b"], &[env, ("apps/a/prod.yaml", OVERRIDE)]);
+    let drafted = init(&world, &[]);
+    drafted.has(json!([{ "discover": "apps/*" }]), &[]);
+    assert!(drafted.valid.contains("prod.yaml"), "{}", drafted.valid);
+}
+
+#[test]
 fn a_sample_that_nobody_has_copied_is_named() {
     let stack = ("a/compose.yaml", "services: {web: {image: 'web:${TAG:-1}'}}");
     let sample = ("a/.env.example", "TAG=2\n");

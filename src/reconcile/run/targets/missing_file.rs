@@ -15,6 +15,7 @@ pub fn explain(scope: RunScope<'_>, record: &Record, mut problem: Problem) -> Pr
     let mut files = scope.service.stacks.iter().flatten();
     match files.find_map(|file| renamed.get(&git.base().join(file))) {
         Some(to) => problem.message.push_str(&format!(": it moved to {}", to.display())),
+        None if scope.service.discovered.is_some() => {}
         None => problem.resolution.push_str(&format!(
             "; to retire the stack, remove its entry and run `docker compose -p {project} down`"
         )),

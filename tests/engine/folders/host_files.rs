@@ -1,0 +1,154 @@
+//! Overrides and `COMPOSE_FILE` that only the host has.
+
+use serde_json::{Value, json};
+
+use super::repository::{level, with_wiki};
+use crate::support::Sandbox;
+
+const OVERRIDE: &str = "compose.override.yaml";
+
+/// A stack that a person has given an override, and a sync after that.
+fn overridden(settings: &Value) -> Option<Sandbox> {
+    let sandbox = with_wiki(settings)?;
+    sandbox.write_beside_wiki(OVERRIDE, &level(2));
+    sandbox.wiki_by_hand("up -d");
+    sandbox.plan_then_sync(0);
+    Some(sandbox)
+}
+
+#[test]
+fn an_override_outlasts_a_rollback_a_revert_and_the_catalogue() {
+    let Some(sandbox) = overridden(&json!({})) else { return };
+    let crash = "services:\n  wiki:\n    entrypoint: [/missing]\n";
+    let env = ("apps/wiki/.env", "COMPOSE_FILE=compose.yaml:bad.yaml\n");
+    sandbox.commit(&[env, ("apps/wiki/bad.yaml", crash)], "Break it");
+    assert_ne!(sandbox.renew(["sync"]).code, 0);
+    assert!(sandbox.has_env("wiki", "LEVEL=2"));
+    sandbox.push_after("rm apps/wiki/.env");
+    sandbox.plan_then_sync(0);
+    assert!(sandbox.has_env("wiki", "LEVEL=2"));
+
+    std::fs::remove_file(sandbox.state().join("folders.json")).expect("a catalogue");
+    sandbox.write_beside_wiki(OVERRIDE, &level(3));
+    sandbox.plan_then_sync(0);
+    assert!(sandbox.has_env("wiki", "LEVEL=3"));
+    sandbox.settled();
+    let before = sandbox.snapshot();
+    sandbox.renew(["sync"]).expect(0);
+    assert!(!before.difference(&sandbox.snapshot()).contains("folders.json"));
+
+    std::fs::remove_file(sandbox.host.join("apps/wiki").join(OVERRIDE)).expect("an override");
+    sandbox.plan_then_sync(0);
+    assert!(!sandbox.has_env("wiki", "LEVEL=3"));
+}
+
+#[test]
+fn the_daemon_keeps_an_override() {
+    let Some(sandbox) = with_wiki(&json!({ "schedule": "@every 1s" })) else { return };
+    sandbox.push_stacks(&[("blog", "")]);
+    let daemon = sandbox.start_renew(["run"]);
+    sandbox.come_up(&["blog", "wiki"]);
+    sandbox.wait_for_runs(1);
+    sandbox.write_beside_wiki(OVERRIDE, &level(2));
+    daemon.suspended(|| sandbox.wiki_by_hand("up -d"));
+    sandbox.publish("web:2");
+    let update = "services:\n  wiki:\n    image: IMAGES/web:2\n";
+    sandbox.commit(&[("apps/wiki/compose.yaml", update)], "Update");
+    sandbox.comes_up_as("wiki", "web:2");
+    assert!(sandbox.has_env("wiki", "LEVEL=2"));
+}
+
+#[test]
+fn an_override_that_any_container_can_write_does_not_count() {
+    let bound = "    volumes: ['all:/all']\nvolumes:\n  all:\n    driver_opts: {type: none, o: bind, device: '${PWD}/..'}\n";
+    for mount in ["    volumes: ['../wiki:/all']\n", bound] {
+        let Some(sandbox) = overridden(&json!({})) else { return };
+        sandbox.push_stacks(&[("reader", "    volumes: ['../wiki:/all:ro']\n")]);
+        sandbox.renew(["sync"]).expect(0);
+        sandbox.settled();
+        assert!(sandbox.has_env("wiki", "LEVEL=2"));
+        sandbox.push_stacks(&[("editor", mount)]);
+        sandbox.renew(["sync"]).expect(0);
+        sandbox.write_beside_wiki(OVERRIDE, &level(3));
+        sandbox.plan_then_sync(0);
+        assert!(!sandbox.has_env("wiki", "LEVEL=3"), "{mount}");
+        sandbox.all_warn("a container can write it");
+    }
+}
+
+#[test]
+fn an_override_does_not_count_under_contained() {
+    let Some(sandbox) = overridden(&json!({ "contained": { "allow": [] } })) else { return };
+    assert!(!sandbox.has_env("wiki", "LEVEL=2"));
+    sandbox.all_warn("the service is contained");
+}
+
+#[test]
+fn an_override_does_not_count_under_signatures() {
+    let Some(sandbox) = overridden(&json!({})) else { return };
+    sandbox.write("signers", "");
+    sandbox.amend_config(|config| config["repo"]["allowed_signers"] = "signers".into());
+    sandbox.renew(["sync"]);
+    assert!(!sandbox.has_env("wiki", "LEVEL=2"));
+    sandbox.all_warn("commits must be signed");
+}
+
+#[test]
+fn an_override_that_git_removes_does_not_pass_for_the_hosts() {
+    let Some(sandbox) = with_wiki(&json!({})) else { return };
+    sandbox.commit(&[("apps/wiki/compose.override.yaml", &level(2))], "Override");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.push_after("rm apps/wiki/compose.override.yaml");
+    sandbox.plan_then_sync(0);
+    assert!(!sandbox.has_env("wiki", "LEVEL=2"));
+    sandbox.write_beside_wiki(OVERRIDE, &level(2));
+    sandbox.settled();
+    sandbox.all_warn("compose.override.yaml is not used");
+}
+
+#[test]
+fn each_value_of_compose_file_needs_containers_made_with_it() {
+    let Some(sandbox) = with_wiki(&json!({})) else { return };
+    for value in [2, 3] {
+        sandbox.write_beside_wiki(&format!("{value}.yaml"), &level(value));
+        sandbox.write_beside_wiki(".env", &format!("COMPOSE_FILE=compose.yaml:{value}.yaml\n"));
+        sandbox.plan_then_sync(0).assert_actions("wiki none settled");
+        sandbox.all_warn("the COMPOSE_FILE of apps/wiki/.env is not used");
+        sandbox.wiki_by_hand("up -d");
+        sandbox.plan_then_sync(0);
+        sandbox.wiki_by_hand("down");
+        sandbox.plan_then_sync(0);
+        assert!(sandbox.has_env("wiki", &format!("LEVEL={value}")));
+    }
+    sandbox.settled();
+}
+
+#[test]
+fn a_compose_file_goes_on_counting_when_its_env_is_taken_out_of_git() {
+    let Some(sandbox) = with_wiki(&json!({})) else { return };
+    let env = ("apps/wiki/.env", "COMPOSE_FILE=compose.yaml:prod.yaml\n");
+    sandbox.commit(&[env, ("apps/wiki/prod.yaml", &level(2))], "Production");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.git(&sandbox.root().join("author"), &["rm", env.0]);
+    sandbox.commit(&[(".gitignore", ".env\n")], "Ignore it");
+    sandbox.plan_then_sync(0).assert_actions("wiki none settled");
+    sandbox.commit(&[("apps/wiki/prod.yaml", &level(3))], "A change");
+    sandbox.plan_then_sync(0);
+    assert!(sandbox.has_env("wiki", "LEVEL=3"));
+    sandbox.settled();
+}
+
+#[test]
+fn a_link_of_the_host_is_an_override_also_in_a_tracked_compose_file() {
+    let Some(sandbox) = with_wiki(&json!({})) else { return };
+    std::os::unix::fs::symlink("north.yaml", sandbox.host.join("apps/wiki/here.yaml"))
+        .expect("a link");
+    sandbox.commit(&[("apps/wiki/north.yaml", &level(2))], "A site");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.commit(&[("apps/wiki/.env", "COMPOSE_FILE=compose.yaml:here.yaml\n")], "List");
+    sandbox.plan_then_sync(0).assert_actions("wiki none settled");
+    sandbox.all_warn("apps/wiki/here.yaml is not used");
+    sandbox.wiki_by_hand("up -d");
+    sandbox.plan_then_sync(0);
+    assert!(sandbox.has_env("wiki", "LEVEL=2"));
+}
