@@ -92,6 +92,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/source/outlines.rs",
             "reconcile/source/folders.rs",
             "reconcile/source/choices.rs",
+            "reconcile/source/ceded.rs",
             "reconcile/stack/settings.rs",
             "reconcile/run/images/builds/untracked.rs",
             "reconcile/run/targets/sealed_files.rs",
