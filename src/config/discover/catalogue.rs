@@ -57,7 +57,7 @@ pub(crate) struct StackFolder {
     /// The stack whose compose file was moved here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<Moved>,
-    /// The flaw of its `COMPOSE_FILE`, which keeps it from being deployed.
+    /// The flaw of its files, which keeps it from being deployed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flaw: Option<Flaw>,
 }
@@ -117,7 +117,7 @@ pub struct Member {
     /// Set once the target no longer has its compose file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) departure: Option<Departure>,
-    /// The flaw of its `COMPOSE_FILE`.
+    /// The flaw of its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) flaw: Option<Flaw>,
 }

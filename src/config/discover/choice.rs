@@ -57,7 +57,7 @@ pub(crate) struct Choice {
     /// The files that do not count. `.env` stands for its `COMPOSE_FILE`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unused: BTreeMap<String, Unused>,
-    /// The reason why the tracked `COMPOSE_FILE` cannot be followed. The stack is then not deployed.
+    /// The reason why the stack is not deployed from these files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flaw: Option<Flaw>,
 }
@@ -122,6 +122,7 @@ impl Folder<'_> {
             }
         }
         choice.unused.retain(|name, _| !choice.files.contains(name));
+        chooser.keep_if_exposed(&mut choice);
         choice
     }
 
@@ -277,6 +278,32 @@ impl Chooser<'_> {
         choice.flaw = Some(flaw);
     }
 
+    /// Blocks the stack if a file of the host that it runs with has come within reach of a container. That may
+    /// be a backup which mounts the tree for a minute. The file is not read again, but to recreate the
+    /// containers without it would take their ports or networks while nobody is there.
+    fn keep_if_exposed(&self, choice: &mut Choice) {
+        let Choice { files, admitted_list, .. } = self.before;
+        let is_in_use = |name: &String| {
+            files.contains(name) && !self.before.in_git.names.contains(name)
+                || name == ENV && (!admitted_list.is_empty() || self.was_exposed(ENV))
+        };
+        let mut unused = choice.unused.iter();
+        let exposed = unused.find(|(name, why)| **why == Unused::Writable && is_in_use(name));
+        if let Some((name, _)) = exposed {
+            self.block(Flaw::Exposed(name.clone()), choice);
+        }
+    }
+
+    /// Returns true if the last choice kept its files only because of [`Self::keep_if_exposed`].
+    fn was_exposed(&self, name: &str) -> bool {
+        self.before.flaw == Some(Flaw::Exposed(name.to_owned()))
+    }
+
+    /// The files that counted in the last choice.
+    fn counted(&self) -> &[String] {
+        if matches!(self.before.flaw, Some(Flaw::Exposed(_))) { &[] } else { &self.before.files }
+    }
+
     /// Lets the `COMPOSE_FILE` of an untracked `.env` replace the files, if it counts.
     fn follow_host(&self, choice: &mut Choice) {
         let admitted = &self.before.admitted_list;
@@ -310,7 +337,7 @@ impl Chooser<'_> {
     fn admit(&self, name: &str, main: &str, choice: &mut Choice) -> bool {
         let mut verdict = self.check_trust(&[name]);
         let has_counted =
-            choice.admitted.contains(name) || self.before.files.iter().any(|it| it == name);
+            choice.admitted.contains(name) || self.counted().iter().any(|it| it == name);
         if verdict.is_ok() && !has_counted {
             let file = real(&self.folder.place(name));
             verdict = self.check_use(&[name], main, &|used| used.contains(&file));
@@ -328,7 +355,7 @@ impl Chooser<'_> {
         let mut of_host = vec![ENV];
         of_host.extend(names.iter().map(String::as_str).filter(|name| !self.is_in_git(name)));
         self.check_trust(&of_host)?;
-        if names == self.before.files || names == self.before.admitted_list {
+        if names == self.counted() || names == self.before.admitted_list {
             return Ok(());
         }
         let files = Vec::from_iter(names.iter().map(|name| real(&self.folder.place(name))));

@@ -25,7 +25,7 @@ pub(crate) enum Unused {
     Flawed(Flaw),
 }
 
-/// The reason why a `COMPOSE_FILE` cannot be followed.
+/// The reason why the files of a folder cannot be followed. All but the last are about its `COMPOSE_FILE`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Flaw {
@@ -34,6 +34,8 @@ pub(crate) enum Flaw {
     OtherDirectory,
     /// The name of the file.
     Missing(String),
+    /// The name of an untracked file that the stack runs with, and that a container can write.
+    Exposed(String),
 }
 
 impl Unused {
@@ -71,6 +73,11 @@ impl Unused {
 impl Flaw {
     /// The problem of the stack in a folder.
     pub fn problem(&self, folder: &str) -> Problem {
+        if let Flaw::Exposed(name) = self {
+            let message = format!("{} {}", subject(folder, name), self.words());
+            let resolution = "check it and commit it, or remove it; the stack runs on as it is";
+            return Problem::setup(Cause::OverrideUnlisted, message, resolution);
+        }
         let message = format!("{} {}", subject(folder, ENV), self.words());
         Problem::setup(Cause::ComposeFileMissing, message, format!("correct it, or {WRITE_ENTRY}"))
     }
@@ -81,6 +88,9 @@ impl Flaw {
             Flaw::Outside => "names a file outside repo.dir".to_owned(),
             Flaw::OtherDirectory => {
                 "begins with a file of another folder, and the service is contained".to_owned()
+            }
+            Flaw::Exposed(_) => {
+                "is not in git, and a container can write it or could do so".to_owned()
             }
             Flaw::Missing(name) => format!("names {}, which is not in git", name.escape_debug()),
         }

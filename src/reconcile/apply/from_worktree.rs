@@ -157,6 +157,9 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     if apply.tree == Tree::Barred || !all_exist || !apply.stacks.env.is_unchanged() {
         return None;
     }
+    if apply.service.discovered.iter().any(|member| member.flaw.is_some()) {
+        return None;
+    }
     // The working tree has only the ciphertext.
     if !stack.resolved.decrypted.is_empty() {
         return None;

@@ -70,10 +70,37 @@ fn an_override_that_any_container_can_write_does_not_count() {
         sandbox.push_stacks(&[("editor", mount)]);
         sandbox.renew(["sync"]).expect(0);
         sandbox.write_beside_wiki(OVERRIDE, &level(3));
+        sandbox.docker(["rm", "-f", &sandbox.ids()["wiki"][0]]);
+        sandbox.plan_then_sync(1);
+        assert!(sandbox.has_env("wiki", "LEVEL=2"), "{mount}");
+        assert!(sandbox.status_warnings().contains("a container can write it"));
+
+        sandbox.push_stacks(&[("editor", "")]);
+        sandbox.renew(["accept", "editor"]);
+        for _ in 0..2 {
+            sandbox.renew(["sync"]).expect(1);
+        }
+        assert!(
+            sandbox.has_env("wiki", "LEVEL=2"),
+            "it may have been written before the mount went"
+        );
+        std::fs::remove_file(sandbox.host.join("apps/wiki").join(OVERRIDE)).expect("the file");
         sandbox.plan_then_sync(0);
-        assert!(!sandbox.has_env("wiki", "LEVEL=3"), "{mount}");
-        sandbox.all_warn("a container can write it");
+        assert!(!sandbox.has_env("wiki", "LEVEL=2"));
     }
+}
+
+#[test]
+fn a_backup_that_mounts_the_tree_for_a_while_recreates_nothing() {
+    let Some(sandbox) = overridden(&json!({})) else { return };
+    let before = sandbox.ids();
+    let mount = format!("{}:/all", sandbox.host.display());
+    let backup = sandbox.docker(["create", "-v", &mount, &sandbox.fill("IMAGES/web:1")]);
+    sandbox.renew(["sync"]).expect(1).shows(&["a container can write it"]);
+    sandbox.docker(["rm", &backup]);
+    sandbox.plan_then_sync(0);
+    sandbox.only_changed(&before, &[]);
+    sandbox.settled();
 }
 
 #[test]
