@@ -23,6 +23,9 @@ const FORGES: [(&str, &str); 4] = [
 const COMMON_WORDS: &[&str] =
     &["app", "base", "core", "docker", "image", "images", "library", "official", "server"];
 
+/// Words before `_VERSION` in a variable that name no program.
+const OF_ANY_BUILD: &[&str] = &["APPLICATION", "BUILD", "GIT", "PACKAGE", "RELEASE"];
+
 /// The variable with the major version of the PostgreSQL in an image.
 pub(crate) const PG_MAJOR: &str = "PG_MAJOR=";
 
@@ -45,7 +48,7 @@ struct Claim {
 /// Whose version it is. An image inherits the labels and the variables of its base.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Owner {
-    /// The names beside it are not the image's.
+    /// A name beside it is not the image's.
     PerhapsBase,
     /// It stands alone.
     Unknown,
@@ -71,24 +74,14 @@ impl Claims {
         variables: &[String],
     ) -> Claims {
         let label = |key: &str| labels.get(&format!("{LABELS}{key}")).map(|it| it.trim());
-        let source = label("source")
-            .and_then(|it| it.split('#').next()?.trim_end_matches('/').rsplit('/').next());
-        let names =
-            Vec::from_iter(label("title").into_iter().chain(source).filter(|it| !it.is_empty()));
-        let owner = match names.iter().any(|name| is_named_alike(reference, name)) {
-            true => Owner::Image,
-            false if names.is_empty() => Owner::Unknown,
-            false => Owner::PerhapsBase,
+        let version =
+            label("version").filter(|it| !is_of_ubuntu(reference, it)).and_then(as_version);
+        let owner = match &version {
+            Some(version) if is_of_another_program(reference, version, variables) => {
+                Owner::PerhapsBase
+            }
+            _ => owner_by_names(reference, label("title"), label("source")),
         };
-        // Images inherit the version of Ubuntu, often beside a title and a source of their own.
-        let is_ubuntus = |it: &&str| {
-            let has_its_form = it.len() == 5 && (it.ends_with(".04") || it.ends_with(".10"));
-            let names_ubuntu = labels.values().any(|it| it.to_lowercase().contains("ubuntu"));
-            has_its_form
-                && program(reference) != "ubuntu"
-                && (names_ubuntu || owner != Owner::Image)
-        };
-        let version = label("version").filter(|it| !is_ubuntus(it)).and_then(as_version);
         Claims {
             label: version.map(|version| Claim { version, owner }),
             variable: variable_of(program(reference), variables),
@@ -108,32 +101,65 @@ impl Claims {
         Some(VersionChange { releases: self.releases.filter(|_| !is_inherited), from, to })
     }
 
-    /// The versions of an `old` image and of this one, from the better place. A label that both have comes
-    /// from their base, unless it is known to be the image's.
+    /// The versions of an `old` image and of this one, from the better place. A label that both have may
+    /// come from their base, whatever title stands beside it.
     fn beside<'c>(&'c self, old: &'c Claims) -> [Option<&'c Claim>; 2] {
-        let label =
-            self.label.as_ref().filter(|it| it.owner == Owner::Image || self.label != old.label);
+        let before = old.label.as_ref().map(|it| &it.version);
+        let label = self.label.as_ref().filter(|it| Some(&it.version) != before);
         let takes_label = match (label, &self.variable) {
-            (Some(label), Some(variable)) => {
-                // A title may come from a base with a name much like the image's.
-                let has_stayed = self.label == old.label && self.variable != old.variable;
-                label.owner >= variable.owner && !has_stayed
-            }
+            (Some(label), Some(variable)) => label.owner >= variable.owner,
             (label, _) => label.is_some(),
         };
         [old, self].map(|it| if takes_label { it.label.as_ref() } else { it.variable.as_ref() })
     }
 }
 
+/// Returns true for a label such as `24.04`, which every image that is built on Ubuntu inherits.
+fn is_of_ubuntu(reference: &str, version: &str) -> bool {
+    let has_its_form = matches!(version.as_bytes(), [b'0'..=b'9', b'0'..=b'9', rest @ ..] if rest == b".04" || rest == b".10");
+    has_its_form && program(reference) != "ubuntu"
+}
+
+/// Returns true if a variable such as `CADDY_VERSION` has the same version, in an image of another name.
+fn is_of_another_program(reference: &str, version: &str, variables: &[String]) -> bool {
+    variables.iter().filter_map(|it| it.split_once("_VERSION=")).any(|(name, value)| {
+        value.trim_start_matches('v') == version.trim_start_matches('v')
+            && !OF_ANY_BUILD.contains(&name)
+            && !words(name).is_empty()
+            && !is_named_alike(reference, name)
+    })
+}
+
+/// Judges a label by the title and the source beside it. An image may set one of them and inherit the
+/// rest, so one foreign name is enough for doubt.
+fn owner_by_names(reference: &str, title: Option<&str>, source: Option<&str>) -> Owner {
+    let address = source.unwrap_or_default().split('#').next().unwrap_or_default();
+    let mut path = address.trim_end_matches('/').trim_end_matches(".git").rsplit('/');
+    let mut names = Vec::from_iter(title.into_iter().chain(path.next()));
+    names.retain(|name| !name.is_empty());
+    if names.is_empty() {
+        return Owner::Unknown;
+    }
+    // In the maker's own account, as in `home-assistant/core`, a common word names no other program.
+    if path.next().is_some_and(|account| is_named_alike(reference, account)) {
+        names.retain(|name| !words(name).is_empty());
+    }
+    let are_own = !names.is_empty() && names.iter().all(|name| is_named_alike(reference, name));
+    if are_own { Owner::Image } else { Owner::PerhapsBase }
+}
+
+/// The telling words of a name in lower case, and all of them in one.
+fn words(name: &str) -> Vec<String> {
+    let all = name.split(|it: char| !it.is_ascii_alphanumeric()).map(str::to_lowercase);
+    let mut all = Vec::from_iter(all.filter(|it| !it.is_empty() && !COMMON_WORDS.contains(&&**it)));
+    if all.len() > 1 {
+        all.push(all.concat());
+    }
+    all
+}
+
 /// Returns true if a title, or the name of a repository, has a word of an image's name or of its owner's.
 fn is_named_alike(reference: &str, name: &str) -> bool {
-    let words = |text: &str| -> Vec<String> {
-        let all = text.split(|it: char| !it.is_ascii_alphanumeric()).map(str::to_lowercase);
-        let mut all: Vec<String> =
-            all.filter(|it| !it.is_empty() && !COMMON_WORDS.contains(&&**it)).collect();
-        all.extend((all.len() > 1).then(|| all.concat()));
-        all
-    };
     let path = reference.split('@').next().unwrap_or_default();
     let owner = path.rsplit('/').nth(1).filter(|it| !it.contains(['.', ':'])).unwrap_or_default();
     let own = [words(program(reference)), words(owner)].concat();

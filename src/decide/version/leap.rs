@@ -58,7 +58,7 @@ impl Update<'_> {
             self.between(old.map_or(from, |it| &it.version), new.map_or(to, |it| &it.version));
         let leap = leap.unwrap_or(Leap::Unknown);
         // A small step of the base says nothing about the program on top of it.
-        if new.is_some_and(|it| it.owner == Owner::PerhapsBase) {
+        if old.into_iter().chain(new).any(|it| it.owner == Owner::PerhapsBase) {
             leap.max(Leap::Unknown)
         } else {
             leap

@@ -15,6 +15,10 @@ const SONARR: &str = "version=# title=Sonarr source=https://github.com/linuxserv
 const AUTHENTIK: &str = "version=# source=https://github.com/goauthentik/authentik";
 const ON_CADDY: &str =
     "version=# title=Caddy source=https://github.com/caddyserver/caddy-docker CADDY_VERSION=#";
+const MOODIST: &str =
+    "version=# title=Moodist source=https://github.com/remvze/moodist CADDY_VERSION=#";
+const TECHNITIUM: &str =
+    "version=# title=Technitium_DNS_Server source=https://github.com/TechnitiumSoftware/DnsServer";
 const HOME_ASSISTANT: &str =
     "version=# title=Home_Assistant source=https://github.com/home-assistant/core";
 const VAULTWARDEN: &str = "version=# source=https://github.com/dani-garcia/vaultwarden";
@@ -24,7 +28,8 @@ const POPULAR: &[Row] = &[
     ("postgres", ["16.4-alpine", "17-alpine@sha256:00"], "", NONE, Major),
     ("postgres", ["16", "16"], "PG_VERSION=#", ["16.4-1.pgdg120+2", "16.6-1.pgdg120+1"], Small),
     ("postgres", ["alpine", "alpine"], "GOSU_VERSION=1.17 PG_VERSION=#", ["17.6", "18.0"], Major),
-    ("postgres", ["17", "16"], "", NONE, Small),
+    ("postgres", ["17", "16"], "PG_MAJOR=#", ["17", "16"], Major),
+    ("redis", ["8", "7"], "REDIS_VERSION=#", ["8.0.2", "7.4.2"], Small),
     ("pgvector/pgvector", ["0.8.1-pg16", "0.8.1-pg17"], "", NONE, Major),
     ("pgvector/pgvector", ["0.8.0-pg16", "0.8.1-pg16"], "PG_MAJOR=16", NONE, Small),
     ("pgvector/pgvector", ["pg16", "pg16"], "PG_MAJOR=16", NONE, Small),
@@ -46,15 +51,27 @@ const POPULAR: &[Row] = &[
     ("ghcr.io/goauthentik/server", ["2025.8.3", "2025.8.4"], "", NONE, Small),
     ("ghcr.io/goauthentik/server", ["2025.12.1", "2026.2.0"], "", NONE, Major),
     ("ghcr.io/goauthentik/server", MOVED, AUTHENTIK, ["2025.8.4", "2025.6.4"], Calendar),
+    ("ghcr.io/goauthentik/server", MOVED, AUTHENTIK, ["2025.8.3", "2025.8.4"], Unknown),
+    ("ghcr.io/home-assistant/home-assistant", ["stable", "stable"], HOME_ASSISTANT, ["2025.9.3", "2025.9.4"], Small),
     ("ghcr.io/home-assistant/home-assistant", ["stable", "stable"], HOME_ASSISTANT, ["2025.9.4", "2025.10.0"], Calendar),
     ("ghcr.io/home-assistant/home-assistant", ["2025", "2025"], HOME_ASSISTANT, ["2025.9.4", "2025.10.0"], Calendar),
     ("pihole/pihole", ["2024.07.0", "2025.02.0"], "", NONE, Major),
     ("cloudflare/cloudflared", ["2025.8.0", "2025.8.1"], "", NONE, Small),
-    ("traefik", MOVED, TRAEFIK, ["v3.5.2", "v3.5.2"], Small),
+    ("traefik", MOVED, TRAEFIK, ["v3.5.2", "v3.5.2"], Unknown),
+    ("traefik", MOVED, TRAEFIK, ["v3.5.2", "v3.5.3"], Small),
     ("traefik", MOVED, TRAEFIK, ["v2.11.2", "v3.0.0"], Major),
     ("caddy", MOVED, ON_CADDY, ["v2.10.0", "v2.11.2"], Small),
-    ("ghcr.io/remvze/moodist", MOVED, ON_CADDY, ["v2.10.0", "v2.11.2"], Unknown),
-    ("ghcr.io/remvze/moodist", MOVED, ON_CADDY, ["v2.10.0", "v2.10.0"], Unknown),
+    ("ghcr.io/remvze/moodist", MOVED, MOODIST, ["v2.10.0", "v2.11.2"], Unknown),
+    ("ghcr.io/remvze/moodist", MOVED, MOODIST, ["v2.10.0", "v2.10.0"], Unknown),
+    ("technitium/dns-server", MOVED, TECHNITIUM, ["24.04", "24.04"], Unknown),
+    ("technitium/dns-server", MOVED, TECHNITIUM, ["24.04", "24.10"], Unknown),
+    ("technitium/dns-server", MOVED, TECHNITIUM, ["24.04", "26.04"], Unknown),
+    ("xwiki", MOVED, "version=24.04 title=XWiki XWIKI_VERSION=#", ["16.10.5", "17.2.0"], Major),
+    ("jellyfin/jellyfin", ["10.10.7", "10.11.0"], "", NONE, Small),
+    ("example/notes", MOVED, "version=# title=Notes source=https://github.com/caddyserver/caddy-docker", ["2.10.0", "2.11.2"], Unknown),
+    ("example/notes", MOVED, "version=# title=Notes source=https://github.com/other/base", ["2.10.0", "2.11.2"], Unknown),
+    ("example/notes", MOVED, "version=# title=Caddy source=https://github.com/example/notes", ["2.10.0", "2.11.2"], Unknown),
+    ("example/notes", MOVED, "version=# title=Notes APP_VERSION=# BUILD_VERSION=#", ["v1.9", "v1.10"], Small),
     ("example/notes", MOVED, "version=v2.10.0 title=Caddy NOTES_VERSION=#", ["1.9.0", "2.0.0"], Major),
     ("rabbitmq", ["management", "management"], "version=24.04 RABBITMQ_VERSION=#", ["4.2.1", "4.3.0"], Small),
     ("rabbitmq", ["management", "management"], "version=# RABBITMQ_VERSION=4.3.0", ["22.04", "24.04"], Small),
@@ -76,7 +93,8 @@ const POPULAR: &[Row] = &[
     ("lscr.io/linuxserver/sonarr", ["amd64-4.0.9", "amd64-4.0.10"], "", NONE, Small),
     ("lscr.io/linuxserver/sonarr", ["version-3.0.10", "version-4.0.0"], "", NONE, Major),
     ("ghcr.io/hotio/radarr", ["release-5.28.0", "release-6.0.4"], "", NONE, Major),
-    ("vaultwarden/server", MOVED, VAULTWARDEN, ["1.34.3", "1.34.3"], Small),
+    ("vaultwarden/server", MOVED, VAULTWARDEN, ["1.34.3", "1.34.3"], Unknown),
+    ("vaultwarden/server", MOVED, VAULTWARDEN, ["1.34.2", "1.34.3"], Small),
     ("superseriousbusiness/gotosocial", MOVED, "version=# title=GoToSocial", ["0.18.0", "0.17.4"], Major),
     ("gitea/gitea", ["1.25.4-rootless", "1.25.5-rootless"], "", NONE, Small),
     ("ghcr.io/paperless-ngx/paperless-ngx", MOVED, "version=# title=paperless-ngx", ["2.1.0", "1.9.7"], Major),
@@ -131,4 +149,12 @@ fn another_image_is_never_a_small_step() {
         let update = Update { old: (old, Claims::default()), new: (new, Claims::default()) };
         assert_eq!(update.leap(), expected, "{old} {new}");
     }
+}
+
+#[test]
+fn a_label_of_the_base_is_no_start_for_a_small_step() {
+    let image = "example/notes:latest";
+    let old = claims(image, ON_CADDY, "v2.10.0");
+    let new = claims(image, "version=# title=Notes", "v2.11.0");
+    assert_eq!(Update { old: (image, old), new: (image, new) }.leap(), Unknown);
 }
