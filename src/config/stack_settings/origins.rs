@@ -8,7 +8,7 @@ use super::{Block, allowed};
 use crate::config::fields::CommitMay;
 use crate::config::json::{self, Node, Value};
 use crate::config::read::Reader;
-use crate::config::unknown_keys::{Shape, join};
+use crate::config::unknown_keys::{Shape, is_foreign, join};
 
 /// A place that may have a setting, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +37,9 @@ pub struct HostSettings {
     /// `stack_settings`.
     pub(crate) reads_stacks: bool,
     pub(crate) values: Arc<[Setting]>,
+    /// The names under `per_service` in the service's own entry. Those of `defaults` and of a `discover`
+    /// entry are for whichever stack has them.
+    pub(crate) own_names: Vec<String>,
 }
 
 /// Shows what has an effect, without the spelling of the values.
@@ -67,7 +70,14 @@ impl HostSettings {
         }
         let reads_stacks =
             reader.flag("stack_settings").unwrap_or(reader.find("contained").is_none());
-        HostSettings { reads_stacks, values: values.into_values().collect() }
+        let mut own_names = Vec::new();
+        for found in reader.find_both("per_service") {
+            if own == Origin::WrittenEntry && found.path.starts_with(reader.path()) {
+                own_names.extend(found.node.members().iter().map(|member| member.key.to_string()));
+            }
+        }
+        own_names.retain(|name| !is_foreign(name));
+        HostSettings { reads_stacks, values: values.into_values().collect(), own_names }
     }
 
     /// The keys in which a written entry overrules the stack: for all of it, or for one compose service.

@@ -113,10 +113,7 @@ impl DeclaredSettings {
         };
         for name in entries.keys().filter(|name| !names.contains(*name) && !name.starts_with("x-"))
         {
-            let hint = match nearest(&name.to_lowercase(), names.iter().map(String::as_str)) {
-                Some(near) => format!("did you mean {near:?}?"),
-                None => format!("this stack has {}", Vec::from_iter(names.clone()).join(", ")),
-            };
+            let hint = hint_for_name(name, names);
             let problem = ValueError::new("is not a compose service of this stack", hint);
             let finding = stack.finding(&format!("{KEY}.per_service.{name}"), problem);
             let record = record();
@@ -233,6 +230,14 @@ fn finding((file, line): (&Path, usize), path: &str, problem: ValueError) -> Dia
         path: path.to_owned(),
         extent: Extent::Place,
         ..Diagnostic::of_file(file, problem)
+    }
+}
+
+/// Helps with a `name` that is none of the compose services.
+pub(crate) fn hint_for_name(name: &str, names: &BTreeSet<String>) -> String {
+    match nearest(&name.to_lowercase(), names.iter().map(String::as_str)) {
+        Some(near) => format!("did you mean {near:?}?"),
+        None => format!("this stack has {}", Vec::from_iter(names.clone()).join(", ")),
     }
 }
 

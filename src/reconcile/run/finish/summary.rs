@@ -36,7 +36,7 @@ pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceRe
     }
     report.notes.extend(settings::note(scope, record));
     for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
-        report.notes.push(format!("per_service has {name}, which is in no compose file"));
+        report.notes.push(settings::unknown_name(name));
     }
     for (_, source) in Sources::of(&target.stacks, scope.service).own() {
         for what in &source.recipe.unfollowed {
@@ -89,6 +89,8 @@ pub fn finish(
         }
         report.remarks = Some(remarks(scope, plan));
         warn_of_stacks(scope, plan, report);
+        // These are for the status. The report has had their notes since it began.
+        report.warnings.extend(settings::misspelt_names(scope, &plan.target.stacks));
         // A good verdict without an action completes the change of an interrupted run.
         let verified_any = applied.open.is_empty()
             && applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);

@@ -4,7 +4,7 @@ use crate::config::Service;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::settings::problem_of;
+use crate::reconcile::stack::settings::{hint_for_name, problem_of};
 use crate::state::Record;
 use crate::state::settings::StackSettings;
 
@@ -44,6 +44,26 @@ pub fn warnings(scope: RunScope<'_>, stacks: &Stacks) -> Vec<Problem> {
         .iter()
         .filter(|_| !scope.cx.config.acknowledges(Some(scope.service), &Cause::NoEffect));
     shown.flat_map(|it| &it.warnings).map(|it| problem_of(it, Cause::NoEffect)).collect()
+}
+
+/// Warns of the names under `per_service` in the service's own entry that guard nothing.
+pub fn misspelt_names(scope: RunScope<'_>, stacks: &Stacks) -> Vec<Problem> {
+    let mut warnings = Vec::new();
+    if scope.cx.config.acknowledges(Some(scope.service), &Cause::NoEffect) {
+        return warnings;
+    }
+    for name in scope.service.host_settings.own_names.iter().filter(|it| !stacks.declares(it)) {
+        let names = stacks.list.iter().flat_map(|it| it.resolved.services.clone()).collect();
+        let file = scope.cx.config.path.display();
+        let resolution = format!("correct or remove it in {file}; {}", hint_for_name(name, &names));
+        warnings.push(Problem::setup(Cause::NoEffect, unknown_name(name), resolution));
+    }
+    warnings
+}
+
+/// Says that no stack of a service has a name that is under its `per_service`.
+pub fn unknown_name(name: &str) -> String {
+    format!("per_service has {name}, which is in no compose file")
 }
 
 /// Says which snapshot is taken although git no longer asks for it.
