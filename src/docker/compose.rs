@@ -4,6 +4,7 @@
 mod build;
 mod options;
 mod plugin;
+mod required;
 mod temp_file;
 mod unresolved;
 mod up;
@@ -11,6 +12,7 @@ mod up;
 pub(crate) use options::Launch;
 pub use options::{DependencyScales, Existing, Scope, Up};
 pub use plugin::INSTALL;
+pub(crate) use required::{required_in_copy, with_all_required};
 pub use temp_file::TempFile;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -33,7 +33,7 @@ use serde_json::Value;
 
 use crate::config::Service;
 use crate::config::discover::StackFolder;
-use crate::docker::compose::{Compose, Scope, TempFile};
+use crate::docker::compose::{Compose, Scope, TempFile, with_all_required};
 use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
 use crate::problem::Problem;
@@ -262,7 +262,11 @@ impl<'a> Resolver<'a> {
         let named = self.named_files(export, spec, env, &opened, &surveyed);
         export.provide(self.git, &Vec::from_iter(named.iter().cloned()))?;
         let texts = self.env_texts(export, spec, env, &opened, &named);
+        let all_texts = [self.compose_texts(export, spec), texts.clone()].concat();
         let (text, warnings) = output.map_err(|problem| {
+            let is_safe = |it: &Scope| self.check_stand_ins(spec, it, &all_texts).is_ok();
+            let (Ok(problem) | Err(problem)) =
+                with_all_required(problem, self.compose, &detour.scope, &self.temp, &is_safe);
             failure::explain(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
         let (model, more) = self.read_model(export, &detour, &detour.scope, &text)?;
@@ -277,7 +281,6 @@ impl<'a> Resolver<'a> {
         let mut whole = mounted.all.clone();
         whole.extend(recipes.values().flat_map(|recipe| recipe.paths.values().cloned()));
         let services = self.services(&detour.scope, &model)?;
-        let all_texts = [self.compose_texts(export, spec), texts.clone()].concat();
         let unset = unset_variables(&format!("{warnings}\n{more}"), &all_texts);
         let compose_text = export.compose_text(&opened);
         Ok(Resolved {
@@ -346,17 +349,27 @@ impl<'a> Resolver<'a> {
     ) -> Result<BTreeMap<String, Vec<UnsetVariable>>, Problem> {
         let export = self.export()?;
         let resolve = &|scope: &Scope| {
-            // With `${NAME:+PATH}` a stand-in may lead compose to another file.
-            if self.revision.services.iter().any(|it| it.contained.is_some())
-                || texts.iter().any(|(_, text)| unset_uses::has_alternative(text))
-            {
-                self.checked_files(export, spec, scope)?;
-            }
+            self.check_stand_ins(spec, scope, texts)?;
             let (text, _) = self.compose.config(scope, DEADLINE)?;
             Ok(self.read_model(export, detour, scope, &text)?.0)
         };
         let (compose, scope, temp) = (self.compose, &detour.scope, &*self.temp);
         UnsetSearch { compose, scope, temp, resolve, model, texts }.uses(unset)
+    }
+
+    /// Checks the files again, since with `${NAME:+PATH}` a stand-in may lead compose to another.
+    fn check_stand_ins(
+        &self,
+        spec: &StackSpec,
+        scope: &Scope,
+        texts: &[(PathBuf, String)],
+    ) -> Result<(), Problem> {
+        if self.revision.services.iter().any(|it| it.contained.is_some())
+            || texts.iter().any(|(_, text)| unset_uses::has_alternative(text))
+        {
+            self.checked_files(self.export()?, spec, scope)?;
+        }
+        Ok(())
     }
 
     /// Parses compose's output and adds the values of variables, both with the paths of the host.

@@ -31,6 +31,12 @@ pub struct Scope {
 }
 
 impl Scope {
+    /// The env files that compose reads. Passing any stops it from reading `.env` by itself.
+    pub(crate) fn effective_env_files(&self) -> Vec<PathBuf> {
+        let own = self.directory.join(".env");
+        if self.env_files.is_empty() && own.is_file() { vec![own] } else { self.env_files.clone() }
+    }
+
     /// The options as arguments of compose.
     pub fn args(&self) -> Vec<&OsStr> {
         let mut options: Vec<(&str, &OsStr)> = Vec::new();

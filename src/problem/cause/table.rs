@@ -40,7 +40,7 @@ causes! {
         /// The commit lacks a listed file.
         ComposeFileMissing = "compose_file_missing" in Resolve: "Push it, or correct `compose_files`.";
         /// Compose rejects the files, or a stack has over 1,024 services.
-        ComposeConfig = "compose_config" in Resolve: "Fix them in git.";
+        ComposeConfig = "compose_config" in Resolve: "Fix them in git, or set the variables that they require.";
         /// Compose printed an unusable model.
         ComposeAnswer = "compose_answer" in Resolve: "Check the compose plugin.";
         /// An `include` or `extends` names a URL.

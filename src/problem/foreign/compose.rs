@@ -1,5 +1,8 @@
 //! Errors, warnings and progress lines of docker compose.
 
+use std::collections::BTreeSet;
+
+const REQUIRED: &str = "required variable ";
 const WARNING: &str = "level=warning";
 const UNSET: &str = "variable is not set";
 
@@ -39,6 +42,30 @@ pub fn unset_variable(line: &str) -> Option<&str> {
     let (_, rest) = line.split_once("The ")?;
     let (name, _) = rest.split_once(" variable")?;
     line.contains(UNSET).then_some(name.trim_matches(['"', '\\']))
+}
+
+/// Returns true if a `${NAME:?}` has no value, in a compose file or in an env file.
+pub(crate) fn lacks_required(output: &str) -> bool {
+    output.contains(REQUIRED)
+}
+
+/// Returns the names in the lines `error while interpolating KEY: required variable NAME is missing a value`.
+/// An error in an env file has no such key, and its name may be a part of a password.
+pub(crate) fn required_variables(output: &str) -> BTreeSet<String> {
+    output.lines().filter_map(required_variable).map(str::to_owned).collect()
+}
+
+fn required_variable(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("error while interpolating ")?;
+    let (_, rest) = rest.split_once(REQUIRED)?;
+    let (name, _) = rest.split_once(" is missing a value")?;
+    name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_').then_some(name)
+}
+
+/// The errors other than those of [`required_variables`].
+pub(crate) fn beside_required(output: &str) -> String {
+    let others = output.lines().filter(|line| required_variable(line).is_none());
+    without_warnings(&Vec::from_iter(others).join("\n")).trim().to_owned()
 }
 
 /// Removes warnings. They explain no failure, and may name a part of a password as a variable.

@@ -18,7 +18,8 @@ use crate::text::yaml::Yaml;
 const NAME_CHARS_MAX: usize = 40;
 
 /// What renew says around an error of compose.
-const OWN_WORDS: &str = " compose cannot resolve; nothing sets; that file is missing on this host";
+const OWN_WORDS: &str = " compose cannot resolve; nothing sets; a required variable needs a value; \
+                         that file is missing on this host";
 
 /// The secrets of an env file, even a malformed one: the values as compose parses them, the raw
 /// text after each `NAME=`, and every line without a name.

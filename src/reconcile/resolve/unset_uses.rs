@@ -99,12 +99,7 @@ impl UnsetSearch<'_> {
         let lines: Vec<String> =
             stand_ins.iter().map(|(name, it)| format!("{name}={it}")).collect();
         let file = TempFile::write(self.temp, "unset.env", lines.join("\n").as_bytes())?;
-        let mut env_files = vec![file.path.clone()];
-        if self.scope.env_files.is_empty() {
-            // Passing any env file stops compose from reading `.env` by itself.
-            env_files.extend(Some(self.scope.directory.join(".env")).filter(|it| it.is_file()));
-        }
-        env_files.extend_from_slice(&self.scope.env_files);
+        let env_files = [vec![file.path.clone()], self.scope.effective_env_files()].concat();
         (self.resolve)(&Scope { env_files, ..self.scope.clone() })
     }
 

@@ -168,3 +168,36 @@ fn a_lost_variable_is_named_if_it_is_passed_by_name_or_is_a_whole_mount_source()
         sandbox.only_changed(&before, &[]);
     }
 }
+
+#[test]
+fn each_required_variable_is_named_once_with_the_advice_to_set_it() {
+    let Some(sandbox) = published() else { return };
+    let uses = "volumes: ['${DATA_DIR:?see the wiki}/a:/a', '${DATA_DIR:?}/b:/b'], \
+                environment: {LEFT_BLANK: '${LEFT_BLANK:?LEFT_BLANK is needed} ${GIVEN:?}'}";
+    let main = format!("include: [part.yml]\nservices:\n{}", service("web", 1, uses));
+    let part = format!("services:\n{}", service("db", 1, "labels: ['a=${IN_PART?}']"));
+    let env = "export GIVEN=hunter2x9\r\nLEFT_BLANK=\r\n";
+    sandbox.commit(&[("compose.yaml", &main), ("part.yml", &part), (".env", env)], "Needy");
+    sandbox.host_pull();
+    let names = "nothing sets DATA_DIR (see the wiki), IN_PART, LEFT_BLANK;";
+    for command in ["plan", "doctor"] {
+        let said = sandbox.renew([command]).expect(1);
+        let said = said.stdout + &said.stderr;
+        for name in ["DATA_DIR", "IN_PART", "LEFT_BLANK"] {
+            assert_eq!(said.matches(name).count(), 1, "{said}");
+        }
+        assert!(said.contains("`.env`") && !said.contains("fix the compose"), "{said}");
+    }
+    sandbox.sync_error(1, &[]).says("compose_config", &[names], "set them in `.env`");
+    sandbox.commit(&[(".env", "GIVEN=1\nLEFT_BLANK=1\nIN_PART=\nDATA_DIR=./data\n")], "Set");
+    sandbox.plan_then_sync(0).assert_actions("db start missing\n web start missing");
+}
+
+#[test]
+fn a_contained_stack_is_told_its_required_variables_too() {
+    let Some(sandbox) = published() else { return };
+    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"], "contained": {} }]));
+    push(&sandbox, &[service("web", 1, "user: '${WHO:?}', labels: ['a=${WHO:?}', 'b=${WHAT:?}']")]);
+    let error = sandbox.sync_error(1, &[]);
+    error.says("compose_untold", &["nothing sets WHAT, WHO;"], "set them in `.env`");
+}

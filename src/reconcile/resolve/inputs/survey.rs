@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::referenced_files::{Variables, interpolated};
-use crate::docker::compose::{Compose, Scope, TempFile, home};
+use crate::docker::compose::{Compose, Scope, TempFile, home, required_in_copy};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::model::privileges::paths;
 use crate::reconcile::model::variables::plain;
@@ -123,6 +123,13 @@ impl Part {
 /// own variables are not interpolated.
 type Texts = BTreeMap<(PathBuf, bool), Vec<Value>>;
 
+/// What compose has made of some files.
+enum Parsing {
+    Done,
+    /// It has rejected this copy of their texts.
+    Failed(TempFile),
+}
+
 impl Survey<'_> {
     /// Follows the files of the stack and returns the paths that they reach.
     ///
@@ -136,7 +143,7 @@ impl Survey<'_> {
     pub(crate) fn document(&self, file: &Path) -> Result<Value, Problem> {
         let (part, mut texts) =
             (Part { files: vec![file.to_owned()], ..Part::of_stack(&self.scope) }, Texts::new());
-        if !self.load_documents(std::slice::from_ref(&part), &mut texts)? {
+        if let Parsing::Failed(_) = self.load_documents(std::slice::from_ref(&part), &mut texts)? {
             // A variable may be required and not set.
             self.load_documents(&[Part { has_own_variables: true, ..part }], &mut texts)?;
         }
@@ -156,9 +163,9 @@ impl Survey<'_> {
         let mut open = vec![first];
         while !open.is_empty() {
             found.refuse_special()?;
-            if !self.load_documents(&open, &mut texts)? {
+            if let Parsing::Failed(copy) = self.load_documents(&open, &mut texts)? {
                 if authors == Authors::Contained {
-                    return Err(inconclusive(&self.scope, "compose cannot parse them one by one"));
+                    return Err(self.unparsed(&copy)?);
                 }
                 (self.on_lead)(Lead::Unknown);
                 return Ok(found);
@@ -302,8 +309,8 @@ impl Survey<'_> {
         existing
     }
 
-    /// Lets compose parse the files of `parts` that are not in `texts`. Returns false if it fails.
-    fn load_documents(&self, parts: &[Part], texts: &mut Texts) -> Result<bool, Problem> {
+    /// Lets compose parse the files of `parts` that are not in `texts`.
+    fn load_documents(&self, parts: &[Part], texts: &mut Texts) -> Result<Parsing, Problem> {
         let mut yaml = format!("{}\nservices: {{one: {{image: one}}}}\n", self.name_line());
         let mut keys = Vec::new();
         for part in parts {
@@ -328,12 +335,13 @@ impl Survey<'_> {
             }
         }
         if keys.is_empty() {
-            return Ok(true);
+            return Ok(Parsing::Done);
         }
-        let output = self.run_config(&yaml)?;
+        let copy = TempFile::write(self.temp, "texts.yaml", yaml.as_bytes())?;
+        let output = self.run_config(&copy)?;
         for (number, key) in keys.into_iter().enumerate() {
             let Some(parsed) = output[format!("{KEY_PREFIX}{number}")].as_array() else {
-                return Ok(false);
+                return Ok(Parsing::Failed(copy));
             };
             // Paths may contain the name of the project, which `name_line` can miss.
             let has_other_name =
@@ -344,7 +352,7 @@ impl Survey<'_> {
             }
             texts.entry(key).or_default().extend(parsed.iter().cloned());
         }
-        Ok(true)
+        Ok(Parsing::Done)
     }
 
     /// The stack's `name:` line, unless the scope names the project. Paths may contain the name.
@@ -359,12 +367,21 @@ impl Survey<'_> {
         line.unwrap_or_default()
     }
 
-    /// Runs `docker compose config` on `yaml`. Returns null if compose rejects it.
-    fn run_config(&self, yaml: &str) -> Result<Value, Problem> {
-        let file = TempFile::write(self.temp, "texts.yaml", yaml.as_bytes())?;
-        let files = vec![file.path.clone()];
-        let scope = Scope { files, profiles: Vec::new(), ..self.scope.clone() };
-        match self.compose.config(&scope, DEADLINE) {
+    /// Says why compose has rejected a copy, as far as that can be told without quoting it.
+    fn unparsed(&self, copy: &TempFile) -> Result<Problem, Problem> {
+        Ok(match required_in_copy(self.compose, &self.scope, &self.scope_of(copy), self.temp)? {
+            Some(unset) => Problem::setup(Cause::ComposeUntold, &unset.message, &unset.resolution),
+            None => inconclusive(&self.scope, "compose cannot parse them one by one"),
+        })
+    }
+
+    fn scope_of(&self, copy: &TempFile) -> Scope {
+        Scope { files: vec![copy.path.clone()], profiles: Vec::new(), ..self.scope.clone() }
+    }
+
+    /// Runs `docker compose config` on a copy. Returns null if compose rejects it.
+    fn run_config(&self, copy: &TempFile) -> Result<Value, Problem> {
+        match self.compose.config(&self.scope_of(copy), DEADLINE) {
             Ok((output, _)) => Ok(serde_json::from_slice(&output).unwrap_or_default()),
             Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
             // The error is dropped because it may quote a value of an env file.
