@@ -193,6 +193,7 @@ fn write(
         }
         None => init::from_host(clients, &sys::env::current_dir(), draft)?,
     }
+    init::configure_orphans(clients, draft)?;
     own.iter().try_for_each(|it| it.write(clients, draft))?;
     draft.write().map(|()| own)
 }

@@ -8,7 +8,7 @@ use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
 use super::tree::{DEVELOPMENT, PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
-use super::{builds, hosts, inactive, old_tool, patterns, profiles, sops, variables};
+use super::{builds, hosts, inactive, old_tool, parts, patterns, profiles, sops, variables};
 use crate::config::disk::OVERRIDES;
 use crate::config::value::name::{compose_project, normalised_project};
 use crate::init::tree::is_hidden;
@@ -110,7 +110,7 @@ pub fn note_idle(tree: &Tree, draft: &mut Draft) {
     Survey::new(tree, &draft.selection).note_idle(&BTreeSet::new(), draft);
 }
 
-/// Names a stack and adds it, unless it is the old deploy tool.
+/// Names a stack and adds it, unless it must not run.
 fn add(
     survey: &Survey<'_>,
     mut service: DraftService,
@@ -128,9 +128,7 @@ fn add(
     ];
     service.name =
         draft.unused_name(names.iter().find(|it| !it.is_empty()).map_or("stack", |it| it));
-    if !draft.selection.names(tree, &folder) {
-        old_tool::examine(tree, &mut service, &mut draft.notes).map_or(Ok(()), Err)?;
-    }
+    obstacle(tree, &mut service, draft).map_or(Ok(()), Err)?;
     let by_folder = tree.project(&folder, &files);
     draft.projects.insert(service.main().to_owned(), project.clone().unwrap_or(by_folder.clone()));
     note_listed_files(tree, &service, draft);
@@ -159,6 +157,20 @@ fn add(
     }
     draft.services.push(service);
     Ok(())
+}
+
+/// The reason to leave a stack out for what its files say. One that `--only` names is taken all the same.
+fn obstacle(tree: &Tree, service: &mut DraftService, draft: &mut Draft) -> Option<String> {
+    // A stack that has its project from doco-cd has been running from its own folder.
+    if service.compose_project_name.is_none()
+        && let Some(why) = parts::examine(tree, service)
+    {
+        if !draft.selection.names(tree, service.folder()) {
+            return Some(why);
+        }
+        draft.notes.push(format!("{}: {why}", service.name));
+    }
+    old_tool::examine(tree, service, draft)
 }
 
 /// Says that the files of a stack come from a sample, or that one of them looks like a developer's.
@@ -280,9 +292,7 @@ fn add_files(survey: &Survey<'_>, draft: &mut Draft) {
         let variant = beside()
             .find(|it| is_base(it))
             .map(|base| format!("it looks like a variant of {}", name_of(base)));
-        if let Some(why) =
-            variant.or_else(|| old_tool::examine(tree, &mut service, &mut draft.notes))
-        {
+        if let Some(why) = variant.or_else(|| obstacle(tree, &mut service, draft)) {
             draft.notes.push(format!("left out {}: {why}", file.display()));
             continue;
         }

@@ -68,13 +68,11 @@ pub fn note_variables(tree: &Tree, draft: &mut Draft) {
 
 /// Carries `remove_orphans` over, which doco-cd has on by default (its `config/deploy/deploy.go`).
 pub fn remove_orphans(tree: &Tree, draft: &mut Draft) {
-    let (keeping, removing): (Vec<Yaml>, Vec<Yaml>) = documents(tree).into_iter().partition(|it| {
-        it.value(&["remove_orphans"]).is_some_and(|it| it.eq_ignore_ascii_case("false"))
-    });
+    let (keeping, removing): (Vec<Yaml>, Vec<Yaml>) =
+        documents(tree).into_iter().partition(is_keeping);
     if removing.is_empty() {
         return;
     }
-    draft.notes.push("\"remove_orphans\": true removes the container of a compose service that you delete, as doco-cd did".to_owned());
     draft.defaults.insert("remove_orphans", true.into());
     for folder in
         keeping.iter().map(|it| normal(Path::new(it.value(&["working_dir"]).unwrap_or_default())))
@@ -85,6 +83,15 @@ pub fn remove_orphans(tree: &Tree, draft: &mut Draft) {
             .filter(|it| it.folder().starts_with(&folder))
             .for_each(|it| it.remove_orphans = Some(false));
     }
+}
+
+/// Returns true if the owner has turned `remove_orphans` off for a stack.
+pub fn keeps_orphans(tree: &Tree) -> bool {
+    documents(tree).iter().any(is_keeping)
+}
+
+fn is_keeping(document: &Yaml) -> bool {
+    document.value(&["remove_orphans"]).is_some_and(|it| it.eq_ignore_ascii_case("false"))
 }
 
 fn deployment(tree: &Tree, yaml: &Yaml) -> Option<Deployment> {

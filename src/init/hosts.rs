@@ -62,7 +62,7 @@ fn of_variants(tree: &Tree, hostname: &str, draft: &mut Draft) {
 }
 
 /// The project that a stack is told to have, also by a sample of its `.env` or by the default of a variable.
-fn meant_project(tree: &Tree, service: &DraftService) -> Option<String> {
+pub fn meant_project(tree: &Tree, service: &DraftService) -> Option<String> {
     let sample = || tree.text(&tree.env_or_sample(service.folder()));
     let name = (service.compose_project_name.clone())
         .or_else(|| tree.declared_project(&service.compose_files.concat()))

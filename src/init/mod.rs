@@ -17,7 +17,9 @@ mod hosts;
 mod inactive;
 mod layout;
 mod old_tool;
+mod orphans;
 mod output;
+mod parts;
 mod patterns;
 mod profiles;
 mod running;
@@ -36,6 +38,7 @@ pub(crate) use container::OwnStack;
 pub use draft::Draft;
 pub(crate) use draft::Keys;
 pub(crate) use elsewhere::note_other_clones;
+pub(crate) use orphans::configure as configure_orphans;
 pub(crate) use output::Earlier;
 pub(crate) use selection::Selection;
 

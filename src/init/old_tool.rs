@@ -1,9 +1,9 @@
 //! Recognises the tool that deployed a repository until now. renew must neither start nor heal it:
 //! it would undo renew's rollbacks.
 
-use std::path::PathBuf;
-
+use super::draft::Draft;
 use super::entry::{DraftService, OBSERVE};
+use super::parts;
 use super::tree::{Tree, name_of};
 use crate::doctor::UPDATERS;
 use crate::text::yaml::Yaml;
@@ -18,13 +18,11 @@ const HELPERS: &[&str] = &["socket-proxy", "socketproxy", "apprise"];
 /// The words that follow `GIT` in the variable which tells a tool what to deploy.
 const GIT_SETTINGS: &[&str] = &["URL", "REPO", "REPOSITORY", "BRANCH"];
 
-/// Returns the reason to leave a stack out, if it is such a tool. One that is a part of a larger
-/// stack is set to be observed, with a note.
-pub fn examine(tree: &Tree, service: &mut DraftService, notes: &mut Vec<String>) -> Option<String> {
-    let own = service.compose_files.concat();
-    let parts: Vec<PathBuf> = own.iter().flat_map(|file| tree.included_by(file)).collect();
+/// Returns the reason to leave a stack out, if it is such a tool and `--only` does not name it. One that is a
+/// part of a larger stack is set to be observed, with a note.
+pub fn examine(tree: &Tree, service: &mut DraftService, draft: &mut Draft) -> Option<String> {
     let (mut updaters, mut consoles, mut others) = (Vec::new(), Vec::new(), Vec::new());
-    for yaml in own.iter().chain(&parts).map(|file| tree.yaml(file)) {
+    for yaml in parts::documents(tree, service) {
         for name in yaml.keys(&["services"]) {
             let image = yaml.value(&["services", name, "image"]).unwrap_or_default();
             let is_agent = AGENTS.iter().any(|agent| image.contains(agent));
@@ -44,12 +42,19 @@ pub fn examine(tree: &Tree, service: &mut DraftService, notes: &mut Vec<String>)
     let folder = name_of(service.folder()).to_lowercase();
     let is_named = UPDATERS.iter().chain(CONSOLES).any(|tool| *tool == folder);
     let tool = updaters.first().or(consoles.first()).filter(|_| others.is_empty());
-    if let Some(tool) = Some(&folder).filter(|_| is_named).or(tool) {
+    if let Some(tool) = Some(&folder).filter(|_| is_named).or(tool)
+        && !draft.selection.names(tree, service.folder())
+    {
         return Some(format!("{tool} is a deploy tool, and would work against renew"));
     }
+    if others.is_empty() && consoles.is_empty() {
+        // The operator has asked for the updater itself.
+        return None;
+    }
+    updaters.sort();
     updaters.dedup();
     for name in updaters {
-        notes.push(format!(
+        draft.notes.push(format!(
             "{}: {name} is a deploy tool, so renew neither starts nor heals it. Take it out of its \
              compose file",
             service.name

@@ -190,9 +190,7 @@ pub fn add_services(
             ..DraftService::of(files)
         };
         add_env_files(tree, &stack.scope, &mut service, &mut notes);
-        if !draft.selection.names(tree, service.folder())
-            && let Some(why) = old_tool::examine(tree, &mut service, &mut draft.notes)
-        {
+        if let Some(why) = old_tool::examine(tree, &mut service, draft) {
             draft.notes.push(format!("left out {}: {why}", stack.project));
             continue;
         }

@@ -74,6 +74,7 @@ pub use pass::{PassRequest, Restart, Synced, plan};
 pub(crate) use preflight::create_by_hand;
 pub use report::{Commits, Gate, Order, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
 pub use resolve::env_file::Env;
+pub(crate) use resolve::inputs::included::with_included;
 pub use run::pause::describe as pause_in_words;
 pub(crate) use source::choices::folders_in_working_tree;
 pub(crate) use source::open::awaits_first_push;

@@ -101,6 +101,7 @@ fn init_sets_observe_mode_where_a_first_sync_would_change_a_container() {
     let observe = json!({ "mode": "observe" });
     assert_eq!(config["services"][0]["per_service"], json!({ "cache": observe, "web": observe }));
     assert!(said.contains("web is only observed") && said.contains("needy is left out"), "{said}");
+    assert!(said.contains("nothing sets WHO") && !said.contains("fix the compose file"), "{said}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
     assert_eq!(sandbox.container("cache")["State"]["Running"], false);
@@ -214,4 +215,77 @@ fn a_loaded_image_that_is_never_pulled_needs_no_written_entry() {
                      for file in SANDBOX/stacks/*/compose.yaml; do docker compose -f $file up -d; done",
     );
     assert_eq!(init(&sandbox).0["services"], json!([{ "discover": "stacks/*" }]));
+}
+
+const FOLDER_A: &str = "apps/SANDBOX-a/compose.yaml";
+
+/// Two folders that were started by hand. The first has `web` and a `second` compose service.
+fn two_folders(second: &str) -> Option<Sandbox> {
+    let sandbox = one_pulled()?;
+    let two = format!("{ONE}  {second}: {{image: 'IMAGES/web:1', network_mode: none}}\n");
+    let other = ONE.replace("web: ", "other: ");
+    sandbox.commit(&[(FOLDER_A, &two), ("apps/SANDBOX-b/compose.yaml", &other)], "Two stacks");
+    sandbox.host_pull();
+    shell(
+        &sandbox,
+        "for file in SANDBOX/apps/*/compose.yaml; do docker compose -f $file up -d; done",
+    );
+    Some(sandbox)
+}
+
+/// Runs `init URL` with these variables, and returns the `defaults` that it writes.
+fn defaults_of_a_clone(sandbox: &Sandbox, variables: &str) -> Value {
+    let init = "\"$@\" init $(git -C SANDBOX remote get-url origin) --dir new -c new.json";
+    let script = format!("rm -rf new new.json; {variables} {init} >&2; cat new.json");
+    shell(sandbox, &script).json()["defaults"].take()
+}
+
+#[test]
+fn a_compose_service_that_is_deleted_after_init_goes() {
+    let Some(sandbox) = two_folders("worker") else { return };
+    assert_eq!(defaults_of_a_clone(&sandbox, "")["remove_orphans"], true);
+    init(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.commit(&[(FOLDER_A, ONE)], "No worker");
+    sandbox.plan_then_sync(0);
+    assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["other", "web"]);
+}
+
+#[test]
+fn init_spares_the_orphans_that_a_host_has_or_may_have() {
+    let Some(sandbox) = two_folders("worker") else { return };
+    shell(&sandbox, "docker kill SANDBOX-a-worker-1; touch mute.sock");
+    // The working tree stays behind, and still declares it.
+    sandbox.commit(&[(FOLDER_A, ONE)], "No worker");
+    for (variables, expected) in [
+        ("", json!(null)),
+        ("DOCKER_HOST=unix://$PWD/mute.sock", json!(null)),
+        ("DOCKER_HOST=unix://$PWD/not-installed.sock", json!(true)),
+    ] {
+        assert_eq!(
+            defaults_of_a_clone(&sandbox, variables)["remove_orphans"],
+            expected,
+            "{variables}"
+        );
+    }
+    let before = sandbox.ids();
+    let (config, said) = init(&sandbox);
+    assert_eq!(config["defaults"]["on_removed"], "down");
+    assert!(said.contains(&sandbox.fill("it would remove SANDBOX-a-worker-1.")), "{said}");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &[]);
+    sandbox.commit(&[(".doco-cd.yml", "auto_discover: true\n")], "A tool that removes orphans");
+    assert_eq!(defaults_of_a_clone(&sandbox, "")["remove_orphans"], json!(null));
+}
+
+#[test]
+fn only_leaves_the_updater_in_a_running_stack_observed() {
+    let Some(sandbox) = two_folders("watchtower") else { return };
+    let script =
+        "cd SANDBOX; \"$@\" init -c ../new.json --only apps/SANDBOX-a >&2; cat ../new.json";
+    let config = shell(&sandbox, script).json();
+    assert_eq!(
+        config["services"][0]["per_service"],
+        json!({ "watchtower": { "mode": "observe" } })
+    );
 }

@@ -209,3 +209,59 @@ fn two_folders_for_one_project_never_both_run_here() {
     let parts = [("proxy/a/compose.yaml", &*named("a")), ("proxy/b/compose.yaml", &named("b"))];
     init(&repository(&[], &parts), &[]).has(json!([{ "discover": "proxy/*" }]), &[]);
 }
+
+#[test]
+fn a_part_whose_mounts_are_written_from_the_top_is_left_out() {
+    let top = json!({ "name": "remote", "compose_files": ["compose.yaml"] });
+    for mount in [
+        "    volumes:\r\n      - \"./apps/wiki/config/:/config:ro\" # its settings\r\n",
+        "    volumes: [{type: bind, source: apps/wiki/config, target: /config}]\n",
+        "    volumes: ['${PWD}/apps/wiki/config/a.ini:/a.ini']\n",
+        "configs:\n  a: {file: ./apps/wiki/config/a.ini}\n",
+    ] {
+        let part = format!("{APP}{mount}");
+        let files = [
+            ("compose.yaml", APP),
+            ("apps/wiki/compose.yaml", &part),
+            ("apps/wiki/config/a.ini", ""),
+        ];
+        let world = repository(&["apps/a", "apps/b"], &files);
+        init(&world, &[]).has(
+            json!([top, { "discover": "apps/*", "exclude": ["wiki"] }]),
+            &["left out apps/wiki: it mounts ./apps/wiki/config"],
+        );
+        let wiki = json!([{ "name": "wiki", "compose_files": ["apps/wiki/compose.yaml"] }]);
+        init(&world, &["--only", "apps/wiki"]).has(wiki, &["starts on an empty folder"]);
+    }
+}
+
+#[test]
+fn a_mount_that_only_has_a_namesake_at_the_top_makes_no_part() {
+    let mounts = "./wiki:/a, ./redis:/b, ./conf:/c, shared:/d, ../shared:/e, .:/f, ./data:/g";
+    let wiki = format!("{APP}    volumes: [{mounts}]\n");
+    let files = [
+        ("wiki/compose.yaml", &*wiki),
+        ("wiki/conf/a", ""),
+        ("conf/a", ""),
+        ("shared/a", ""),
+        ("redis/README.md", ""),
+    ];
+    init(&repository(&["redis"], &files), &[]).has(json!([{ "discover": "*" }]), &["redis, wiki"]);
+}
+
+#[test]
+fn only_takes_a_stack_without_starting_the_updater_in_it() {
+    let stack = format!("include: [../common/all.yaml]\n{APP}");
+    let files = [
+        ("ntfy/compose.yaml", &*stack),
+        ("common/all.yaml", "include: [../tower/compose.yaml]"),
+        ("tower/compose.yaml", "services: {tower: {image: containrrr/watchtower}}"),
+    ];
+    let world = repository(&[], &files);
+    for only in ["ntfy", "ntfy/compose.yaml"] {
+        let config = init(&world, &["--only", only]).config;
+        assert_eq!(config["services"][0]["per_service"], json!({ "tower": { "mode": "observe" } }));
+    }
+    let itself = json!([{ "name": "tower", "compose_files": ["tower/compose.yaml"] }]);
+    init(&world, &["--only", "tower"]).has(itself, &[]);
+}
