@@ -161,6 +161,8 @@ pub struct Clients<'a> {
     just_pulled: RefCell<Vec<Named>>,
     /// The ids of the containers that renew itself stops, in order to replace them.
     pub(crate) own_stops: RefCell<BTreeSet<String>>,
+    /// The hashes of the files that were read back, by container id and path; `None` if unknown.
+    pub(crate) copied_files: RefCell<BTreeMap<(String, String), Option<String>>>,
     /// True once a container's process was found under the id that the engine gives it.
     pub(crate) sees_processes: Cell<bool>,
     /// The download size of each reference that this pass has asked about.
@@ -204,6 +206,7 @@ impl<'a> Clients<'a> {
             fallback: Fallback::default(),
             just_pulled: RefCell::default(),
             own_stops: RefCell::default(),
+            copied_files: RefCell::default(),
             sees_processes: Cell::new(false),
             sizes: RefCell::default(),
         }

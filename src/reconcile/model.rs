@@ -8,6 +8,7 @@ pub mod complete;
 pub mod data;
 pub mod devices;
 pub mod dollars;
+pub mod given_files;
 pub mod hooks;
 pub mod hosts;
 pub mod likeness;

@@ -19,6 +19,7 @@ pub mod mounts;
 pub mod networks;
 pub mod origin;
 pub mod outgoing;
+pub mod read_back;
 pub mod sharing;
 pub mod topology;
 
@@ -27,20 +28,18 @@ use std::path::Path;
 
 use crate::config::Service;
 use crate::decide::plan::{
-    ContainerFact, ContainerState, Definition, Desired, ImageFact, Join, Mount, Observed,
-    ServiceKey,
+    ContainerFact, ContainerState, Definition, Desired, ImageFact, Mount, Observed, ServiceKey,
 };
 use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::opened;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::Sources;
 use crate::state::{Record, ServiceRecord, torn_files};
 use aging::Aging;
-use definition::made_from;
+use definition::{definition_of, has_files, made_from};
 use images::ImageSurvey;
 use sharing::Joins;
 
@@ -124,20 +123,9 @@ pub fn observe(
     let clients = cx.clients;
     let running = fallback.unwrap_or(desired);
     let (containers, outgoing) = list(cx, stacks, running)?;
-    let files = stacks.list.iter().map(|stack| stack.files_label(cx.git.top())).collect();
-    let models = cx.state.models();
     let mut joins = Joins::new(clients, desired, cx.replaced());
-    // An attempt whose goal git no longer declares needs no check: it is replaced anyway.
-    let origin = |container: &Container, goal: &ServiceRecord| {
-        let declared =
-            desired.service(&container.key()).filter(|it| it.definition == goal.definition_sha256);
-        let joins = declared.and_then(|_| joins.for_container(container).ok());
-        joins.map_or(Definition::Known, |joins| {
-            made_from(cx, stacks, record.service(&container.key()), container, &joins)
-        })
-    };
     let (mut record, mut unproven) =
-        interrupted::apply_attempts(record, &containers, &models, &files, origin);
+        with_attempts(cx, stacks, desired, record, &containers, &mut joins);
     unproven
         .extend(outgoing.iter().filter(|it| !outgoing::returns(it, &record)).map(Container::key));
     topology::forget(clients, desired, &containers, &mut record)?;
@@ -150,7 +138,7 @@ pub fn observe(
             ContainerState::Absent => Vec::new(),
             _ => joins.for_container(container)?,
         };
-        let definition = definition_of(cx, stacks, &record, container, &joins);
+        let definition = definition_of(cx, stacks, &record, container, &joins)?;
         let lost_networks = match state {
             ContainerState::Absent => Vec::new(),
             _ => networks::lost_by(cx, stacks, &record, container, definition, &joins)?,
@@ -192,6 +180,31 @@ pub fn observe(
     let observed =
         Observed { containers: facts, images, unhealthy, torn, begun, ..Observed::default() };
     Ok(Observation { observed, containers, outgoing, record, unproven })
+}
+
+/// The record with the attempts that took effect, and their compose services.
+fn with_attempts(
+    cx: &Context<'_>,
+    stacks: &Stacks,
+    desired: &Desired,
+    record: &Record,
+    containers: &[Container],
+    joins: &mut Joins<'_>,
+) -> (Record, BTreeSet<ServiceKey>) {
+    let files = stacks.list.iter().map(|stack| stack.files_label(cx.git.top())).collect();
+    // An attempt whose goal git no longer declares needs no check: it is replaced anyway.
+    let origin = |container: &Container, goal: &ServiceRecord| {
+        let declared =
+            desired.service(&container.key()).filter(|it| it.definition == goal.definition_sha256);
+        let joins = declared.and_then(|_| joins.for_container(container).ok());
+        joins.map_or(Definition::Known, |joins| {
+            made_from(cx, stacks, record.service(&container.key()), container, &joins)
+        })
+    };
+    let has_files = |container: &Container, goal: &ServiceRecord| {
+        has_files(cx, stacks, &goal.definition, container).unwrap_or(true)
+    };
+    interrupted::apply_attempts(record, containers, &cx.state.models(), &files, origin, has_files)
 }
 
 /// Lists the current and the outgoing containers. All of a compose service that is not `wanted` count
@@ -251,29 +264,4 @@ fn mounts_of(cx: &Context<'_>, record: &Record, container: &Container) -> Vec<Mo
     let mut own = container.mounts.clone();
     own.retain(|mount| !Path::new(&mount.source).starts_with(cx.state.opened()));
     mounts::observed(&own, cx.git.top(), known.map_or(&none, |known| &known.files))
-}
-
-/// The origin of a container's definition. Compose is asked for the expected hash only if the
-/// record has neither the container's id nor its hash label.
-fn definition_of(
-    cx: &Context<'_>,
-    stacks: &Stacks,
-    record: &Record,
-    container: &Container,
-    joins: &[Join],
-) -> Definition {
-    if record.awaits_first_start(&container.key()) {
-        return made_from(cx, stacks, None, container, joins);
-    }
-    let Some(known) = record.service(&container.key()) else {
-        return Definition::Known;
-    };
-    let label = container.config_hash.as_deref().unwrap_or_default();
-    if known.containers.contains(&container.id.0) {
-        return Definition::Known;
-    }
-    if known.labels.contains(label) && opened::are_mounted(&known.definition, &container.mounts) {
-        return Definition::Known;
-    }
-    made_from(cx, stacks, Some(known), container, joins)
 }

@@ -11,13 +11,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::config::Service;
-use crate::decide::plan::{Desired, Lifetime, ServiceKey, Shared};
+use crate::decide::plan::{Desired, Lifetime, ServiceKey};
 use crate::docker::engine::{Container, Shown, State};
 use crate::docker::reference::Reference;
 use crate::docker::temporary_name::is_temporary;
 use crate::git::{Commit, differences};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
+use crate::reconcile::model::likeness::is_comparable;
 use crate::reconcile::model::{difference, opened};
 use crate::reconcile::observe::networks;
 use crate::reconcile::observe::sharing::Joins;
@@ -116,12 +117,11 @@ fn find_unrecorded(
         let Some(container) = containers.first() else { continue };
         let Some(first) = engine.inspect(&container.id)? else { continue };
         let joins = joins.for_container(container)?;
-        let is_comparable = stack.may_hash_otherwise(container)
+        let is_telling = stack.may_hash_otherwise(container)
             && !container.compose_version().starts_with("1.")
             && container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()))
-            && joins.iter().all(|join| join.shared != Shared::Volumes)
-            && stack.unhashable_key(name).is_none();
-        let shown = if is_comparable { Shown::read(engine, container)? } else { None };
+            && model.service(name).is_some_and(is_comparable);
+        let shown = if is_telling { Shown::read(engine, container)? } else { None };
         all_unrecorded.push(Unrecorded { name: name.clone(), first, joins, containers, shown });
     }
     Ok(all_unrecorded)
@@ -368,7 +368,7 @@ impl StackTakeover<'_> {
         let definition = definition_from_labels(self.cx, stack, unrecorded);
         let keys = match &definition {
             Some(definition) => difference(definition, &record.definition),
-            None => shown_difference(&record.definition, unrecorded),
+            None => shown_difference(&self.target, &record.definition, unrecorded),
         };
         let how = describe_origin(&self.target, unrecorded, &keys, self.cx.git.top());
         let unlike = Unlike { how, declared_sha256: record.definition_sha256.clone() };

@@ -130,6 +130,7 @@ mod parity {
     pub mod all_keys;
     pub mod checkout;
     pub mod newer_compose;
+    pub mod read_back;
     pub mod two_composes;
 }
 mod push {

@@ -155,11 +155,13 @@ mod operator {
     pub mod pause;
 }
 mod parity {
+    pub mod compared_keys;
     pub mod corpus;
     pub mod inputs;
     pub mod keys;
     pub mod patterns;
     pub mod random;
+    pub mod read_back_cases;
 }
 mod preflight {
     pub mod blocked;

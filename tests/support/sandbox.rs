@@ -242,6 +242,16 @@ impl Sandbox {
         });
     }
 
+    /// Pushes an image with a `USER` and a `WORKDIR`.
+    pub fn publish_for_user(&self, name_and_tag: &str, user: &str, folder: &str) {
+        self.push(name_and_tag, |image| {
+            image.configure(|config| {
+                config["User"] = user.into();
+                config["WorkingDir"] = folder.into();
+            })
+        });
+    }
+
     /// Pushes an image with these ports in its `EXPOSE`.
     pub fn publish_exposing(&self, name_and_tag: &str, ports: &[u16]) {
         let exposed = ports.iter().map(|port| (format!("{port}/tcp"), serde_json::json!({})));

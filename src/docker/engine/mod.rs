@@ -1,6 +1,7 @@
 //! The docker engine, over its Unix socket. It reads containers, images and networks, and carries
 //! out the few changes that compose does not; it decides nothing and never changes a volume.
 
+mod archive;
 mod client;
 mod containers;
 mod convert;
@@ -25,6 +26,7 @@ mod types;
 mod view;
 mod wire;
 
+pub(crate) use archive::ContainerFile;
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub(crate) use distribution::DigestLookup;
 pub(crate) use endpoints::{Endpoints, connect};

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::client::Engine;
+use super::client::{Engine, parse_version};
 use super::error::EngineError;
 use super::types::Container;
 
@@ -10,6 +10,10 @@ use super::types::Container;
 pub(crate) struct Shown {
     pub container: Value,
     pub image: Value,
+    /// The description of the engine, which says what its kernel can limit.
+    pub engine: Value,
+    /// The version of the API in use.
+    pub api: (u32, u32),
 }
 
 impl Shown {
@@ -18,8 +22,15 @@ impl Shown {
     pub fn read(engine: &Engine, listed: &Container) -> Result<Option<Shown>, EngineError> {
         let container =
             engine.read_optional(&format!("/containers/{}/json", listed.id.as_str()))?;
+        let Some(container) = container else { return Ok(None) };
         let image = engine.read_optional(&format!("/images/{}/json", listed.image_id.as_str()))?;
-        Ok(container.map(|container| Shown { container, image: image.unwrap_or_default() }))
+        Ok(Some(Shown {
+            container,
+            image: image.unwrap_or_default(),
+            // A proxy of the socket may withhold it.
+            engine: engine.read("/info").unwrap_or_default(),
+            api: parse_version(engine.api_version()).unwrap_or_default(),
+        }))
     }
 
     /// The name under which compose asked for the image.

@@ -6,8 +6,10 @@
 //! container (docker/compose `pkg/compose/create.go`).
 
 mod attachments;
+mod limits;
 mod process;
 mod sides;
+mod storage;
 
 use std::collections::BTreeSet;
 
@@ -24,82 +26,108 @@ enum Rule {
     Host(&'static str),
     /// The same, but without the key the engine has a default of its own.
     HostIfSet(&'static str),
-    /// It equals this field of the `Config`, which the image fills without the key.
+    /// The same, unless the kernel lacks the ability that the second name stands for in `docker info`.
+    HostIfAble(&'static str, &'static str),
+    /// It equals this field of the `Config`.
     Config(&'static str),
+    /// The same, but without the key the image fills the field.
+    Inherited(&'static str),
     /// This function tells.
     By(fn(&Sides<'_>) -> bool),
-    /// The container has no trace of it, or the rule of another key covers it.
-    Unseen,
+    /// The rules of other keys cover it, or `observe::read_back` does.
+    Covered,
 }
 
 #[rustfmt::skip] // A table.
 const RULES: &[(&str, Rule)] = {
-    use Rule::{By, Config, Host, HostIfSet, Unseen};
+    use Rule::{By, Config, Covered, Host, HostIfAble, HostIfSet, Inherited};
     &[
-        ("annotations", Host("Annotations")), ("cgroup_parent", Host("CgroupParent")),
-        ("cpu_period", Host("CpuPeriod")), ("cpu_quota", Host("CpuQuota")),
+        ("cgroup_parent", Host("CgroupParent")),
         ("cpu_rt_period", Host("CpuRealtimePeriod")), ("cpu_rt_runtime", Host("CpuRealtimeRuntime")),
-        ("cpu_shares", Host("CpuShares")), ("cpuset", Host("CpusetCpus")),
-        ("device_cgroup_rules", Host("DeviceCgroupRules")), ("dns", Host("Dns")),
-        ("dns_opt", Host("DnsOptions")), ("dns_search", Host("DnsSearch")), ("group_add", Host("GroupAdd")),
-        ("init", Host("Init")), ("oom_kill_disable", Host("OomKillDisable")),
+        ("device_cgroup_rules", Host("DeviceCgroupRules")), ("dns_opt", Host("DnsOptions")),
+        ("group_add", Host("GroupAdd")), ("init", Host("Init")),
         ("oom_score_adj", Host("OomScoreAdj")), ("privileged", Host("Privileged")),
         ("read_only", Host("ReadonlyRootfs")), ("storage_opt", Host("StorageOpt")),
         ("sysctls", Host("Sysctls")), ("userns_mode", Host("UsernsMode")), ("uts", Host("UTSMode")),
-        ("volume_driver", Host("VolumeDriver")),
 
-        ("cgroup", HostIfSet("CgroupnsMode")), ("isolation", HostIfSet("Isolation")),
-        ("mem_swappiness", HostIfSet("MemorySwappiness")), ("memswap_limit", HostIfSet("MemorySwap")),
-        ("runtime", HostIfSet("Runtime")), ("shm_size", HostIfSet("ShmSize")),
+        ("cgroup", HostIfSet("CgroupnsMode")), ("runtime", HostIfSet("Runtime")), ("shm_size", HostIfSet("ShmSize")),
 
-        ("domainname", Config("Domainname")), ("stdin_open", Config("OpenStdin")),
-        ("stop_signal", Config("StopSignal")), ("tty", Config("Tty")), ("user", Config("User")),
-        ("working_dir", Config("WorkingDir")),
+        ("cpu_period", HostIfAble("CpuPeriod", "CpuCfsPeriod")), ("cpu_quota", HostIfAble("CpuQuota", "CpuCfsQuota")),
+        ("cpu_shares", HostIfAble("CpuShares", "CPUShares")), ("cpuset", HostIfAble("CpusetCpus", "CPUSet")),
+        ("oom_kill_disable", HostIfAble("OomKillDisable", "OomKillDisable")),
+
+        ("stdin_open", Config("OpenStdin")), ("tty", Config("Tty")),
+        ("stop_signal", Inherited("StopSignal")), ("user", Inherited("User")),
 
         ("command", By(process::command)), ("entrypoint", By(process::entrypoint)),
-        ("environment", By(process::environment)), ("labels", By(process::labels)),
+        ("working_dir", By(process::working_dir)), ("environment", By(process::environment)),
+        ("labels", By(process::labels)), ("annotations", By(process::annotations)),
         ("healthcheck", By(process::healthcheck)), ("restart", By(process::restart)),
         ("stop_grace_period", By(process::stop_grace_period)), ("logging", By(process::logging)),
         ("cap_add", By(|it| process::capabilities(it, "cap_add", "CapAdd"))),
         ("cap_drop", By(|it| process::capabilities(it, "cap_drop", "CapDrop"))),
-        ("security_opt", By(process::security_options)), ("ulimits", By(process::ulimits)),
-        ("cpus", By(process::cpus)),
-        ("mem_limit", By(|it| it.limit("mem_limit", "/limits/memory") == it.host("Memory"))),
-        ("mem_reservation", By(|it| it.limit("mem_reservation", "/reservations/memory") == it.host("MemoryReservation"))),
-        ("pids_limit", By(|it| it.limit("pids_limit", "/limits/pids") == it.host("PidsLimit"))),
-        ("blkio_config", By(|it| words(&it.service["blkio_config"]["weight"]) == it.host("BlkioWeight"))),
+        ("security_opt", By(process::security_options)),
 
-        ("volumes", By(attachments::mounts)), ("tmpfs", By(attachments::tmpfs)),
+        ("cpus", By(limits::cpus)), ("pids_limit", By(limits::pids)), ("ulimits", By(limits::ulimits)),
+        ("mem_limit", By(limits::memory)), ("mem_reservation", By(limits::reserved_memory)),
+        ("memswap_limit", By(limits::swap)), ("mem_swappiness", By(limits::swappiness)),
+        ("blkio_config", By(limits::block_io)),
+
+        ("volumes", By(storage::mounts)), ("tmpfs", By(storage::tmpfs)),
+
         ("devices", By(attachments::devices)), ("gpus", By(attachments::device_requests)),
         ("ports", By(attachments::ports)), ("expose", By(attachments::exposed_ports)),
         ("networks", By(attachments::networks)), ("extra_hosts", By(attachments::extra_hosts)),
+        ("dns", By(|it| attachments::resolver_list(it, "dns", "Dns"))),
+        ("dns_search", By(|it| attachments::resolver_list(it, "dns_search", "DnsSearch"))),
         ("container_name", By(attachments::container_name)), ("hostname", By(attachments::hostname)),
+        ("domainname", By(attachments::domainname)), ("mac_address", By(attachments::mac_address)),
         ("network_mode", By(|it| attachments::namespace(it, "network_mode", "NetworkMode"))),
         ("ipc", By(|it| attachments::namespace(it, "ipc", "IpcMode"))),
         ("pid", By(|it| attachments::namespace(it, "pid", "PidMode"))),
-        ("mac_address", By(attachments::mac_address)),
 
-        ("attach", Unseen), ("configs", Unseen), ("deploy", Unseen), ("env_file", Unseen),
-        ("external_links", Unseen), ("label_file", Unseen), ("links", Unseen), ("platform", Unseen),
-        ("post_start", Unseen), ("pre_start", Unseen), ("pre_stop", Unseen), ("secrets", Unseen),
+        ("configs", Covered), ("deploy", Covered), ("env_file", Covered), ("label_file", Covered), ("secrets", Covered),
     ]
 };
 
-/// The keys in which a container differs from a `definition`. A key that has no rule is among them.
+/// The other keys of a definition. `docs/rules/drift.md` names them too, with the options that no rule reads.
+#[rustfmt::skip] // A table.
+const NOT_COMPARED: &[&str] = &[
+    // Only compose acts on them.
+    "attach", "extends", "platform", "post_start", "pre_start", "pre_stop", "provider", "pull_refresh_after",
+    // They are for Windows.
+    "cpu_count", "cpu_percent", "credential_spec", "isolation",
+    // Their traces depend on other containers, or on who ran compose.
+    "external_links", "links", "models", "use_api_socket", "volumes_from",
+];
+
+/// Returns false for a compose service to which `up` adds mounts or variables that no definition shows.
+pub fn is_comparable(service: &Value) -> bool {
+    service["use_api_socket"].is_null() && service["models"].is_null()
+}
+
+/// The keys in which a container differs from a `definition`. A key that neither list knows is among them.
 pub fn differences(definition: &Value, shown: &Shown) -> BTreeSet<String> {
     let definition: Value =
         serde_json::from_str(&plain(&definition.to_string())).unwrap_or_default();
+    // If the image is gone, all that git does not declare may have come from it.
+    let image = if shown.image.is_null() { &shown.container } else { &shown.image };
     let sides = Sides {
         definition: &definition,
         service: &definition["service"],
         container: &shown.container,
-        image: &shown.image["Config"],
+        image: &image["Config"],
+        engine: &shown.engine,
+        api: shown.api,
     };
     let differing = RULES.iter().filter(|(key, rule)| !sides.agree(key, *rule));
     let declared = entries(sides.service).map(|(key, _)| key.as_str());
-    let unknown =
-        declared.filter(|key| !key.starts_with("x-") && RULES.iter().all(|(it, _)| it != key));
+    let unknown = declared.filter(|key| !is_known(key));
     differing.map(|(key, _)| *key).chain(unknown).map(str::to_owned).collect()
+}
+
+fn is_known(key: &str) -> bool {
+    key.starts_with("x-") || NOT_COMPARED.contains(&key) || RULES.iter().any(|(it, _)| *it == key)
 }
 
 impl Sides<'_> {
@@ -108,12 +136,16 @@ impl Sides<'_> {
         match rule {
             Rule::Host(field) => declared == self.host(field),
             Rule::HostIfSet(field) => declared.is_empty() || declared == self.host(field),
-            Rule::Config(field) if declared.is_empty() => {
+            Rule::HostIfAble(field, ability) => self.lacks(ability) || declared == self.host(field),
+            Rule::Inherited(field) if declared.is_empty() => {
                 words(&self.image[field]) == words(self.config(field))
             }
-            Rule::Config(field) => declared == words(self.config(field)),
+            Rule::Config(field) | Rule::Inherited(field) => declared == words(self.config(field)),
             Rule::By(agree) => agree(self),
-            Rule::Unseen => true,
+            Rule::Covered => true,
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

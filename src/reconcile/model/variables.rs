@@ -97,6 +97,11 @@ pub fn hidden(model: &Value) -> impl Iterator<Item = String> {
     definitions(model).filter_map(|entry| entry[VALUE].as_str().map(plain))
 }
 
+/// The text of a top-level config or secret, from its variable or its `content`.
+pub fn content(entry: &Value) -> Option<String> {
+    entry.get(VALUE).unwrap_or(&entry["content"]).as_str().map(plain)
+}
+
 /// Copies the values that a recorded definition lacks from `other`. Returns true if it added any.
 pub fn complete(definition: &mut Value, other: &Value) -> bool {
     let mut found = false;

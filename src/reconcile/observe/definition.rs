@@ -1,4 +1,4 @@
-//! Asks compose for config hashes, to find out which definition a container was created from.
+//! Finds out which definition a container was created from: by the record, by compose's hash, or by its settings.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::read_back;
 use crate::decide::plan::{Definition, Join, Shared};
 use crate::docker::compose::{Scope, TempFile};
 use crate::docker::engine::{Container, Shown};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::model::privileges::paths;
-use crate::reconcile::model::{likeness, opened, variables};
+use crate::reconcile::model::{given_files, likeness, opened, variables};
 use crate::reconcile::stack::{Stack, Stacks, declared};
-use crate::state::ServiceRecord;
+use crate::state::{Record, ServiceRecord};
 
 /// Compose computes a hash in tens of milliseconds.
 pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
@@ -22,8 +23,58 @@ pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
 /// Compose's config hashes, by compose service.
 pub type Hashes = BTreeMap<String, String>;
 
-/// Asks compose whether a container that renew did not create has the declared definition. One of
-/// another version of compose may also have that of the `release`.
+/// The origin of a container's definition. One whose id is on record is never compared again, and compose is
+/// not asked about one with the recorded hash, configs and secrets.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn definition_of(
+    cx: &Context<'_>,
+    stacks: &Stacks,
+    record: &Record,
+    container: &Container,
+    joins: &[Join],
+) -> Result<Definition, Problem> {
+    if record.awaits_first_start(&container.key()) {
+        return Ok(made_from(cx, stacks, None, container, joins));
+    }
+    let known = record.service(&container.key());
+    let Some(known) = known.filter(|it| !it.containers.contains(&container.id.0)) else {
+        return Ok(Definition::Known);
+    };
+    let label = container.config_hash.as_deref().unwrap_or_default();
+    if !known.labels.contains(label) || !opened::are_mounted(&known.definition, &container.mounts) {
+        return Ok(made_from(cx, stacks, Some(known), container, joins));
+    }
+    // Without the definition of its predecessor, the same hash may stand for that or for the one of git.
+    if !known.is_known() && !given_files::of_definition(&known.definition).is_empty() {
+        return Ok(match made_from(cx, stacks, None, container, joins) {
+            Definition::Declared => Definition::Declared,
+            Definition::Known | Definition::Foreign => Definition::Known,
+        });
+    }
+    if has_files(cx, stacks, &known.definition, container)? {
+        return Ok(Definition::Known);
+    }
+    Ok(made_from(cx, stacks, Some(known), container, joins))
+}
+
+/// Returns true unless a container has other configs or secrets than a `definition`. An orphan is not read.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn has_files(
+    cx: &Context<'_>,
+    stacks: &Stacks,
+    definition: &Value,
+    container: &Container,
+) -> Result<bool, Problem> {
+    let Some((stack, _)) = declared(&stacks.list, &container.key()) else { return Ok(true) };
+    Ok(read_back::differences(cx, stack, definition, container)?.is_empty())
+}
+
+/// Asks compose whether a container that renew did not create has the declared definition, or else that of
+/// the `release`.
 pub fn made_from(
     cx: &Context<'_>,
     stacks: &Stacks,
@@ -31,34 +82,65 @@ pub fn made_from(
     container: &Container,
     joins: &[Join],
 ) -> Definition {
-    let label = container.config_hash.as_deref().unwrap_or_default();
+    compare(cx, stacks, release, container, joins).unwrap_or_else(|problem| {
+        log::warn!("cannot tell who made {}: {problem}", container.name);
+        Definition::Known
+    })
+}
+
+fn compare(
+    cx: &Context<'_>,
+    stacks: &Stacks,
+    release: Option<&ServiceRecord>,
+    container: &Container,
+    joins: &[Join],
+) -> Result<Definition, Problem> {
     let Some((stack, service)) = declared(&stacks.list, &container.key()) else {
-        return Definition::Known;
+        return Ok(Definition::Known);
     };
-    if !opened::are_mounted(&stack.model().definition(service), &container.mounts) {
-        return Definition::Foreign;
+    let definition = stack.model().definition(service);
+    if !opened::are_mounted(&definition, &container.mounts) {
+        return Ok(Definition::Foreign);
+    }
+    let has_declared_files = has_files(cx, stacks, &definition, container)?;
+    let release = match release {
+        Some(release) if has_files(cx, stacks, &release.definition, container)? => Some(release),
+        _ if has_declared_files => None,
+        _ => return Ok(Definition::Foreign),
+    };
+    if !likeness::is_comparable(service) {
+        return Ok(Definition::Known);
     }
     let name = &container.compose_service;
     // With `volumes_from` the hash covers the parent's id, and compose cannot be asked for that.
     let has_volumes_from = joins.iter().any(|join| join.shared == Shared::Volumes);
-    if has_volumes_from || stack.unhashable_key(name).is_some() {
-        return Definition::Known;
+    let is_hashable = !has_volumes_from && stack.unhashable_key(name).is_none();
+    let found = if is_hashable && has_declared_hash(cx, stack, container, joins)? {
+        Definition::Declared
+    } else if !is_hashable || stack.may_hash_otherwise(container) {
+        by_likeness(cx, (stack, service), release, container)?
+    } else {
+        Definition::Foreign
+    };
+    if found != Definition::Declared || has_declared_files {
+        return Ok(found);
     }
+    // It has the settings of git, and the configs and secrets of the release.
+    let is_release = release.is_some_and(|it| it.definition["service"] == definition["service"]);
+    Ok(if is_release { Definition::Known } else { Definition::Foreign })
+}
+
+fn has_declared_hash(
+    cx: &Context<'_>,
+    stack: &Stack,
+    container: &Container,
+    joins: &[Join],
+) -> Result<bool, Problem> {
+    let name = &container.compose_service;
     let (mut model, _) = variables::for_compose(&stack.resolved.model);
     join(&mut model, name, joins);
-    let found = hashes_of(cx, stack, model).and_then(|both| {
-        if both.iter().any(|all| all.get(name).map_or("", String::as_str) == label) {
-            Ok(Definition::Declared)
-        } else if stack.may_hash_otherwise(container) {
-            by_likeness(cx, (stack, service), release, container)
-        } else {
-            Ok(Definition::Foreign)
-        }
-    });
-    found.unwrap_or_else(|problem| {
-        log::warn!("cannot tell who made {}: {problem}", container.name);
-        Definition::Known
-    })
+    let hashes = hashes_of(cx, stack, model)?;
+    Ok(hashes.iter().any(|all| all.get(name) == container.config_hash.as_ref()))
 }
 
 /// Judges a container by its settings. If those fit both the release and another declared definition, the

@@ -14,13 +14,14 @@ use crate::state::{Record, ServiceRecord};
 /// An attempt took effect if the service has containers, all of them new, and their labels name a
 /// file below `models` or the repository's `files`. A manual `docker compose up` names those files
 /// too, so for an attempt of an earlier run the config hash must match. If the attempt has no hash
-/// yet, `made_from` decides.
+/// yet, `made_from` decides. No hash covers configs and secrets, so `has_files` tells about those.
 pub fn apply_attempts(
     record: &Record,
     containers: &[Container],
     models: &Path,
     files: &BTreeSet<String>,
     mut made_from: impl FnMut(&Container, &ServiceRecord) -> Definition,
+    has_files: impl Fn(&Container, &ServiceRecord) -> bool,
 ) -> (Record, BTreeSet<ServiceKey>) {
     let mut settled = record.clone();
     let mut unproven = BTreeSet::new();
@@ -45,6 +46,7 @@ pub fn apply_attempts(
                     _ if !opened::are_mounted(&attempt.goal.definition, &container.mounts) => false,
                     _ if Path::new(from).starts_with(models) => true,
                     _ if files.contains(from) && attempt.begun_now => true,
+                    _ if !has_files(container, &attempt.goal) => false,
                     Some(hash) if files.contains(from) && labels.contains(hash) => true,
                     _ if files.contains(from) && labels.is_empty() => {
                         made_from(container, &attempt.goal) != Definition::Foreign

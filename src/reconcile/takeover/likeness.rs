@@ -21,14 +21,15 @@ pub fn resembles(origin: &Origin, unrecorded: &Unrecorded) -> bool {
     let file_count = origin.stack.spec.files.len();
     let has_override = unrecorded.containers.iter().any(|c| c.compose_files().len() > file_count);
     let definition = origin.stack.model().definition(declared);
-    !has_override && shown_difference(&definition, unrecorded).is_empty()
+    !has_override && shown_difference(origin, &definition, unrecorded).is_empty()
 }
 
-/// The keys in which containers differ from a definition, as far as the engine shows that.
-pub fn shown_difference(definition: &Value, unrecorded: &Unrecorded) -> String {
-    let plainly = visible_difference(&definition["service"], &unrecorded.first);
+/// The keys in which containers differ from a definition of an `origin`, as far as the engine shows that.
+pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unrecorded) -> String {
+    let mut plainly = visible_difference(&definition["service"], &unrecorded.first);
+    plainly.extend(origin.other_files(unrecorded));
     let Some(shown) = unrecorded.shown.as_ref().filter(|_| plainly.is_empty()) else {
-        return plainly;
+        return Vec::from_iter(plainly).join(", ");
     };
     // Compose by hand mounts the sealed files themselves.
     let mut definition = definition.clone();
@@ -56,7 +57,7 @@ pub fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top
 }
 
 /// The declared variables and ports that a container lacks. That holds wherever it was made, and by whatever.
-fn visible_difference(declared: &Value, container: &Inspected) -> String {
+fn visible_difference(declared: &Value, container: &Inspected) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
     for (name, value) in declared["environment"].as_object().into_iter().flatten() {
         let Some(value) = value.as_str() else { continue };
@@ -70,7 +71,7 @@ fn visible_difference(declared: &Value, container: &Inspected) -> String {
     if published != has && declared["network_mode"] != "host" {
         keys.insert("ports".to_owned());
     }
-    keys.into_iter().collect::<Vec<_>>().join(", ")
+    keys
 }
 
 /// The `declared` definition with the container's plain values in place of ciphertext, if it shows

@@ -1,7 +1,7 @@
 //! Candidates for the stack that unrecorded containers were created from. Changes nothing.
 //! A candidate comes from a commit or from the containers' labels; compose's hash confirms it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
@@ -16,6 +16,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::model::complete::complete;
 use crate::reconcile::model::{opened, variables};
 use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
+use crate::reconcile::observe::read_back;
 use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::spec::DEADLINE;
@@ -104,6 +105,8 @@ pub struct Origin {
     /// The planner's view of the stack.
     pub declared: DesiredStack,
     hashes: Vec<Hashes>,
+    /// The keys of the configs and secrets that containers have otherwise, by compose service.
+    other_files: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Origin {
@@ -111,7 +114,7 @@ impl Origin {
     /// files of its containers, so that a change of these alone does not prevent a match.
     ///
     /// # Errors
-    /// Fails if compose cannot be asked.
+    /// Fails if compose or the engine cannot be asked.
     pub fn new(
         cx: &Context<'_>,
         stack: Stack,
@@ -137,7 +140,16 @@ impl Origin {
         for model in by_hand.iter().chain([&model]) {
             hashes.extend(hashes_of(cx, &stack, variables::for_compose(model).0)?);
         }
-        Ok(Origin { commit: commit.to_owned(), stack, declared, hashes })
+        let mut other_files: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for Unrecorded { name, containers, .. } in all_unrecorded {
+            let Some(service) = stack.model().service(name) else { continue };
+            let definition = stack.model().definition(service);
+            for container in containers {
+                let keys = read_back::differences(cx, &stack, &definition, container)?;
+                other_files.entry(name.clone()).or_default().extend(keys);
+            }
+        }
+        Ok(Origin { commit: commit.to_owned(), stack, declared, hashes, other_files })
     }
 
     /// The same stack as another commit declares it.
@@ -166,6 +178,12 @@ impl Origin {
             self.hashes.iter().filter_map(|all| all.get(&unrecorded.name)).collect();
         let mut labels = unrecorded.containers.iter().map(|c| c.config_hash.as_ref());
         labels.all(|label| label.is_some_and(|label| meant.contains(&label)))
+            && self.other_files(unrecorded).is_empty()
+    }
+
+    /// The keys of the configs and secrets that a container of the compose service has otherwise.
+    pub fn other_files(&self, unrecorded: &Unrecorded) -> BTreeSet<String> {
+        self.other_files.get(&unrecorded.name).cloned().unwrap_or_default()
     }
 }
 

@@ -11,25 +11,12 @@ use crate::change::asking::asked;
 use crate::support::prerequisites::{installed_compose, newer_compose};
 use crate::support::{Sandbox, needs, run, text};
 
-/// Keys with a variable, each with the value of git and another.
-const VALUES: [(&str, &str, &str); 17] = [
-    ("command: [sleep, 'V']", "9999", "9998"),
+/// Keys with a variable, each with the value of git and another. `compared_keys.rs` has all keys.
+const VALUES: [(&str, &str, &str); 4] = [
     ("environment: {A: 'V'}", "a", "b"),
-    ("labels: {a: 'V'}", "a", "b"),
-    ("user: 'V'", "", "1000"),
-    ("working_dir: 'V'", "/b", "/c"),
+    ("user: 'V'", "", "0"),
     ("mem_limit: 'V'", "64m", "65m"),
-    ("cpus: 'V'", "0.3", "0.4"),
-    ("restart: 'V'", "always", "unless-stopped"),
     ("read_only: V", "false", "true"),
-    ("cap_add: ['V']", "NET_ADMIN", "SYS_TIME"),
-    ("tmpfs: ['/run:size=V']", "1m", "2m"),
-    ("extra_hosts: ['a:V']", "10.0.0.1", "10.0.0.2"),
-    ("healthcheck: {test: [CMD, 'true'], interval: 'V', start_period: 1s}", "1s", "2s"),
-    ("ulimits: {nofile: V}", "500", "501"),
-    ("devices: ['/dev/V:/dev/one']", "null", "zero"),
-    ("stop_signal: 'V'", "SIGKILL", "SIGQUIT"),
-    ("hostname: 'V'", "", "other"),
 ];
 
 /// A sandbox, the older compose and the newer.
@@ -93,7 +80,7 @@ fn containers_that_another_version_made_from_other_values_do_not() {
     let common = "image: 'IMAGES/web:1', network_mode: none, stop_grace_period: 0s, ports: []";
     let line =
         |name: &str, key: &str| format!("  {name}: {{{common}, volumes: ['./a:/a:ro'], {key}}}\n");
-    let mut stack = format!("services:\n{}", line("same", "tty: true"));
+    let mut stack = format!("services:\n{}", line("same", "user: '0', working_dir: /app/"));
     let (mut env, mut differing) = (Vec::new(), Vec::new());
     for (index, (key, of_git, other)) in VALUES.iter().enumerate() {
         let name = format!("k{index:02}");

@@ -1,94 +1,53 @@
-//! The rules for what a container gets from outside: mounts, devices, ports, networks and names.
+//! The rules for what a container gets from outside: devices, ports, networks and names.
 
-use std::path::Path;
+use std::net::IpAddr;
 
+use semver::Version;
 use serde_json::Value;
 
-use super::sides::{Sides, Words, entries, items, text, words};
-use crate::reconcile::model::data::is_anonymous;
-use crate::reconcile::model::mounts::clean;
-use crate::reconcile::model::opened::path_of;
+use super::sides::{Sides, Words, entries, items, number, text, words};
 
-/// Anonymous volumes do not count, since the image and the container before bring some too.
-pub(super) fn mounts(it: &Sides<'_>) -> bool {
-    let mut meant = Words::new();
-    for volume in items(&it.service["volumes"]) {
-        let (kind, source) = (text(&volume["type"]), text(&volume["source"]));
-        let source = match kind.as_str() {
-            "bind" => path_of(volume).unwrap_or(source),
-            "volume" if source.is_empty() => continue,
-            "volume" => text(&it.definition["volumes"][&source]["name"]),
-            _ => String::new(),
-        };
-        meant.insert(mount(&kind, &source, &text(&volume["target"]), volume["read_only"] != true));
-    }
-    for (section, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
-        for usage in items(&it.service[section]) {
-            let name = text(&usage["source"]);
-            // Compose copies all other content into the container.
-            let Some(file) = path_of(&it.definition[section][&name]) else { continue };
-            let target = Path::new(folder).join(usage["target"].as_str().unwrap_or(&name));
-            meant.insert(mount("bind", &file, &target.to_string_lossy(), false));
-        }
-    }
+/// From this API on, a MAC address belongs to a network.
+const API_WITH_ENDPOINT_MAC: (u32, u32) = (1, 44);
 
-    let mut had = Words::new();
-    for one in items(&it.container["Mounts"]) {
-        let (kind, name) = (text(&one["Type"]), text(&one["Name"]));
-        let target = text(&one["Destination"]);
-        let source = match kind.as_str() {
-            "bind" => text(&one["Source"]),
-            "volume" if is_anonymous(&name) => continue,
-            "volume" => name,
-            "tmpfs" if it.host_config("Tmpfs").get(&target).is_some() => continue,
-            _ => String::new(),
-        };
-        had.insert(mount(&kind, &source, &target, one["RW"] == true));
-    }
-    meant == had
-}
-
-fn mount(kind: &str, source: &str, target: &str, is_writable: bool) -> String {
-    format!("{kind} {} {} {}", clean(source), clean(target), is_writable && !source.is_empty())
-}
-
-pub(super) fn tmpfs(it: &Sides<'_>) -> bool {
-    let as_entry = |one: &String| {
-        let (target, options) = one.split_once(':').unwrap_or((one, ""));
-        format!("{target}={options}")
+/// An entry of `devices`: the host side, the container side and the permissions.
+fn declared_device(device: &Value) -> [String; 3] {
+    let Some(short) = device.as_str() else {
+        return ["source", "target", "permissions"].map(|key| text(&device[key]));
     };
-    words(&it.service["tmpfs"]).iter().map(as_entry).collect::<Words>() == it.host("Tmpfs")
+    let mut parts = short.split(':');
+    std::array::from_fn(|_| parts.next().unwrap_or_default().to_owned())
 }
 
-/// The host side and the container side of each entry of `devices`.
-fn declared_devices(it: &Sides<'_>) -> Vec<(String, String)> {
-    let sides = |device: &Value| {
-        let Some(short) = device.as_str() else {
-            return (text(&device["source"]), text(&device["target"]));
-        };
-        let mut parts = short.split(':');
-        let source = parts.next().unwrap_or_default();
-        (source.to_owned(), parts.next().unwrap_or(source).to_owned())
-    };
-    items(&it.service["devices"]).map(sides).collect()
+/// Versions of compose differ in whether they fill in the defaults.
+fn device_word([source, target, permissions]: [String; 3]) -> String {
+    let target = if target.is_empty() { &source } else { &target };
+    let permissions = if permissions.is_empty() { "rwm" } else { &permissions };
+    format!("{source}:{target}:{permissions}")
 }
 
 pub(super) fn devices(it: &Sides<'_>) -> bool {
-    let mut meant = declared_devices(it);
-    meant.retain(|(source, _)| source.starts_with('/'));
-    let had = items(it.host_config("Devices"));
-    meant.into_iter().eq(had.map(|one| (text(&one["PathOnHost"]), text(&one["PathInContainer"]))))
+    let mut meant: Words =
+        items(&it.service["devices"]).map(declared_device).map(device_word).collect();
+    meant.retain(|device| device.starts_with('/'));
+    let mut had = Words::new();
+    for one in items(it.host_config("Devices")) {
+        let parts =
+            ["PathOnHost", "PathInContainer", "CgroupPermissions"].map(|field| text(&one[field]));
+        had.insert(device_word(parts));
+    }
+    meant == had
 }
 
 /// GPUs, and the devices of the container device interface.
 pub(super) fn device_requests(it: &Sides<'_>) -> bool {
     let request = |driver: &Value, count: &Value, ids: &Value| match words(ids) {
-        ids if ids.is_empty() => [format!("{} {:?}", text(driver), words(count))].into(),
+        ids if ids.is_empty() => [format!("{} {}", text(driver), number(count).max(0))].into(),
         ids => ids,
     };
     let reserved = &it.service["deploy"]["resources"]["reservations"]["devices"];
     let declared = items(&it.service["gpus"]).chain(items(reserved));
-    let by_name = declared_devices(it).into_iter().map(|(source, _)| source);
+    let by_name = items(&it.service["devices"]).map(declared_device).map(|[source, ..]| source);
     let meant: Words = declared
         .flat_map(|one| request(&one["driver"], &one["count"], &one["device_ids"]))
         .chain(by_name.filter(|source| !source.starts_with('/')))
@@ -98,38 +57,101 @@ pub(super) fn device_requests(it: &Sides<'_>) -> bool {
 }
 
 pub(super) fn ports(it: &Sides<'_>) -> bool {
-    let binding = |inside: &str, address: &Value, published: &Value| {
-        format!("{inside} {} {:?}", text(address).replace("0.0.0.0", ""), words(published))
-    };
-    let declared = items(&it.service["ports"]).map(|port| {
-        let inside = format!("{}/{}", port["target"], port["protocol"].as_str().unwrap_or("tcp"));
-        binding(&inside, &port["host_ip"], &port["published"])
-    });
-    let had = entries(it.host_config("PortBindings")).flat_map(|(inside, all)| {
-        items(all).map(move |one| binding(inside, &one["HostIp"], &one["HostPort"]))
-    });
-    declared.collect::<Words>() == had.collect()
+    let mut meant = Words::new();
+    for port in items(&it.service["ports"]) {
+        meant.insert(binding(&inner_port(port), &port["host_ip"], &port["published"]));
+    }
+    let mut had = Words::new();
+    for (inner, all) in entries(it.host_config("PortBindings")) {
+        had.extend(items(all).map(|one| binding(inner, &one["HostIp"], &one["HostPort"])));
+    }
+    meant == had
 }
 
-/// Versions differ in whether they expand a range, and the image adds its own ports.
+fn inner_port(port: &Value) -> String {
+    format!("{}/{}", port["target"], port["protocol"].as_str().unwrap_or("tcp"))
+}
+
+/// No address means all, and no port means 0, for any.
+fn binding(inner: &str, host: &Value, published: &Value) -> String {
+    let host = Some(address(host)).filter(|host| host != "0.0.0.0");
+    format!(
+        "{} {} {}",
+        inner.to_lowercase(),
+        host.unwrap_or_default(),
+        text(published).trim_start_matches('0')
+    )
+}
+
+/// The image and the published ports add to those of the key.
 pub(super) fn exposed_ports(it: &Sides<'_>) -> bool {
-    words(&it.service["expose"]).iter().filter(|port| !port.contains('-')).all(|port| {
-        let names = [port.clone(), format!("{port}/tcp")];
-        names.iter().any(|name| it.config("ExposedPorts").get(name).is_some())
-    })
+    let meant = single_ports(words(&it.service["expose"]));
+    let had = single_ports(names(it.config("ExposedPorts")));
+    let mut implied = single_ports(names(&it.image["ExposedPorts"]));
+    implied.extend(single_ports(names(it.host_config("PortBindings"))));
+    meant.is_subset(&had) && had.difference(&meant).all(|port| implied.contains(port))
 }
 
+/// Versions differ in whether they expand a range, and add the protocol.
+fn single_ports(ranges: Words) -> Words {
+    let mut ports = Words::new();
+    for entry in ranges {
+        let (range, protocol) = entry.split_once('/').unwrap_or((&entry, "tcp"));
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        if let (Ok(first), Ok(last)) = (first.parse::<u16>(), last.parse::<u16>()) {
+            ports.extend((first..=last).map(|port| format!("{port}/{}", protocol.to_lowercase())));
+        }
+    }
+    ports
+}
+
+/// A further network is a difference only if compose has joined it, from another definition.
 pub(super) fn networks(it: &Sides<'_>) -> bool {
-    let (declared, had) = (&it.service["networks"], &it.container["NetworkSettings"]["Networks"]);
-    let is_joined = |(key, wanted): (&String, &Value)| {
-        had.get(text(&it.definition["networks"][key]["name"])).is_some_and(|end| {
-            words(&wanted["aliases"]).is_subset(&words(&end["Aliases"]))
-                && text(&wanted["ipv4_address"]) == text(&end["IPAMConfig"]["IPv4Address"])
-                && text(&wanted["ipv6_address"]) == text(&end["IPAMConfig"]["IPv6Address"])
-        })
-    };
-    declared.is_null()
-        || entries(declared).count() == entries(had).count() && entries(declared).all(is_joined)
+    let declared = &it.service["networks"];
+    let had = &it.container["NetworkSettings"]["Networks"];
+    let mut further = names(had);
+    for (key, wanted) in entries(declared) {
+        let name = text(&it.definition["networks"][key]["name"]);
+        if !had.get(&name).is_some_and(|end| is_joined_as(it, wanted, end)) {
+            return false;
+        }
+        further.remove(&name);
+    }
+    declared.is_null() || further.iter().all(|name| is_joined_by_hand(it, name, &had[name]))
+}
+
+fn is_joined_as(it: &Sides<'_>, wanted: &Value, end: &Value) -> bool {
+    let meant = words(&wanted["aliases"]);
+    let had = words(&end["Aliases"]);
+    let fixed = &end["IPAMConfig"];
+    meant.is_subset(&had)
+        && had.difference(&meant).all(|alias| is_implied_alias(it, alias))
+        && address(&wanted["ipv4_address"]) == address(&fixed["IPv4Address"])
+        && address(&wanted["ipv6_address"]) == address(&fixed["IPv6Address"])
+        && addresses(&wanted["link_local_ips"]) == addresses(&fixed["LinkLocalIPs"])
+        && (it.api < API_WITH_ENDPOINT_MAC || has_mac(it, &wanted["mac_address"]))
+}
+
+/// Returns true for an alias that compose or the engine adds. The container may have been renamed since.
+fn is_implied_alias(it: &Sides<'_>, alias: &str) -> bool {
+    let [project, service, replica] =
+        ["project", "service", "container-number"].map(|name| compose_label(it, name));
+    let first_name = format!("{project}-{service}-{replica}");
+    let names = [service, first_name, own_name(it), text(it.config("Hostname"))];
+    is_short_id(alias) || names.iter().any(|name| name == alias)
+}
+
+/// Compose creates a container in one network. In each other, its first aliases are the names of the container
+/// and of the service, which `docker network connect` does not add.
+fn is_joined_by_hand(it: &Sides<'_>, network: &str, end: &Value) -> bool {
+    let aliases: Vec<String> = items(&end["Aliases"]).map(text).collect();
+    *it.host_config("NetworkMode") != network
+        && !aliases.starts_with(&[own_name(it), compose_label(it, "service")])
+}
+
+/// The resolver tries servers and domains in their order.
+pub(super) fn resolver_list(it: &Sides<'_>, key: &str, field: &str) -> bool {
+    addresses(&it.service[key]) == addresses(it.host_config(field))
 }
 
 /// The planner looks at which container is joined.
@@ -138,6 +160,8 @@ pub(super) fn namespace(it: &Sides<'_>, key: &str, field: &str) -> bool {
     let joins = |mode: &str| mode.starts_with("service:") || mode.starts_with("container:");
     match declared.as_str() {
         "" => had != "host" && !joins(&had),
+        // Later engines enter the name of their default network.
+        "default" => had == "default" || had == "bridge",
         mode if joins(mode) => joins(&had),
         mode => mode == had,
     }
@@ -149,8 +173,7 @@ pub(super) fn extra_hosts(it: &Sides<'_>) -> bool {
 }
 
 pub(super) fn container_name(it: &Sides<'_>) -> bool {
-    let had = text(&it.container["Name"]);
-    it.service["container_name"].as_str().is_none_or(|name| had.trim_start_matches('/') == name)
+    it.service["container_name"].as_str().is_none_or(|name| own_name(it) == name)
 }
 
 /// Without the key, the engine takes the name of what the container joins, or else the start of an ID. That is
@@ -160,16 +183,60 @@ pub(super) fn hostname(it: &Sides<'_>) -> bool {
     if !declared.is_empty() {
         return declared == had;
     }
-    let modes = ["NetworkMode", "UTSMode"].map(|field| text(it.host_config(field)));
-    let is_borrowed = modes.iter().any(|mode| mode == "host" || mode.starts_with("container:"));
-    let is_short_id = had.len() == 12 && had.bytes().all(|it| it.is_ascii_hexdigit());
-    is_borrowed || is_short_id
+    it.borrows("NetworkMode") || it.borrows("UTSMode") || is_short_id(&had)
 }
 
-/// From API 1.44 on, the address belongs to a network.
+/// A container gets the domain of the one whose network it joins.
+pub(super) fn domainname(it: &Sides<'_>) -> bool {
+    text(it.host_config("NetworkMode")).starts_with("container:")
+        || text(&it.service["domainname"]) == text(it.config("Domainname"))
+}
+
+/// Compose 5 gives the address to a network, where an older engine drops it. With a newer engine, compose
+/// before 2.32 drops it for a network without options.
 pub(super) fn mac_address(it: &Sides<'_>) -> bool {
+    let is_dropped = if it.api < API_WITH_ENDPOINT_MAC {
+        text(it.config("MacAddress")).is_empty()
+    } else {
+        let maker = Version::parse(&compose_label(it, "version"));
+        maker.is_ok_and(|version| version < Version::new(2, 32, 0))
+            && entries(&it.service["networks"]).any(|(_, options)| options.is_null())
+    };
+    is_dropped || has_mac(it, &it.service["mac_address"])
+}
+
+/// A stopped container may show no address.
+fn has_mac(it: &Sides<'_>, meant: &Value) -> bool {
     let ends = entries(&it.container["NetworkSettings"]["Networks"]);
-    let mut had = ends.map(|(_, end)| &end["MacAddress"]).chain([it.config("MacAddress")]);
-    let meant = text(&it.service["mac_address"]);
-    meant.is_empty() || had.any(|address| text(address).eq_ignore_ascii_case(&meant))
+    let mut had = ends.map(|(_, end)| text(&end["MacAddress"]));
+    let meant = text(meant).to_lowercase().replace('-', ":");
+    meant.is_empty() || had.any(|address| address.is_empty() || address.to_lowercase() == meant)
+}
+
+fn own_name(it: &Sides<'_>) -> String {
+    text(&it.container["Name"]).trim_start_matches('/').to_owned()
+}
+
+fn compose_label(it: &Sides<'_>, name: &str) -> String {
+    text(&it.config("Labels")[format!("com.docker.compose.{name}")])
+}
+
+fn is_short_id(name: &str) -> bool {
+    name.len() == 12 && name.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+fn names(map: &Value) -> Words {
+    entries(map).map(|(name, _)| name.clone()).collect()
+}
+
+/// An IP address in its shortest spelling, as compose 5 sends it. Other text stays as it is.
+fn address(value: &Value) -> String {
+    let typed = text(value);
+    typed.parse::<IpAddr>().map_or(typed, |address| address.to_string())
+}
+
+/// A list of them, without repetitions.
+fn addresses(list: &Value) -> Vec<String> {
+    let mut seen = Words::new();
+    items(list).map(address).filter(|one| seen.insert(one.clone())).collect()
 }

@@ -1,4 +1,4 @@
-//! The rules for the process of a container: its command, variables, rights and limits.
+//! The rules for the process of a container: its command, variables and rights.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +6,12 @@ use serde_json::{Value, json};
 
 use super::sides::{Sides, Words, entries, items, text, words};
 use crate::decide::duration::parse_ns;
-use crate::reconcile::model::mounts::seccomp_profile;
+use crate::reconcile::model::mounts::{clean, seccomp_profile};
 
-const NANOS: f64 = 1e9;
+const UNMASKED: &str = "systempaths=unconfined";
+
+/// Older engines drop annotations without a word.
+const API_WITH_ANNOTATIONS: (u32, u32) = (1, 43);
 
 /// The times of a health check, each with its field in the engine.
 const CHECK_TIMES: [(&str, &str); 4] = [
@@ -37,6 +40,13 @@ pub(super) fn command(it: &Sides<'_>) -> bool {
     arguments(meant) == arguments(it.config("Cmd"))
 }
 
+/// The engine cleans the path.
+pub(super) fn working_dir(it: &Sides<'_>) -> bool {
+    let declared = text(&it.service["working_dir"]);
+    let meant = if declared.is_empty() { text(&it.image["WorkingDir"]) } else { declared };
+    clean(&meant) == clean(&text(it.config("WorkingDir")))
+}
+
 pub(super) fn environment(it: &Sides<'_>) -> bool {
     let variables = |list: &Value| -> BTreeMap<String, String> {
         let pairs = items(list).filter_map(|entry| entry.as_str()?.split_once('='));
@@ -61,15 +71,19 @@ pub(super) fn labels(it: &Sides<'_>) -> bool {
     own(&[&it.image["Labels"], &it.service["labels"]]) == own(&[it.config("Labels")])
 }
 
+pub(super) fn annotations(it: &Sides<'_>) -> bool {
+    it.api < API_WITH_ANNOTATIONS || words(&it.service["annotations"]) == it.host("Annotations")
+}
+
 /// Each part that is not declared comes from the image.
 pub(super) fn healthcheck(it: &Sides<'_>) -> bool {
     let (declared, had) = (&it.service["healthcheck"], it.config("Healthcheck"));
     let agree = |meant: Value, field: &str| {
         let meant = if words(&meant).is_empty() { &it.image["Healthcheck"][field] } else { &meant };
-        words(meant) == words(&had[field])
+        words(meant) == words(&had[field]) && arguments(meant) == arguments(&had[field])
     };
     let test = if declared["disable"] == true { json!(["NONE"]) } else { declared["test"].clone() };
-    let time = |key: &str| json!(nanoseconds(&declared[key]).map(|it| it.to_string()));
+    let time = |key: &str| json!(nanoseconds(&declared[key]).and_then(|it| u64::try_from(it).ok()));
     agree(test, "Test")
         && agree(declared["retries"].clone(), "Retries")
         && CHECK_TIMES.iter().all(|(key, field)| agree(time(key), field))
@@ -120,32 +134,25 @@ pub(super) fn capabilities(it: &Sides<'_>, key: &str, field: &str) -> bool {
     bare(words(&it.service[key])) == bare(it.host(field))
 }
 
-/// The engine has the content of a seccomp profile, adds `label=disable` beside a namespace of the
-/// host, and never gets `systempaths`.
+/// The engine has the content of a seccomp profile, and gets `systempaths` as an empty list of masked paths.
+/// It adds labels of its own to a container that is privileged or borrows a namespace.
 pub(super) fn security_options(it: &Sides<'_>) -> bool {
-    let comparable = |all: Words| -> Words {
-        let all = all.iter().map(|option| match seccomp_profile(option) {
-            Some(_) => "seccomp".to_owned(),
-            None => option.replace(':', "="),
-        });
-        all.filter(|it| !["label=disable", "systempaths=unconfined"].contains(&&**it)).collect()
-    };
-    comparable(words(&it.service["security_opt"])) == comparable(it.host("SecurityOpt"))
+    let meant: Words =
+        words(&it.service["security_opt"]).iter().map(|it| security_option(it)).collect();
+    let mut had: Words = it.host("SecurityOpt").iter().map(|it| security_option(it)).collect();
+    let is_privileged = *it.host_config("Privileged") == true;
+    if is_privileged || it.borrows("IpcMode") || it.borrows("PidMode") {
+        had.retain(|option| meant.contains(option) || !option.starts_with("label="));
+    }
+    if *it.host_config("MaskedPaths") == json!([]) {
+        had.insert(UNMASKED.to_owned());
+    }
+    meant == had
 }
 
-/// The engine adds its own.
-pub(super) fn ulimits(it: &Sides<'_>) -> bool {
-    entries(&it.service["ulimits"]).all(|(name, limit)| {
-        let part = |key: &str| limit.get(key).unwrap_or(limit).as_i64().unwrap_or(0);
-        items(it.host_config("Ulimits")).any(|had| {
-            had["Name"] == **name && had["Soft"] == part("soft") && had["Hard"] == part("hard")
-        })
-    })
-}
-
-/// Compose computes with single precision.
-pub(super) fn cpus(it: &Sides<'_>) -> bool {
-    let number = |all: Words| all.first().and_then(|it| it.parse::<f64>().ok()).unwrap_or(0.0);
-    let had = number(it.host("NanoCpus")) / NANOS;
-    (number(it.limit("cpus", "/limits/cpus")) - had).abs() < 1e-4
+fn security_option(option: &str) -> String {
+    match seccomp_profile(option) {
+        Some(_) => "seccomp".to_owned(),
+        None => option.replace(':', "="),
+    }
 }

@@ -14,6 +14,9 @@ pub struct Sides<'s> {
     pub container: &'s Value,
     /// The `Config` of the container's image.
     pub image: &'s Value,
+    /// The description of the engine, and the version of its API.
+    pub engine: &'s Value,
+    pub api: (u32, u32),
 }
 
 impl Sides<'_> {
@@ -29,22 +32,33 @@ impl Sides<'_> {
         words(self.host_config(field))
     }
 
-    /// A limit under its own `key`, unless `deploy.resources` has it at a `pointer`.
-    pub fn limit(&self, key: &str, pointer: &str) -> Words {
-        words(self.service["deploy"]["resources"].pointer(pointer).unwrap_or(&self.service[key]))
+    /// Returns true if the engine says that its kernel lacks an `ability`.
+    pub fn lacks(&self, ability: &str) -> bool {
+        self.engine[ability] == false
+    }
+
+    /// Returns true if the mode in a `field` is the namespace of the host, or of another container.
+    pub fn borrows(&self, field: &str) -> bool {
+        let mode = text(self.host_config(field));
+        mode == "host" || mode.starts_with("container:")
     }
 }
 
-/// A value as words: one for each item of a list or a map, and none for a value that means "not set".
+/// A value as words: one for each item of a list or a map, and none for the zero value of its type, which
+/// means "not set". The text "0" is a word, as in `user`.
 pub fn words(value: &Value) -> Words {
     match value {
         Value::Array(all) => all.iter().map(text).collect(),
         Value::Object(all) => all.iter().map(|(key, it)| format!("{key}={}", text(it))).collect(),
-        _ => [text(value)]
-            .into_iter()
-            .filter(|it| !["", "0", "-1", "false"].contains(&&**it))
-            .collect(),
+        Value::Null | Value::Bool(false) => Words::new(),
+        _ if *value == 0 || *value == "" => Words::new(),
+        _ => [text(value)].into(),
     }
+}
+
+/// A whole number, or 0 for none. Compose prints sizes as text.
+pub fn number(value: &Value) -> i64 {
+    text(value).parse().unwrap_or(0)
 }
 
 pub fn text(value: &Value) -> String {

@@ -1,0 +1,94 @@
+//! The rules for the limits of a container.
+//!
+//! The engine discards a limit that its kernel lacks, as that of memory on a Raspberry Pi (moby
+//! `daemon/daemon_unix.go`, `verifyPlatformContainerResources`). A new container would not have it either.
+
+use serde_json::Value;
+
+use super::sides::{Sides, Words, entries, items, number, text};
+
+const NANOS: f64 = 1e9;
+
+/// The lists of `blkio_config`, each with its field in the engine.
+const BLOCK_DEVICES: [(&str, &str); 5] = [
+    ("weight_device", "BlkioWeightDevice"),
+    ("device_read_bps", "BlkioDeviceReadBps"),
+    ("device_read_iops", "BlkioDeviceReadIOps"),
+    ("device_write_bps", "BlkioDeviceWriteBps"),
+    ("device_write_iops", "BlkioDeviceWriteIOps"),
+];
+
+/// A limit under its own `key`, unless `deploy.resources` has it at a `pointer`.
+fn declared<'s>(it: &Sides<'s>, key: &str, pointer: &str) -> &'s Value {
+    it.service["deploy"]["resources"].pointer(pointer).unwrap_or(&it.service[key])
+}
+
+/// Both 0 and -1 mean no limit.
+fn has_limit(it: &Sides<'_>, meant: &Value, field: &str) -> bool {
+    number(meant).max(0) == number(it.host_config(field)).max(0)
+}
+
+pub(super) fn memory(it: &Sides<'_>) -> bool {
+    it.lacks("MemoryLimit") || has_limit(it, declared(it, "mem_limit", "/limits/memory"), "Memory")
+}
+
+pub(super) fn reserved_memory(it: &Sides<'_>) -> bool {
+    let meant = declared(it, "mem_reservation", "/reservations/memory");
+    it.lacks("MemoryLimit") || has_limit(it, meant, "MemoryReservation")
+}
+
+/// Without the key, the engine derives it from the limit of memory.
+pub(super) fn swap(it: &Sides<'_>) -> bool {
+    let meant = &it.service["memswap_limit"];
+    number(meant) == 0 || it.lacks("SwapLimit") || has_limit(it, meant, "MemorySwap")
+}
+
+pub(super) fn swappiness(it: &Sides<'_>) -> bool {
+    let is_discarded = it.lacks("MemoryLimit") || it.engine["CgroupVersion"] == "2";
+    is_discarded || has_limit(it, &it.service["mem_swappiness"], "MemorySwappiness")
+}
+
+pub(super) fn pids(it: &Sides<'_>) -> bool {
+    it.lacks("PidsLimit") || has_limit(it, declared(it, "pids_limit", "/limits/pids"), "PidsLimit")
+}
+
+/// Compose computes with single precision.
+pub(super) fn cpus(it: &Sides<'_>) -> bool {
+    let meant: f64 = text(declared(it, "cpus", "/limits/cpus")).parse().unwrap_or(0.0);
+    let had = it.host_config("NanoCpus").as_f64().unwrap_or(0.0) / NANOS;
+    (meant - had).abs() < 1e-4
+}
+
+/// The engine does not say which of these it discards. It leaves a weight of 0, and an empty list where
+/// compose would have sent none.
+pub(super) fn block_io(it: &Sides<'_>) -> bool {
+    let meant = &it.service["blkio_config"];
+    for (key, field) in BLOCK_DEVICES {
+        let had = it.host_config(field);
+        let is_discarded = had.as_array().is_some_and(Vec::is_empty);
+        if !is_discarded && device_limits(&meant[key]) != device_limits(had) {
+            return false;
+        }
+    }
+    [0, number(&meant["weight"])].contains(&number(it.host_config("BlkioWeight")))
+}
+
+/// Each device with its rate or weight. Versions of compose differ in the case of the keys.
+fn device_limits(list: &Value) -> Words {
+    let mut limits = Words::new();
+    for device in items(list) {
+        let parts: Vec<String> = entries(device).map(|(_, part)| text(part)).collect();
+        limits.insert(parts.join(" "));
+    }
+    limits
+}
+
+/// The engine adds its own.
+pub(super) fn ulimits(it: &Sides<'_>) -> bool {
+    entries(&it.service["ulimits"]).all(|(name, limit)| {
+        let part = |key: &str| number(limit.get(key).unwrap_or(limit));
+        items(it.host_config("Ulimits")).any(|had| {
+            had["Name"] == **name && had["Soft"] == part("soft") && had["Hard"] == part("hard")
+        })
+    })
+}

@@ -1,0 +1,111 @@
+//! Compares the configs and secrets of a container with those of a definition. Changes nothing.
+//!
+//! Compose's hash has only their names, so `up` with other variables makes a container with the right hash
+//! and the wrong content. Only containers whose ids are not on record are read.
+//!
+//! A program may edit its own config, and that says nothing about the definition. The time of the file tells
+//! the two apart: compose sends an archive, which has whole seconds, while the kernel stamps a write with a
+//! fraction.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::docker::engine::{Container, ContainerFile, EngineError, State};
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::context::Context;
+use crate::reconcile::model::given_files::{self, Supply};
+use crate::reconcile::model::mounts::clean;
+use crate::reconcile::model::opened;
+use crate::reconcile::stack::Stack;
+use crate::sys::fs::real;
+use crate::sys::host_path;
+use crate::sys::sha256::sha256;
+
+/// The keys of the configs and secrets that a container is known to have otherwise than a `definition` of a `stack`.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn differences(
+    cx: &Context<'_>,
+    stack: &Stack,
+    definition: &Value,
+    container: &Container,
+) -> Result<BTreeSet<String>, Problem> {
+    // Another checkout has other paths for the same files, and decrypted files have a rule of their own.
+    let is_from_here =
+        container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()));
+    let decrypted: BTreeSet<String> = opened::of_definition(definition).into_values().collect();
+    let mut keys = BTreeSet::new();
+    for (path, file) in given_files::of_definition(definition) {
+        let differs = match file.supply {
+            Supply::Copied(content) => copy_sha256(cx.clients, container, &path)?
+                .is_some_and(|had| had != sha256(&content)),
+            Supply::Mounted(source) if is_from_here && !decrypted.contains(&source) => {
+                let mount = container.mounts.iter().find(|it| clean(&it.destination) == path);
+                mount.is_none_or(|it| real(Path::new(&it.source)) != real(Path::new(&source)))
+            }
+            Supply::Mounted(_) => false,
+        };
+        if differs {
+            keys.insert(file.key);
+        }
+    }
+    Ok(keys)
+}
+
+/// The hash of what compose has copied to a `path`, if that can be known. A pass asks the engine once.
+fn copy_sha256(
+    clients: &Clients<'_>,
+    container: &Container,
+    path: &str,
+) -> Result<Option<String>, Problem> {
+    let place = (container.id.0.clone(), path.to_owned());
+    if let Some(known) = clients.copied_files.borrow().get(&place) {
+        return Ok(known.clone());
+    }
+    let hash = match read(clients, container, path)? {
+        Finding::Content(content) => Some(sha256(&content)),
+        Finding::NotYet => return Ok(None),
+        Finding::Unknown(why) => {
+            log::warn!("{path} in {} is not compared with git: {why}", container.name);
+            None
+        }
+    };
+    clients.copied_files.borrow_mut().insert(place, hash.clone());
+    Ok(hash)
+}
+
+/// What a container shows of a copy.
+enum Finding {
+    /// Compose has copied this. No file counts as empty content.
+    Content(Vec<u8>),
+    /// Compose 5 copies at the start, which is yet to come.
+    NotYet,
+    /// Nothing, for this reason.
+    Unknown(String),
+}
+
+fn read(clients: &Clients<'_>, container: &Container, path: &str) -> Result<Finding, Problem> {
+    // The engine sets up all mounts for the reading, and would create a folder in the place of such a source.
+    let mut binds = container.mounts.iter().filter(|mount| mount.kind == "bind");
+    if let Some(gone) = binds.find(|mount| host_path::is_gone(Path::new(&mount.source))) {
+        return Ok(Finding::Unknown(format!("it mounts {}, which is gone", gone.source)));
+    }
+    Ok(match ContainerFile::read(clients.engine()?, &container.id, path) {
+        Ok(Some(file)) if file.modified.timestamp_subsec_nanos() != 0 => {
+            Finding::Unknown("it was written to after compose had copied it".to_owned())
+        }
+        Ok(Some(file)) => Finding::Content(file.content),
+        Ok(None) if container.state == State::Created => Finding::NotYet,
+        Ok(None) => Finding::Content(Vec::new()),
+        Err(
+            error @ (EngineError::Refused { .. }
+            | EngineError::Unexpected { .. }
+            | EngineError::Broken(..)),
+        ) => Finding::Unknown(error.to_string()),
+        Err(error) => return Err(error.into()),
+    })
+}
