@@ -62,17 +62,20 @@ pub fn fetched_sops() -> Option<PathBuf> {
     Some(fetched_tools()?.join("bin/sops"))
 }
 
-/// The compose of renew's image, if this machine's own is another. Else the test is left out.
+/// The compose of renew's image.
+pub fn fetched_compose() -> Option<PathBuf> {
+    Some(fetched_tools()?.join("libexec/docker/cli-plugins/docker-compose"))
+}
+
+/// A compose 5, if this machine's own is another. Else the test is left out.
 pub fn newer_compose() -> Option<PathBuf> {
     let version = |plugin: &Path| Some(Command::new(plugin).arg("version").output().ok()?.stdout);
-    let newer =
-        fetched_tools().map(|tools| tools.join("libexec/docker/cli-plugins/docker-compose"));
     // The plugin under test comes first, unless it is of compose 2.
     let is_compose_2 = |plugin: &Path| {
         let said = String::from_utf8(version(plugin).unwrap_or_default()).unwrap_or_default();
         said.contains(" 2.") || said.contains(" v2.")
     };
-    let newer = compose().filter(|it| !is_compose_2(it)).or(newer);
+    let newer = compose().filter(|it| !is_compose_2(it)).or(fetched_compose());
     let newer =
         newer.filter(|it| installed_compose().is_some_and(|own| version(&own) != version(it)));
     if newer.is_none() {

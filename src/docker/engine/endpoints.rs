@@ -32,12 +32,15 @@ impl Endpoints {
             Some("default") | None => "bridge",
             Some(name) => name,
         };
+        // During a change, the name of a container has a prefix or a suffix.
+        let own_name = usual_name(container);
+        let own_name = real_name(own_name).unwrap_or(own_name);
         let mut added = BTreeMap::new();
         for (name, endpoint) in
             shown["NetworkSettings"]["Networks"].as_object().into_iter().flatten()
         {
             let is_first = name == first || endpoint["NetworkID"] == first;
-            if !is_first && !is_of_compose(endpoint, container) {
+            if !is_first && !is_joined_by_compose(endpoint, own_name, &container.compose_service) {
                 added.insert(name.clone(), chosen(endpoint, container));
             }
         }
@@ -57,11 +60,10 @@ pub(crate) fn connect(
 }
 
 /// Compose begins the aliases of each endpoint with the names of the container and of its service
-/// (docker/compose `getAliases`). During a change, the container's name has a prefix or a suffix.
-fn is_of_compose(endpoint: &Value, container: &Container) -> bool {
+/// (docker/compose `getAliases`), which `docker network connect` does not add.
+pub(crate) fn is_joined_by_compose(endpoint: &Value, container: &str, service: &str) -> bool {
     let aliases = &endpoint["Aliases"];
-    let name = usual_name(container);
-    aliases[0] == real_name(name).unwrap_or(name) && aliases[1] == container.compose_service
+    aliases[0] == container && aliases[1] == service
 }
 
 /// The settings of an endpoint, without the alias that the engine makes of the container's id.

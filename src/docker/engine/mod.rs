@@ -29,7 +29,7 @@ mod wire;
 pub(crate) use archive::ContainerFile;
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub(crate) use distribution::DigestLookup;
-pub(crate) use endpoints::{Endpoints, connect};
+pub(crate) use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub(crate) use events::{Ending, ending, signal_times};

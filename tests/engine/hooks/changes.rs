@@ -11,8 +11,8 @@ use super::stack::{
     wait_for_hook,
 };
 use crate::builds::shop::inside;
-use crate::support::prerequisites::newer_compose;
-use crate::support::{label, text};
+use crate::support::prerequisites::fetched_compose;
+use crate::support::{label, needs, text};
 
 /// The word of a hook that names the push of its image: `1`, `2`.
 const PUSH: &str = "$$(busybox tail -c 1 /VERSION)";
@@ -195,7 +195,10 @@ fn a_compose_that_does_not_let_renew_run_a_hook_runs_it_itself() {
 /// Compose 5.6 copies most keys of a service into its hooks. The older one here is that of renew's image.
 #[test]
 fn a_hook_that_inherits_survives_an_upgrade_of_compose_and_an_up_by_hand() {
-    let Some((sandbox, older)) = knowing(PRE_START).zip(newer_compose()) else { return };
+    let Some(sandbox) = knowing(PRE_START) else { return };
+    let Some(older) = fetched_compose() else {
+        return needs::left_out("it needs the compose of the image: make setup-rest");
+    };
     let hooks = pre_start(&["x$$A"]);
     let lines =
         [&hooks, "env_file: a.env", "user: '0'", "ulimits: {core: 0}", "cap_add: [SYS_TIME]"];

@@ -8,7 +8,7 @@ use std::process::Command;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::heal::networks::subnet;
+use crate::fixtures::subnet;
 use crate::support::prerequisites::{installed_compose, newer_compose};
 use crate::support::{Output, Sandbox, needs, run, text};
 

@@ -6,6 +6,7 @@ use semver::Version;
 use serde_json::Value;
 
 use super::sides::{Sides, Words, entries, items, number, text, words};
+use crate::docker::engine::is_joined_by_compose;
 
 /// From this API on, a MAC address belongs to a network.
 const API_WITH_ENDPOINT_MAC: (u32, u32) = (1, 44);
@@ -141,12 +142,10 @@ fn is_implied_alias(it: &Sides<'_>, alias: &str) -> bool {
     is_short_id(alias) || names.iter().any(|name| name == alias)
 }
 
-/// Compose creates a container in one network. In each other, its first aliases are the names of the container
-/// and of the service, which `docker network connect` does not add.
+/// Compose creates a container in one network, and joins it to the others.
 fn is_joined_by_hand(it: &Sides<'_>, network: &str, end: &Value) -> bool {
-    let aliases: Vec<String> = items(&end["Aliases"]).map(text).collect();
     *it.host_config("NetworkMode") != network
-        && !aliases.starts_with(&[own_name(it), compose_label(it, "service")])
+        && !is_joined_by_compose(end, &own_name(it), &compose_label(it, "service"))
 }
 
 /// The resolver tries servers and domains in their order.

@@ -66,7 +66,14 @@ pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Vec<
 }
 
 /// Takes the networks out of the `new` record whose successors have run, and announces what those have lost.
-pub fn settle(
+/// If the engine does not answer, the next run does so.
+pub fn settle(scope: RunScope<'_>, plan: &Plan, new: &mut Record, report: &mut ServiceReport) {
+    if let Err(problem) = try_settle(scope, plan, new, report) {
+        log::debug!("{problem}");
+    }
+}
+
+fn try_settle(
     scope: RunScope<'_>,
     plan: &Plan,
     new: &mut Record,

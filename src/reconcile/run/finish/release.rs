@@ -84,9 +84,7 @@ pub fn store(
         data_record::settle(scope, plan, applied, &mut new);
         report.notes.extend(data_record::expire(scope, plan, (old, n_kept), &mut new));
     }
-    if let Err(problem) = extra_networks::settle(scope, plan, &mut new, report) {
-        log::debug!("the next run looks at the networks that were joined by hand: {problem}");
-    }
+    extra_networks::settle(scope, plan, &mut new, report);
     // If this cannot be found out, the release must be stored all the same.
     if let Err(problem) = note_pending(scope, plan, applied, &mut new, report) {
         log::warn!("{}: cannot tell what compose by hand would start: {problem}", scope.name());
