@@ -357,21 +357,6 @@ impl<'a> Resolver<'a> {
         UnsetSearch { compose, scope, temp, resolve, model, texts }.uses(unset)
     }
 
-    /// Checks the files again, since with `${NAME:+PATH}` a stand-in may lead compose to another.
-    fn check_stand_ins(
-        &self,
-        spec: &StackSpec,
-        scope: &Scope,
-        texts: &[(PathBuf, String)],
-    ) -> Result<(), Problem> {
-        if self.revision.services.iter().any(|it| it.contained.is_some())
-            || texts.iter().any(|(_, text)| unset_uses::has_alternative(text))
-        {
-            self.checked_files(self.export()?, spec, scope)?;
-        }
-        Ok(())
-    }
-
     /// Parses compose's output and adds the values of variables, both with the paths of the host.
     /// Also returns further warnings.
     fn read_model(

@@ -17,6 +17,7 @@ use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
 use crate::reconcile::resolve::export::{Export, needed};
 use crate::reconcile::resolve::secrets::of_env_file;
 use crate::reconcile::resolve::spec::StackSpec;
+use crate::reconcile::resolve::unset_uses::has_alternative;
 use crate::secrets;
 use crate::state::Resolved;
 use crate::sys::container::Access;
@@ -117,6 +118,21 @@ impl Resolver<'_> {
                 secrets::know(of_env_file(&dotenv));
             },
         )
+    }
+
+    /// Checks the files again, since with `${NAME:+PATH}` a stand-in may lead compose to another.
+    pub(in crate::reconcile::resolve) fn check_stand_ins(
+        &self,
+        spec: &StackSpec,
+        scope: &Scope,
+        texts: &[(PathBuf, String)],
+    ) -> Result<(), Problem> {
+        if self.revision.services.iter().any(|it| it.contained.is_some())
+            || texts.iter().any(|(_, text)| has_alternative(text))
+        {
+            self.checked_files(self.export()?, spec, scope)?;
+        }
+        Ok(())
     }
 
     /// Runs `ask` on a survey of the export, which gets the files as the survey comes to them. A
