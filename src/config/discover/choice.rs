@@ -6,6 +6,8 @@
 //! with it. That evidence does not last. `compose down` removes the containers, and those of a rollback
 //! name a model in place of files. So each choice builds on the one before, which the catalogue stores.
 
+mod in_use;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -54,6 +56,9 @@ pub(crate) struct Choice {
     /// The same for the files in the `COMPOSE_FILE` of an untracked `.env`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub admitted_list: Vec<String>,
+    /// The files of the host that the stack runs with, as they were when they last counted.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub stamps: BTreeMap<String, Stamp>,
     /// The files that do not count. `.env` stands for its `COMPOSE_FILE`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unused: BTreeMap<String, Unused>,
@@ -122,7 +127,10 @@ impl Folder<'_> {
             }
         }
         choice.unused.retain(|name, _| !choice.files.contains(name));
-        chooser.keep_if_exposed(&mut choice);
+        if let Some(flaw) = chooser.lost_file(&choice) {
+            chooser.block(flaw, &mut choice);
+        }
+        choice.stamps = chooser.stamps(&choice);
         choice
     }
 
@@ -197,6 +205,15 @@ impl Folder<'_> {
 }
 
 impl Choice {
+    /// The choice on which a folder builds that a commit has renamed from the `former` one.
+    pub fn moved_from(&self, former: &str) -> Choice {
+        let flaw = match &self.flaw {
+            Some(lasting @ (Flaw::Distrusted(..) | Flaw::LeftIn(_))) => lasting.clone(),
+            Some(_) | None => Flaw::LeftIn(former.to_owned()),
+        };
+        Choice { flaw: Some(flaw), ..self.clone() }
+    }
+
     /// The choice for a folder that had these `files`, whatever its `compose_file` said.
     pub fn regardless_of(compose_file: Vec<String>, files: Vec<String>) -> Choice {
         let in_git = InGit { compose_file, ..InGit::default() };
@@ -276,32 +293,6 @@ impl Chooser<'_> {
             self.take_defaults(choice);
         }
         choice.flaw = Some(flaw);
-    }
-
-    /// Blocks the stack if a file of the host that it runs with has come within reach of a container. That may
-    /// be a backup which mounts the tree for a minute. The file is not read again, but to recreate the
-    /// containers without it would take their ports or networks while nobody is there.
-    fn keep_if_exposed(&self, choice: &mut Choice) {
-        let Choice { files, admitted_list, .. } = self.before;
-        let is_in_use = |name: &String| {
-            files.contains(name) && !self.before.in_git.names.contains(name)
-                || name == ENV && (!admitted_list.is_empty() || self.was_exposed(ENV))
-        };
-        let mut unused = choice.unused.iter();
-        let exposed = unused.find(|(name, why)| **why == Unused::Writable && is_in_use(name));
-        if let Some((name, _)) = exposed {
-            self.block(Flaw::Exposed(name.clone()), choice);
-        }
-    }
-
-    /// Returns true if the last choice kept its files only because of [`Self::keep_if_exposed`].
-    fn was_exposed(&self, name: &str) -> bool {
-        self.before.flaw == Some(Flaw::Exposed(name.to_owned()))
-    }
-
-    /// The files that counted in the last choice.
-    fn counted(&self) -> &[String] {
-        if matches!(self.before.flaw, Some(Flaw::Exposed(_))) { &[] } else { &self.before.files }
     }
 
     /// Lets the `COMPOSE_FILE` of an untracked `.env` replace the files, if it counts.

@@ -25,7 +25,7 @@ pub(crate) enum Unused {
     Flawed(Flaw),
 }
 
-/// The reason why the files of a folder cannot be followed. All but the last are about its `COMPOSE_FILE`.
+/// The reason why the files of a folder cannot be followed. All but the last two are about its `COMPOSE_FILE`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Flaw {
@@ -34,8 +34,10 @@ pub(crate) enum Flaw {
     OtherDirectory,
     /// The name of the file.
     Missing(String),
-    /// The name of an untracked file that the stack runs with, and that a container can write.
-    Exposed(String),
+    /// The name of an untracked file that the stack runs with, and the reason why it has ceased to count.
+    Distrusted(String, Box<Unused>),
+    /// The former folder of the stack, which still has an untracked file that the stack runs with.
+    LeftIn(String),
 }
 
 impl Unused {
@@ -43,17 +45,18 @@ impl Unused {
     pub fn warning(&self, folder: &str, name: &str, project: Option<&str>) -> Problem {
         let option = project.map(|it| format!(" -p {it}")).unwrap_or_default();
         let up = format!("run `docker compose{option} up -d --force-recreate` in that folder");
+        let commit = if name == ENV { "commit it if it has no secrets" } else { "commit it" };
         let (why, step) = match self {
             Unused::NotMadeWith => (
                 "it is not in git, and renew has not seen the stack's containers made with it",
-                &*format!("commit it; or {up}"),
+                &*format!("{commit}; or {up}"),
             ),
             Unused::Writable => (
                 "it is not in git, and a container can write it or could do so",
-                &*format!("commit it; or make every mount around it read-only, check it, and {up}"),
+                &*format!("{commit}; or make every mount around it read-only, check it, and {up}"),
             ),
-            Unused::Unsigned => ("it is not in git, and commits must be signed", "commit it"),
-            Unused::Contained => ("it is not in git, and the service is contained", "commit it"),
+            Unused::Unsigned => ("it is not in git, and commits must be signed", commit),
+            Unused::Contained => ("it is not in git, and the service is contained", commit),
             Unused::Displaced => (
                 "compose prefers COMPOSE_FILE or another override file",
                 "name it in COMPOSE_FILE, or remove it",
@@ -73,13 +76,26 @@ impl Unused {
 impl Flaw {
     /// The problem of the stack in a folder.
     pub fn problem(&self, folder: &str) -> Problem {
-        if let Flaw::Exposed(name) = self {
-            let message = format!("{} {}", subject(folder, name), self.words());
-            let resolution = "check it and commit it, or remove it; the stack runs on as it is";
-            return Problem::setup(Cause::OverrideUnlisted, message, resolution);
+        match self {
+            Flaw::Distrusted(name, why) => {
+                let mut problem = why.warning(folder, name, None);
+                problem.message += "; the stack runs with it, and stays as it is";
+                problem.with_resolution("`renew doctor` says how to make it count again".to_owned())
+            }
+            Flaw::LeftIn(_) => Problem::setup(
+                Cause::OverrideUnlisted,
+                format!("an untracked override or COMPOSE_FILE of the stack {}", self.words()),
+                format!("move its file to {}, or remove it", folder.escape_debug()),
+            ),
+            Flaw::Variable | Flaw::Outside | Flaw::OtherDirectory | Flaw::Missing(_) => {
+                let message = format!("{} {}", subject(folder, ENV), self.words());
+                Problem::setup(
+                    Cause::ComposeFileMissing,
+                    message,
+                    format!("correct it, or {WRITE_ENTRY}"),
+                )
+            }
         }
-        let message = format!("{} {}", subject(folder, ENV), self.words());
-        Problem::setup(Cause::ComposeFileMissing, message, format!("correct it, or {WRITE_ENTRY}"))
     }
 
     fn words(&self) -> String {
@@ -89,9 +105,8 @@ impl Flaw {
             Flaw::OtherDirectory => {
                 "begins with a file of another folder, and the service is contained".to_owned()
             }
-            Flaw::Exposed(_) => {
-                "is not in git, and a container can write it or could do so".to_owned()
-            }
+            Flaw::Distrusted(..) => "has ceased to count".to_owned(),
+            Flaw::LeftIn(former) => format!("is still in {}", former.escape_debug()),
             Flaw::Missing(name) => format!("names {}, which is not in git", name.escape_debug()),
         }
     }

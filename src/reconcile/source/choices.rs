@@ -93,7 +93,8 @@ impl Choices<'_> {
                 && let Some(choice) = catalogue.choices.get_mut(path)
                 && let Some(folder) = self.config.folder(path)
             {
-                let again = folder.choose(&choice.in_git, before, self.evidence);
+                let again =
+                    folder.choose(&choice.in_git, &before.moved_from(&moved.folder), self.evidence);
                 if !again.files.is_empty() {
                     stack.files.clone_from(&again.files);
                     stack.flaw.clone_from(&again.flaw);

@@ -96,7 +96,7 @@ fn a_backup_that_mounts_the_tree_for_a_while_recreates_nothing() {
     let before = sandbox.ids();
     let mount = format!("{}:/all", sandbox.host.display());
     let backup = sandbox.docker(["create", "-v", &mount, &sandbox.fill("IMAGES/web:1")]);
-    sandbox.renew(["sync"]).expect(1).shows(&["a container can write it"]);
+    sandbox.renew(["sync", "--json"]).expect(1).shows(&["a container can write it"]);
     sandbox.docker(["rm", &backup]);
     sandbox.plan_then_sync(0);
     sandbox.only_changed(&before, &[]);
@@ -178,4 +178,38 @@ fn a_link_of_the_host_is_an_override_also_in_a_tracked_compose_file() {
     sandbox.wiki_by_hand("up -d");
     sandbox.plan_then_sync(0);
     assert!(sandbox.has_env("wiki", "LEVEL=2"));
+}
+
+#[test]
+fn a_renamed_folder_waits_for_the_override_that_it_has_left_behind() {
+    let Some(sandbox) = overridden(&json!({ "on_removed": "down" })) else { return };
+    let before = sandbox.ids();
+    sandbox.push_after("mv apps/wiki apps/docs");
+    for _ in 0..2 {
+        sandbox
+            .renew(["sync", "--json"])
+            .shows(&["is still in apps/wiki", "move its file to apps/docs"]);
+        sandbox.only_changed(&before, &[]);
+    }
+    let [old, new] = ["apps/wiki", "apps/docs"].map(|folder| sandbox.host.join(folder));
+    std::fs::create_dir_all(&new).expect("the folder");
+    std::fs::rename(old.join(OVERRIDE), new.join(OVERRIDE)).expect("the file");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.has_env("wiki", "LEVEL=2"));
+}
+
+#[test]
+fn a_compose_file_that_leaves_git_where_it_cannot_count_takes_no_file_away() {
+    let Some(sandbox) = with_wiki(&json!({})) else { return };
+    let list = "COMPOSE_FILE=compose.yaml:prod.yaml";
+    sandbox.commit(&[("apps/wiki/.env", list), ("apps/wiki/prod.yaml", &level(2))], "Production");
+    sandbox.push_stacks(&[("editor", "    volumes: ['../wiki:/all']\n")]);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.push_after("rm apps/wiki/.env");
+    sandbox.commit(&[(".gitignore", ".env")], "Ignore it");
+    for _ in 0..2 {
+        sandbox.renew(["sync", "--json"]).expect(1).shows(&["the stack runs with it"]);
+        assert!(sandbox.has_env("wiki", "LEVEL=2"));
+    }
+    sandbox.renew(["doctor"]).shows(&["make every mount around it read-only"]);
 }
