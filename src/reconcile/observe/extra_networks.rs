@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::networks::asked_for;
 use crate::docker::engine::{Container, Endpoints, Engine, NetworkInspected};
@@ -159,8 +159,9 @@ pub fn advice(engine: &Engine, record: &Record, stacks: &Stacks) -> Result<Vec<P
                 key.service
             ),
             format!(
-                "declare it: add {name} to the `networks` of {}, and `{name}: {{external: true}}` to those of the \
-                 file; list `default` too if it has none yet",
+                "declare it: add `{name}: {}` to the `networks` of {}, and `{name}: {{external: true}}` to those \
+                 of the file; add `default: {{}}` too if it has none yet",
+                as_declared(extra),
                 key.service
             ),
         );
@@ -169,6 +170,19 @@ pub fn advice(engine: &Engine, record: &Record, stacks: &Stacks) -> Result<Vec<P
         }
     }
     Ok(warnings)
+}
+
+/// The aliases and addresses of an extra network, under the keys of a compose file.
+fn as_declared(extra: &ExtraNetwork) -> Value {
+    let mut keys = json!({});
+    if extra.settings["Aliases"][0].is_string() {
+        keys["aliases"] = extra.settings["Aliases"].clone();
+    }
+    for address in fixed_addresses(extra) {
+        let key = if address.is_ipv4() { "ipv4_address" } else { "ipv6_address" };
+        keys[key] = json!(address);
+    }
+    keys
 }
 
 /// The addresses that were chosen for the container.

@@ -8,6 +8,7 @@ pub mod footprint;
 pub mod handover;
 pub mod lease;
 mod namespaces;
+mod paused_dependents;
 pub mod pre_script;
 pub mod preflight;
 pub mod running_hooks;

@@ -182,7 +182,8 @@ fn a_compose_that_does_not_let_renew_run_a_hook_runs_it_itself() {
     fs::set_permissions(&later, fs::Permissions::from_mode(0o755)).expect("a mode");
     sandbox.use_compose(&later);
     commit(&sandbox, &[&pre_start(&["a", "b"]), &post_start("c")]);
-    sandbox.plan_then_sync(0).output.shows(&["compose runs the pre_start of web itself"]);
+    let output = sandbox.plan_then_sync(0).output;
+    assert!(output.stderr.contains("compose runs the pre_start of web itself"), "{output}");
     assert_eq!(ran(&sandbox), "a b c");
 
     sandbox.write("out/bad", "");

@@ -166,3 +166,15 @@ fn an_update_keeps_the_network_after_any_kill() {
 fn a_rollback_keeps_the_network_after_any_kill() {
     at_each_point(&|point| survives(point, CRASH, 2));
 }
+
+#[test]
+fn the_advice_of_doctor_keeps_alias_and_address() {
+    let Some(sandbox) = joined(json!({}), &[]) else { return };
+    let advice = sandbox.renew(["doctor"]).stdout;
+    let (_, rest) = advice.split_once(&sandbox.fill("`SANDBOX-")).expect("the advice");
+    let entry = rest.split('`').next().expect("its end").replace('\n', " ");
+    commit(&sandbox, &[&format!("networks: {{default: {{}}, {entry}}}")]);
+    sandbox.plan_then_sync(0).result("app", "changed");
+    assert_joined(&sandbox);
+    assert!(!sandbox.renew(["doctor"]).stdout.contains("network_foreign"));
+}

@@ -47,3 +47,16 @@ fn the_daemon_repairs_clients_without_waiting_for_their_tick() {
     daemon.terminate();
     daemon.finish().expect(0);
 }
+
+#[test]
+fn the_change_of_a_parent_waits_while_its_client_is_paused() {
+    let Some(sandbox) = running(&json!({})) else { return };
+    sandbox.renew(["pause", "sonarr"]).expect(0);
+    push(&sandbox, "labels: {a: b}");
+    sandbox.renew(["sync"]).expect(2).shows(&["`renew resume sonarr`"]);
+    assert_shared(&sandbox);
+    sandbox.renew(["resume", "sonarr"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(label(&sandbox.container("gluetun"), "a"), Some("b"));
+    assert_shared(&sandbox);
+}

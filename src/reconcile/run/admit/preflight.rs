@@ -1,6 +1,6 @@
 //! The checks that look at the plan of one service alone. Changes no container.
 
-use super::{denied, namespaces};
+use super::{denied, namespaces, paused_dependents};
 use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
@@ -91,6 +91,7 @@ pub fn impossible(
         impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
         impossible.extend(denied::blocked(scope, plan, &forward));
         impossible.extend(namespaces::blocked(scope.service, &forward));
+        impossible.extend(paused_dependents::blocked(scope, plan, &forward)?);
     }
     impossible.extend(pull_jobs::without_helpers(scope, plan, actions));
     impossible.extend(plan.bad_values(scope, actions)?);

@@ -1,0 +1,53 @@
+//! The obstacle of a paused service that shares a namespace: nothing would repair it. Changes nothing.
+
+use crate::decide::plan::{Action, Parent, Step};
+use crate::docker::engine::{Container, State};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::model::sharing::ties;
+use crate::reconcile::preflight::Blocked;
+use crate::reconcile::run::pause::paused;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+
+/// The `actions` that would take a namespace from a running container of a paused service. Repairs go ahead.
+pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<Blocked, Problem> {
+    let mut blocked = Blocked::new();
+    for action in actions.iter().filter(|it| it.step == Step::Recreate && !it.reason.is_repair()) {
+        let key = action.key();
+        for parent in plan.observation.containers_of(&key).filter(|it| it.is_working()) {
+            let dependents = scope.cx.worktree.ownership().dependents(&parent.name);
+            for name in dependents {
+                if let Some(service) = scope.cx.config.service(&name)
+                    && paused(scope.cx, service)?.is_some()
+                    && runs_within(scope, &name, parent)?
+                {
+                    let message =
+                        format!("{name} shares a namespace of {}, and is paused", key.service);
+                    let resolution = format!("run `renew resume {name}`, or stop its containers");
+                    blocked.insert(
+                        key.clone(),
+                        Problem::engine(Cause::NotReached, message, resolution),
+                    );
+                }
+            }
+        }
+    }
+    Ok(blocked)
+}
+
+/// Returns true if a container of a service runs in a namespace of `parent`.
+fn runs_within(scope: RunScope<'_>, service: &str, parent: &Container) -> Result<bool, Problem> {
+    let parent = Parent::Container(parent.name.clone());
+    for (key, past) in scope.cx.state.record(service)?.services() {
+        if ties(&past.definition["service"])
+            .iter()
+            .any(|it| it.shared.is_namespace() && it.parent == parent)
+        {
+            let containers = scope.cx.clients.engine()?.containers(&key.project)?;
+            if containers.iter().any(|it| it.belongs_to(&key) && it.state == State::Running) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
