@@ -93,6 +93,8 @@ impl Compose<'_> {
             ]),
             Launch::Restart(grace) => self.scoped(&scope, deadline + grace).arg("restart"),
         };
+        // The model lacks the other services, and `up` would advise removing their containers.
+        job = job.env("COMPOSE_IGNORE_ORPHANS", "true");
         job.stdin = Some(model.into_bytes());
         job.record = Some(record.to_path_buf());
         self.run(&job)

@@ -93,7 +93,8 @@ fn replicas_are_healed_as_by_hand_and_keep_their_number() {
         let kill =
             || before["web"].iter().take(count).for_each(|id| drop(sandbox.docker(["kill", id])));
         kill();
-        sandbox.compose(["start", "web"]);
+        // From compose 5.6 on, `start` cannot run a `pre_start` again.
+        sandbox.compose(["up", "--detach", "--no-recreate", "--scale", "web=3"]);
         assert_eq!(ran(&sandbox), expected, "by hand");
         kill();
         sandbox.plan_then_sync(0);

@@ -188,7 +188,9 @@ fn a_compose_that_does_not_let_renew_run_a_hook_runs_it_itself() {
 
     sandbox.write("out/bad", "");
     commit(&sandbox, &[&pre_start(&["bad"])]);
-    sandbox.plan_then_sync(2).result("app", "rolled_back");
+    let failed = sandbox.plan_then_sync(2);
+    failed.result("app", "rolled_back");
+    assert!(!failed.output.stdout.contains("orphan"), "{}", failed.output);
     assert_eq!(ran(&sandbox), "bad a b c");
     sandbox.runs(&["web"]);
 }

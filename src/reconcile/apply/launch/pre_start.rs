@@ -169,7 +169,8 @@ fn hook_name(container: &Inspected, version: &Version<'_>, index: usize) -> Stri
 pub fn kept_hooks(engine: &Engine, project: &str) -> Result<Vec<ContainerId>, EngineError> {
     let mut kept = Vec::new();
     for hook in engine.hooks(project)? {
-        let is_own = hook.name.rsplit_once("-pre_start-").is_some_and(|(_, end)| end.contains('-'));
+        let name = hook.name.trim_end_matches(FAILED);
+        let is_own = name.rsplit_once("-pre_start-").is_some_and(|(_, end)| end.contains('-'));
         if is_own || hook.state == State::Running {
             kept.push(hook.id);
         }
