@@ -3,10 +3,17 @@
 
 pub(crate) mod activity;
 pub(crate) mod excuse;
+pub(crate) mod exits;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use excuse::Excuse;
+
+/// The time that a container without a health check must stay up. A command that fails at once is
+/// still `running` for an instant.
+pub(crate) const STEADY: Duration = Duration::from_secs(1);
 
 /// The number of restarts that make a crash loop.
 pub(crate) const RESTARTS_MAX: u64 = 3;
@@ -110,6 +117,8 @@ pub(crate) fn judge(period: Period, sign: Sign, excuse: Option<Excuse>, time: Ti
             Left,
         ) => Ruling::Wait,
         (Sign::TurnedUnhealthy, Some(_), Left) => Ruling::Wait,
+        // These restarts count if it crashes again once the neighbour has proved ready.
+        (Sign::Restarted { .. }, Some(Excuse::Resuming), Left) => Ruling::Wait,
         (Sign::Restarted { .. }, Some(_), Left) => Ruling::Forgive,
 
         // A backup may take longer than any timeout, and the old version needs the database too.

@@ -57,6 +57,7 @@ fn of_service(
     findings.extend(facts.covers.iter().map(super::data::of_cover));
     findings.extend(facts.references.iter().map(|it| Finding::warn("stack", it.clone())));
     findings.extend(facts.extra_networks.iter().map(|it| Finding::warn("stack", it.clone())));
+    findings.extend(facts.broken_checks.iter().map(|it| Finding::warn("verify", it.clone())));
     findings.extend(facts.gaps.iter().map(|(gap, names)| of_gap(*gap, &names.join(", "))));
     for warning in &facts.exposures {
         let problem = Problem::setup(Cause::ExposesRepository, warning, MOUNT_LESS);

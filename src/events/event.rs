@@ -130,6 +130,8 @@ pub struct RunDetails<'a> {
     pub warnings: Vec<StoredProblem>,
     /// The one among them that people have to hear of, if it is new.
     pub new_warning: Option<StoredProblem>,
+    /// What its verification has left out, in words.
+    pub(crate) unverified: Vec<String>,
     /// What runs, in a sentence, if it had an error or no verdict.
     pub runs_now: Option<String>,
     /// The same in a word.

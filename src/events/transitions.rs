@@ -169,7 +169,10 @@ impl<'a> News<'a> {
 
     fn changed(&mut self, run: &RunEvent<'_>, change: &HistoryEntry, deed: Option<&Deed>) {
         let message = deed.and_then(Deed::message).map(str::to_owned);
-        let message = message.unwrap_or_else(|| describe(run.result, change));
+        let mut message = message.unwrap_or_else(|| describe(run.result, change));
+        for gap in run.details.iter().flat_map(|details| &details.unverified) {
+            message = format!("{message}; {gap}");
+        }
         let line = self.add(EventName::Changed, Some(run.service), &message);
         // Nothing is known to work before the verdict.
         let caveat = if run.result == Outcome::Unverified { ", not verified yet" } else { "" };

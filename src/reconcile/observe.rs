@@ -2,6 +2,7 @@
 
 pub mod aging;
 pub mod builds;
+pub mod checks;
 pub mod condition;
 pub mod crash_loop;
 pub mod definition;
@@ -34,6 +35,7 @@ use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
+use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::Sources;
@@ -98,8 +100,25 @@ impl Observation {
 
     /// Returns true if a container of the compose service is starting or unhealthy.
     pub fn lacks_health(&self, key: &ServiceKey) -> bool {
-        self.is_starting(key)
-            || self.containers_of(key).any(|c| StatusText::Unhealthy.is_in(&c.status))
+        self.containers_of(key).any(|c| c.state == State::Running && !self.works(c))
+    }
+
+    /// Returns true if a container runs, and has passed its health check if it owes one.
+    pub fn works(&self, container: &Container) -> bool {
+        container.is_working() || checks::runs_unchecked(&self.record, container)
+    }
+
+    /// The containers in a crash loop.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn looping(
+        &self,
+        clients: &Clients<'_>,
+        service: &Service,
+    ) -> Result<Vec<&Container>, Problem> {
+        let mut conduct = self.record.pending.conduct.clone();
+        crash_loop::looping(clients, &self.containers, service.verify.soak, &mut conduct)
     }
 
     /// The container ids of a compose service.
@@ -174,7 +193,7 @@ pub fn observe(
     builds::stage(&sources, desired, &mut images);
     mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
-    let unhealthy = condition::unhealthy(clients, desired, &containers, &unproven)?;
+    let unhealthy = condition::unhealthy(clients, desired, &record, &containers, &unproven)?;
     let begun = begun_changes(&record, &facts, &outgoing, &unproven);
     let torn = torn_files::by_container(&cx.state);
     let observed =

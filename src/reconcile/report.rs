@@ -209,7 +209,7 @@ impl ServiceReport {
                 EventName::Failed,
                 reason,
                 &message,
-                "the next run looks again",
+                "look at its logs; the next run looks again",
             ));
         }
         if self.awaits_turn() {

@@ -4,6 +4,7 @@ pub mod coverage;
 pub mod meter;
 pub mod neighbours;
 pub mod ports;
+mod readiness;
 pub mod subject;
 mod track;
 
@@ -14,15 +15,17 @@ use chrono::{DateTime, Utc};
 
 use crate::config::value::duration::show;
 use crate::decide::plan::ServiceKey;
-use crate::decide::verdict::{Period, Ruling, Sign, judge};
+use crate::decide::verdict::{Period, Ruling, STEADY, Sign, judge};
 use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
-use neighbours::{FirstReadiness, Neighbours};
+use neighbours::Neighbours;
+use readiness::Recollection;
 use subject::Subject;
-use track::{STEADY, Track};
+use track::Track;
 
 /// The verdict on each compose service that was changed or watched.
 pub type Verdicts = BTreeMap<ServiceKey, Verdict>;
@@ -60,7 +63,7 @@ struct Inspector {
     overdue: Vec<ContainerId>,
     /// True once a container with a health check was inspected.
     has_health_checks: bool,
-    readiness: FirstReadiness,
+    readiness: Recollection,
 }
 
 impl Watch {
@@ -113,7 +116,9 @@ impl Watch {
         if left.is_zero() || self.subjects.is_empty() {
             Ok(())
         } else {
-            Err(look_again(clients, left.min(PAUSE_MAX)))
+            let is_suspect = self.inspector.tracks.values().any(|track| track.has_reopened);
+            let pause = if is_suspect { POLL_INTERVAL } else { PAUSE_MAX };
+            Err(look_again(clients, left.min(pause)))
         }
     }
 
@@ -167,7 +172,7 @@ impl Inspector {
         let mut all = Some(Verdict::Good);
         for id in &subject.containers {
             let inspected = clients.engine()?.inspect(id)?;
-            let Some(inspected) = inspected.filter(|one| one.state != State::Removing) else {
+            let Some(mut inspected) = inspected.filter(|one| one.state != State::Removing) else {
                 let message = format!("a container of {name} is gone again");
                 return Ok(Some(bad(
                     Cause::Vanished,
@@ -175,6 +180,7 @@ impl Inspector {
                     "somebody else works on this stack",
                 )));
             };
+            overlook(&subject.setting.checks, &subject.setting.key, &mut inspected);
             self.has_health_checks |= inspected.health.is_some();
             match self.check_container(clients, subject, &inspected, period)? {
                 Some(Verdict::Good) => {}
@@ -200,9 +206,10 @@ impl Inspector {
         let track = track.or_insert_with(|| Track::new(clients, subject, seen, period));
         let run = track.start_of_judged_run(seen)..clients.clock.now();
         let (sign, time) = track.look(clients, subject, seen)?;
-        let neighbours =
-            sign.may_be_excused(time).then(|| Neighbours::of(clients, seen, &subject.setting));
-        let neighbours = neighbours.transpose()?.map(|it| it.recall(&mut self.readiness));
+        let neighbours = sign.may_be_excused(time).then(|| {
+            Neighbours::recalling(clients, seen, &subject.setting, Some(&mut self.readiness))
+        });
+        let neighbours = neighbours.transpose()?;
         let (excuse, by) = neighbours.as_ref().and_then(|n| n.excuse(run)).unzip();
         Ok(match (judge(period, sign, excuse, time), sign) {
             (Ruling::Good, _) => Some(Verdict::Good),
@@ -239,9 +246,7 @@ impl Inspector {
 fn failure(name: &str, seen: &Inspected, sign: Sign, timeout: Duration) -> Problem {
     let (cause, message) = match sign {
         Sign::Restarted { .. } => return restarting(name, &seen.name, seen.exit_code),
-        Sign::TurnedUnhealthy => {
-            (Cause::Unhealthy, format!("{name} runs and its health check fails"))
-        }
+        Sign::TurnedUnhealthy => return unhealthy(name, &seen.name),
         Sign::NotYetHealthy => (
             Cause::Unhealthy,
             format!(
@@ -280,6 +285,12 @@ pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
     };
     let message = format!("{name} restarts over and over{code}");
     Problem::engine(Cause::Restarting, message, format!("look at `docker logs {container}`"))
+}
+
+/// The problem of a compose service whose `container` has turned unhealthy.
+pub fn unhealthy(name: &str, container: &str) -> Problem {
+    let message = format!("{name} runs and its health check fails");
+    Problem::engine(Cause::Unhealthy, message, format!("look at `docker logs {container}`"))
 }
 
 /// The verdict on a container that never ran: its start failed or was never requested.

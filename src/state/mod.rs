@@ -11,6 +11,7 @@ pub(crate) mod ceded_files;
 mod checksum;
 pub mod clean_tree;
 pub mod commits;
+pub(crate) mod conduct;
 pub(crate) mod data;
 mod delays;
 pub(crate) mod departed;

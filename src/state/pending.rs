@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::conduct::Conduct;
 use super::extra_network::ExtraNetwork;
+use super::file::is_zero;
 use crate::decide::plan::ServiceKey;
 
 /// The part of a record that is about versions which do not run.
@@ -20,6 +22,9 @@ pub struct Pending {
     /// The networks that were joined by hand, and that containers to come are to get.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) networks: Vec<ExtraNetwork>,
+    /// The measure for the versions to come.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) conduct: Conduct,
 }
 
 /// One compose service whose target does not run.

@@ -403,6 +403,7 @@ mod tests {
             include_str!("../../tests/golden/service-record-v1-settings.json"),
             include_str!("../../tests/golden/service-record-v1-pending.json"),
             include_str!("../../tests/golden/service-record-v1-networks.json"),
+            include_str!("../../tests/golden/service-record-v1-conduct.json"),
             include_str!("../../tests/golden/service-record-v1-seen.json"),
             include_str!("../../tests/golden/service-record-v1-partial.json"),
         ] {

@@ -7,7 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::io::Errno;
@@ -17,6 +17,8 @@ use rustix::process::{Pid, test_kill_process};
 const PARENT_FIELD: usize = 1;
 /// The places of the processor times: its own and those of its ended children, in ticks.
 const TIME_FIELDS: Range<usize> = 11..15;
+/// The places of its own alone.
+const OWN_TIME_FIELDS: Range<usize> = 11..13;
 /// The length of a tick (`USER_HZ` is 100).
 const TICK_MS: u64 = 10;
 
@@ -55,10 +57,19 @@ pub(crate) fn is_gone(pid: i32) -> bool {
     Pid::from_raw(pid).is_some_and(|pid| test_kill_process(pid) == Err(Errno::SRCH))
 }
 
-/// Returns the processor time and the disk traffic in bytes of a container's first process and all
-/// its descendants, living or ended. Health checks are none of them. `None` if `pid` does not show
-/// a process of that `container` here. Only root sees the disk traffic of other users.
-pub(crate) fn tree_usage(pid: i32, container: &str) -> Option<(Duration, u64)> {
+/// Processor time, and disk traffic in bytes. Only root sees the disk traffic of other users.
+pub(crate) type Usage = (Duration, u64);
+
+/// What one process has used.
+pub(crate) struct ProcessUsage {
+    pub own: Usage,
+    /// The same with its children that have ended.
+    pub with_ended: Usage,
+}
+
+/// Returns the usage of a container's first process and all its descendants, by their ids. Health checks
+/// are none of them. `None` if `pid` does not show a process of that `container` here.
+pub(crate) fn tree_usage(pid: i32, container: &str) -> Option<BTreeMap<String, ProcessUsage>> {
     is_of_container(pid, container).then_some(())?;
     let mut by_parent: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for entry in fs::read_dir("/proc").ok()?.flatten() {
@@ -67,18 +78,41 @@ pub(crate) fn tree_usage(pid: i32, container: &str) -> Option<(Duration, u64)> {
             by_parent.entry(parent).or_default().push(pid);
         }
     }
-    let (mut ticks, mut disk_bytes, mut open) = (0, 0_u64, vec![pid.to_string()]);
+    let (mut tree, mut open) = (BTreeMap::new(), vec![pid.to_string()]);
     while let Some(pid) = open.pop() {
-        let times = stat_fields(&pid).into_iter().skip(TIME_FIELDS.start).take(TIME_FIELDS.len());
-        ticks += times.filter_map(|field| field.parse::<u64>().ok()).sum::<u64>();
-        for line in fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default().lines() {
-            if let Some(("read_bytes" | "write_bytes", bytes)) = line.split_once(": ") {
-                disk_bytes = disk_bytes.saturating_add(bytes.parse().unwrap_or(0));
-            }
-        }
         open.extend(by_parent.remove(&pid).unwrap_or_default());
+        let usage = usage_of(&pid);
+        tree.insert(pid, usage);
     }
-    Some((Duration::from_millis(ticks * TICK_MS), disk_bytes))
+    Some(tree)
+}
+
+fn usage_of(pid: &str) -> ProcessUsage {
+    let fields = stat_fields(pid);
+    let time = |places: Range<usize>| {
+        let ticks =
+            fields.get(places).into_iter().flatten().filter_map(|it| it.parse::<u64>().ok());
+        Duration::from_millis(ticks.sum::<u64>() * TICK_MS)
+    };
+    // The figure of a process includes its ended children, and those of its threads do not.
+    let folder = Path::new("/proc").join(pid);
+    let threads = fs::read_dir(folder.join("task")).into_iter().flatten().flatten();
+    let own_bytes = threads.map(|thread| disk_bytes(&thread.path())).fold(0, u64::saturating_add);
+    ProcessUsage {
+        own: (time(OWN_TIME_FIELDS), own_bytes),
+        with_ended: (time(TIME_FIELDS), disk_bytes(&folder)),
+    }
+}
+
+/// The bytes that the process or thread with this `folder` has read from disks and written to them.
+fn disk_bytes(folder: &Path) -> u64 {
+    let mut sum = 0_u64;
+    for line in fs::read_to_string(folder.join("io")).unwrap_or_default().lines() {
+        if let Some(("read_bytes" | "write_bytes", bytes)) = line.split_once(": ") {
+            sum = sum.saturating_add(bytes.parse().unwrap_or(0));
+        }
+    }
+    sum
 }
 
 /// The fields of a process's `stat` after its name, which may contain anything.

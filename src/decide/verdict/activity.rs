@@ -8,6 +8,17 @@ const PROCESSOR_SHARE_MIN: f64 = 0.05;
 /// The disk traffic from which a container is at work. A heartbeat file or a log takes less.
 const DISK_BYTES_PER_S_MIN: f64 = 16_384.0;
 
+/// What a container has done during a measurement, the least first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Work {
+    Idle,
+    /// Only processes that came and went were busy. A supervisor that starts a crashing program again
+    /// looks like that, and so does a migration of many short commands.
+    ShortLived,
+    /// A process that outlived the measurement was busy, or renew cannot tell which.
+    Lasting,
+}
+
 /// The counters of a container since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct WorkCounters {
@@ -17,17 +28,21 @@ pub(crate) struct WorkCounters {
     pub disk_bytes: u64,
 }
 
-/// Returns true if the counters rose enough within `window`. Up to `probes` of the processor time
-/// may have gone into health checks, which are no work.
-pub(crate) fn is_at_work(
-    first: WorkCounters,
-    last: WorkCounters,
-    window: Duration,
-    probes: Duration,
-) -> bool {
-    let processor = last.processor.saturating_sub(first.processor).saturating_sub(probes);
-    let disk_bytes = last.disk_bytes.saturating_sub(first.disk_bytes);
-    let disk_bytes = f64::from(u32::try_from(disk_bytes).unwrap_or(u32::MAX));
+impl WorkCounters {
+    /// The part of these that is not in the `other`.
+    pub fn less(self, other: WorkCounters) -> WorkCounters {
+        WorkCounters {
+            processor: self.processor.saturating_sub(other.processor),
+            disk_bytes: self.disk_bytes.saturating_sub(other.disk_bytes),
+        }
+    }
+}
+
+/// Returns true if the `growth` of the counters within `window` is enough. Up to `probes` of the processor
+/// time may have gone into health checks, which are no work.
+pub(crate) fn is_at_work(growth: WorkCounters, window: Duration, probes: Duration) -> bool {
+    let processor = growth.processor.saturating_sub(probes);
+    let disk_bytes = f64::from(u32::try_from(growth.disk_bytes).unwrap_or(u32::MAX));
     processor > window.mul_f64(PROCESSOR_SHARE_MIN)
         || disk_bytes > window.as_secs_f64() * DISK_BYTES_PER_S_MIN
 }

@@ -5,11 +5,13 @@ use std::ops::Range;
 use chrono::{DateTime, TimeDelta, Utc};
 
 /// The time that a bystander without a health check or a port gets to come up.
-const PORTLESS_START: TimeDelta = TimeDelta::seconds(10);
+pub(crate) const PORTLESS_START: TimeDelta = TimeDelta::seconds(10);
 
 /// The ways in which a neighbour explains a failure, the weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Excuse {
+    /// renew has only stopped and started it, and it shows no sign of being slow.
+    Resuming,
     /// It has crashed, is unhealthy or has just started.
     Unready,
     /// Somebody stopped it.
@@ -40,6 +42,9 @@ pub(crate) enum Readiness {
     Healthy(DateTime<Utc>),
     /// It has no health check, and listened by this time.
     Listening(DateTime<Utc>),
+    /// It has no health check, and renew has only stopped and started it. Unless it is found at work, it
+    /// is ready at this time.
+    Resumed(DateTime<Utc>),
     /// It has neither a health check nor a port.
     Portless,
 }
@@ -109,7 +114,8 @@ pub(crate) fn excuse(
                 && at - since <= times.timeout
                 && ready_at(of, since).is_none_or(|ready| run.start < ready) =>
         {
-            Some(Excuse::Unready)
+            let is_resumed = matches!(of.readiness, Readiness::Resumed(_));
+            Some(if is_resumed { Excuse::Resuming } else { Excuse::Unready })
         }
         NeighbourState::Running { sick_since: None, .. } => None,
         NeighbourState::Running { sick_since: Some(since), .. }
@@ -134,7 +140,8 @@ pub(crate) fn excuse(
 /// bystander: a database may listen long before it answers.
 fn ready_at(of: &Neighbour, started: DateTime<Utc>) -> Option<DateTime<Utc>> {
     match (of.readiness, of.relation) {
-        (Readiness::Healthy(at), _) | (Readiness::Listening(at), Relation::Bystander) => Some(at),
+        (Readiness::Healthy(at) | Readiness::Resumed(at), _)
+        | (Readiness::Listening(at), Relation::Bystander) => Some(at),
         (Readiness::Portless, Relation::Bystander) => Some(started + PORTLESS_START),
         (Readiness::Unknown | Readiness::Listening(_) | Readiness::Portless, _) => None,
     }

@@ -8,7 +8,7 @@ use super::Period::{Probation, Soak, Verification};
 use super::Ruling::{Fail, Forgive, Good, LastTry, Leave, Wait};
 use super::Time::{Left, Up};
 use super::activity::{WorkCounters, is_at_work};
-use super::excuse::Excuse::{NeededAndStopped, Stopped, Unready};
+use super::excuse::Excuse::{NeededAndStopped, Resuming, Stopped, Unready};
 use super::excuse::{ChangeTimes, Neighbour, NeighbourState, Readiness, Relation, excuse};
 use super::{Sign, judge};
 
@@ -38,6 +38,7 @@ fn a_change_fails_only_on_evidence() {
         (Verification, restarted(3, 3), None, Left, Fail),
         // A late dependency excuses restarts, but only for a while.
         (Verification, restarted(9, 9), Some(Unready), Left, Forgive),
+        (Verification, restarted(9, 9), Some(Resuming), Left, Wait),
         (Verification, restarted(9, 1), None, Left, Wait),
         (Verification, restarted(9, 1), Some(Unready), Up, Fail),
         (Verification, restarted(9, 1), Some(NeededAndStopped), Up, Leave),
@@ -121,7 +122,7 @@ fn only_a_neighbour_that_the_old_version_needed_excuses_a_failure() {
 /// The neighbour started at 1,001, and the container fails at 1,050.
 #[test]
 fn a_neighbour_excuses_only_starts_from_before_it_came_up() {
-    use Readiness::{Healthy, Listening, Portless, Unknown};
+    use Readiness::{Healthy, Listening, Portless, Resumed, Unknown};
     use Relation::{Bystander, Dependency, Other};
     for (relation, readiness, started, expected) in [
         (Dependency, Healthy(at(1005)), 1004, Some(Unready)),
@@ -131,6 +132,8 @@ fn a_neighbour_excuses_only_starts_from_before_it_came_up() {
         (Bystander, Listening(at(1005)), 1004, Some(Unready)),
         (Bystander, Listening(at(1005)), 1006, None),
         (Other, Listening(at(1005)), 1006, Some(Unready)),
+        (Dependency, Resumed(at(1007)), 1006, Some(Resuming)),
+        (Dependency, Resumed(at(1007)), 1008, None),
         (Bystander, Portless, 1010, Some(Unready)),
         (Bystander, Portless, 1012, None),
         (Dependency, Portless, 1012, Some(Unready)),
@@ -162,7 +165,11 @@ fn health_checks_and_heartbeats_are_no_work() {
     ] {
         let processor = first.processor + millis(processor);
         let last = WorkCounters { processor, disk_bytes: first.disk_bytes + disk_bytes };
-        assert_eq!(is_at_work(first, last, millis(10_000), millis(probes)), expected, "{last:?}");
+        assert_eq!(
+            is_at_work(last.less(first), millis(10_000), millis(probes)),
+            expected,
+            "{last:?}"
+        );
     }
-    assert!(!is_at_work(first, WorkCounters::default(), millis(10_000), Duration::ZERO));
+    assert!(!is_at_work(WorkCounters::default().less(first), millis(10_000), Duration::ZERO));
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 
 use super::client::{Engine, refusal};
 use super::containers::PROJECT;
@@ -100,6 +100,7 @@ pub(crate) enum Ending {
 
 /// INT, QUIT and TERM (signal(7)), as the engine names them in a `kill` event.
 const ENDING_SIGNALS: [&str; 3] = ["2", "3", "15"];
+const KILL_SIGNAL: &str = "9";
 
 /// Reads the end of the run of a container that began at `started`.
 ///
@@ -128,6 +129,50 @@ pub(crate) fn ending(
         (false, true) => Ending::ByItself,
         (false, false) => Ending::Forgotten,
     })
+}
+
+/// A run of a container whose end the engine remembers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PastRun {
+    pub started: Option<DateTime<Utc>>,
+    pub ended: DateTime<Utc>,
+    pub exit_code: Option<i64>,
+    /// True if somebody stopped or killed it through the engine.
+    pub was_stopped: bool,
+}
+
+/// Lists the runs of a container that had ended by a time, oldest first.
+///
+/// # Errors
+/// See [`EngineError`].
+pub(crate) fn past_runs(
+    engine: &Engine,
+    id: &ContainerId,
+    until: DateTime<Utc>,
+) -> Result<Vec<PastRun>, EngineError> {
+    let kinds = ["start", "stop", "kill", "die", "died"];
+    let filters = serde_json::json!({"container": [id.as_str()], "event": kinds});
+    let ever = DateTime::UNIX_EPOCH + TimeDelta::seconds(1);
+    let (mut runs, mut started, mut was_stopped) = (Vec::<PastRun>::new(), None, false);
+    for event in parse_events(&fetch(engine, &filtered_path(&filters, ever, until))?) {
+        let at = DateTime::from_timestamp_nanos(event.time_nano);
+        let attribute = |name| event.actor.attributes.get(name).map_or("", String::as_str);
+        match (event.action.as_str(), runs.last_mut()) {
+            ("start", _) => (started, was_stopped) = (Some(at), false),
+            // Some engines report a stop before the exit, and others after it.
+            ("stop", Some(last)) if started.is_none() => last.was_stopped = true,
+            ("stop", _) => was_stopped = true,
+            ("kill", _) => {
+                let signal = attribute("signal");
+                was_stopped |= signal == KILL_SIGNAL || ENDING_SIGNALS.contains(&signal);
+            }
+            _ => {
+                let exit_code = attribute("exitCode").parse().ok();
+                runs.push(PastRun { started: started.take(), ended: at, exit_code, was_stopped });
+            }
+        }
+    }
+    Ok(runs)
 }
 
 /// Returns the last time between two instants at which each container was signalled or frozen.

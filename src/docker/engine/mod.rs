@@ -32,7 +32,7 @@ pub(crate) use distribution::DigestLookup;
 pub(crate) use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
-pub(crate) use events::{Ending, ending, signal_times};
+pub(crate) use events::{Ending, ending, past_runs, signal_times};
 pub(crate) use exec::{ExecId, exec_exit_code, start_exec};
 pub(crate) use hooks::{Aliases, HOOK, NewHook, has_begun};
 pub(crate) use idle::{create_stand_in, is_stand_in};

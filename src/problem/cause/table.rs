@@ -231,8 +231,8 @@ causes! {
         KeyIgnored = "key_ignored" in Warning: "Install a newer compose.";
         /// [`verify.ports`](rules/failures.md#a-version-that-never-listens) cannot see the ports of a container.
         PortsUnseen = "ports_unseen" in Warning: "Rely on a health check there.";
-        /// A compose service has neither a health check nor a port that it owes.
-        Unchecked = "unchecked" in Warning: "Add a `healthcheck`, or name its port under `expose`.";
+        /// A compose service has neither a health check nor a port that it owes, or [its check has never passed](rules/failures.md#a-check-that-has-never-passed).
+        Unchecked = "unchecked" in Warning: "Add or repair a `healthcheck`, or name its port under `expose`.";
         /// A compose service with `start_first` [cannot run twice](start-first.md#when-a-change-stops-first).
         StopsFirst = "stops_first" in Warning: "Remove the obstacle, or give it the order `together`.";
         /// A service with `snapshot` has peers or a lease, so its data may be replicated.

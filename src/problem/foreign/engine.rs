@@ -29,6 +29,11 @@ impl StatusText {
     }
 }
 
+/// Returns true if the `status` of a container states that its health check passes.
+pub(crate) fn shows_health(status: &str) -> bool {
+    status.contains("(healthy)")
+}
+
 /// Returns the container name that the engine reports as already in use.
 pub fn taken_name(message: &str) -> Option<&str> {
     let (before, _) = message.split_once("is already in use by container")?;

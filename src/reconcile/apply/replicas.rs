@@ -57,9 +57,9 @@ impl OneByOne {
         if action.step != Step::Recreate
             || work.apply.service.for_compose_service(name).update_order != UpdateOrder::OneByOne
             || numbers.len().max(wanted) < 2
-            || !own
-                .iter()
-                .any(|container| container.is_working() || was_left_at_work(work, container))
+            || !own.iter().any(|container| {
+                work.apply.observation.works(container) || was_left_at_work(work, container)
+            })
             || work.is_created_together(name)
         {
             return None;
@@ -181,7 +181,7 @@ impl OneByOne {
 /// starting or between two crashes. The others follow by number.
 fn rank(work: &StackWork<'_>, container: &Container) -> impl Ord + use<> {
     let unreleased = (!is_recorded(work, container)).then_some(container.created);
-    (container.is_working(), Reverse(unreleased), container.number)
+    (work.apply.observation.works(container), Reverse(unreleased), container.number)
 }
 
 fn stalled(name: &str) -> Problem {
@@ -216,7 +216,7 @@ fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bo
     work.stack.recorded.contains(name)
         && matches!(action.reason, Reason::Image | Reason::Config)
         && ties.all(|tie| tie.shared == Shared::Restarts)
-        && container.is_working()
+        && work.apply.observation.works(container)
         && !work.apply.observation.unproven.contains(&action.key())
         && is_recorded(work, container)
 }

@@ -205,6 +205,7 @@ pub(super) fn subject(
         setting: work.apply.outset.setting(&key, timeout),
         origin,
         timeout,
+        soak: work.apply.service.verify.soak,
         lifetime: work.services.get(name)?.lifetime,
         is_none: work.services.get(name)?.replicas == 0,
         must_end: work.is_awaited(name),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use super::checks::runs_unchecked;
 use super::engine_outage::is_up_since;
 use crate::decide::plan::{ContainerState, Desired, Heal, Lifetime, ServiceKey, StopTool};
 use crate::docker::engine::{Container, Ending, Inspected, State, ending};
@@ -182,18 +183,21 @@ fn looks_suspended(exited: &Inspected) -> bool {
 }
 
 /// The ids of running, unhealthy containers whose policy acts on that. Unverified changes are left
-/// out: they are watched already, and recreating them again would not help.
+/// out: they are watched already, and recreating them again would not help. Neither does it mend a waived check.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
 pub fn unhealthy(
     clients: &Clients<'_>,
     desired: &Desired,
+    record: &Record,
     containers: &[Container],
     unproven: &BTreeSet<ServiceKey>,
 ) -> Result<BTreeSet<String>, Problem> {
     let mut ids = BTreeSet::new();
-    for container in containers.iter().filter(|c| c.state == State::Running) {
+    for container in
+        containers.iter().filter(|c| c.state == State::Running && !runs_unchecked(record, c))
+    {
         let key = container.key();
         let acts =
             desired.service(&key).is_some_and(|service| service.policy.recreate_on.unhealthy);

@@ -1,36 +1,44 @@
-//! Tells a container in a crash loop from one that has recovered. Changes nothing.
+//! Reads the exits of containers that restart, and finds those in a crash loop. Changes nothing.
 
-use chrono::{DateTime, TimeDelta, Utc};
+use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+
+use super::condition::TERMINATED;
 use super::engine_outage::{SETTLING, is_up_since};
-use crate::decide::verdict::RESTARTS_MAX;
-use crate::docker::engine::{
-    Container, Engine, EventKind, Inspected, State, first_event_time, project_events,
-};
+use crate::decide::verdict::exits::{Ending, ExitLog, Phase, SeenExit};
+use crate::docker::engine::{Container, Inspected, State, past_runs};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
+use crate::state::conduct::Conduct;
 
-/// A container in a crash loop exits more than once in this time, because docker waits at most a
-/// minute between restarts.
-const LOOP_PERIOD: TimeDelta = TimeDelta::minutes(5);
-/// The uptime after which a container has recovered, however long its runs were before.
-const RECOVERED_AFTER: TimeDelta = TimeDelta::minutes(2);
+/// The default of `verify.soak`, for a container that may belong to any service or to none.
+pub const USUAL_SOAK: Duration = Duration::from_secs(10);
 
-/// The containers in a crash loop. Inspects only those that the list shows as just started.
+/// The containers in a crash loop. Inspects only those that the list shows as just started, and notes
+/// their exits in the `conduct`.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
 pub fn looping<'c>(
     clients: &Clients<'_>,
     containers: &'c [Container],
+    soak: Duration,
+    conduct: &mut Conduct,
 ) -> Result<Vec<&'c Container>, Problem> {
     let (mut found, now) = (Vec::new(), clients.clock.now());
     for container in containers.iter().filter(|c| has_just_started(c)) {
-        if let Some(inspected) = clients.engine()?.inspect(&container.id)?
-            && crashes(clients.engine()?, container, &inspected, now)?.is_some()
-        {
+        let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
+        let known = conduct.exits.get(&seen.id.0);
+        let log = exits(clients, &seen, known.cloned())?;
+        if is_loop(&log, &seen, soak, now) {
             found.push(container);
+        }
+        // A worker that keeps exiting by design is not worth a write in each run.
+        let is_as_before = log.rests(soak) && known.is_some_and(|known| known.rests(soak));
+        if seen.restart_count > 0 && !is_as_before {
+            conduct.exits.insert(seen.id.0, log);
         }
     }
     // After a start of the engine, containers may restart until their dependencies are up.
@@ -40,7 +48,7 @@ pub fn looping<'c>(
     Ok(found)
 }
 
-fn has_just_started(container: &Container) -> bool {
+pub fn has_just_started(container: &Container) -> bool {
     match container.state {
         State::Restarting => true,
         // docker/go-units `HumanDuration`: "Less than a second" up to "59 seconds".
@@ -49,42 +57,59 @@ fn has_just_started(container: &Container) -> bool {
     }
 }
 
-/// Returns `Some` if a container is in a crash loop, with those times of its last exits that the
-/// engine remembers. One that has outlived its previous run by far has recovered.
+/// Returns true if the container with this `log` is in a crash loop.
+pub fn is_loop(log: &ExitLog, seen: &Inspected, soak: Duration, now: DateTime<Utc>) -> bool {
+    let phase = match seen.started_at.zip(seen.finished_at).filter(|_| seen.has_process()) {
+        Some((started, ended)) => Phase::Up { uptime: now - started, delay: started - ended },
+        None => Phase::Down,
+    };
+    log.is_loop(phase, soak, now)
+}
+
+/// Continues the `known` log of a container. Without one, exits that the engine has forgotten may be of
+/// any age, and are left out. Asks the engine only if the container has restarted since.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub fn crashes(
-    engine: &Engine,
-    container: &Container,
-    inspected: &Inspected,
-    now: DateTime<Utc>,
-) -> Result<Option<Vec<DateTime<Utc>>>, Problem> {
-    let (Some(created), Some(started)) = (inspected.created, inspected.started_at) else {
-        return Ok(None);
-    };
-    let is_running = inspected.state == State::Running;
-    if inspected.restart_count < RESTARTS_MAX || is_running && now - started > RECOVERED_AFTER {
-        return Ok(None);
+pub fn exits(
+    clients: &Clients<'_>,
+    seen: &Inspected,
+    known: Option<ExitLog>,
+) -> Result<ExitLog, Problem> {
+    let is_known = known.is_some();
+    let mut log = known.unwrap_or_else(|| ExitLog::since(seen.created.unwrap_or_default(), 0));
+    if seen.restart_count < log.restarts {
+        // A start by hand has reset the count.
+        (log.restarts, log.before_soak) = (0, 0);
     }
-    let since = now - LOOP_PERIOD;
-    let (mut exits, mut last_start, mut last_run) = (Vec::new(), None, None);
-    for event in project_events(engine, &container.project, since.max(created), now)? {
-        match event.kind {
-            _ if event.container != container.id => {}
-            EventKind::Started => last_start = Some(event.at),
-            EventKind::Died => {
-                exits.push(event.at);
-                last_run = last_start.map(|start| event.at - start);
-            }
-        }
+    let growth = seen.restart_count - log.restarts;
+    let times = seen.started_at.zip(seen.finished_at).filter(|_| growth > 0);
+    let Some((started, ended)) = times else { return Ok(log) };
+
+    let mut runs = past_runs(clients.engine()?, &seen.id, started.min(clients.clock.now()))?;
+    runs.retain(|run| run.ended > log.until);
+    let (stopped, own): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.was_stopped);
+    let mut remembered = Vec::from_iter(own.iter().map(|run| SeenExit {
+        began: run.started,
+        at: run.ended,
+        ending: run.exit_code.map_or(Ending::Unseen, ending_by),
+    }));
+    if seen.state == State::Restarting {
+        let ending = ending_by(seen.exit_code);
+        remembered.push(SeenExit { began: Some(started), at: ended, ending });
     }
-    // The restart count alone is also high for a container that restarts every night.
-    if exits.len() < 2 && first_event_time(engine, now)?.is_some_and(|first| first <= since) {
-        return Ok(None);
+    let older = remembered.len().saturating_sub(usize::try_from(growth).unwrap_or(usize::MAX));
+    let remembered = &remembered[older..];
+    let lost = growth.saturating_sub((remembered.len() + stopped.len()) as u64);
+    log.extend(lost, remembered, ended);
+    if !is_known {
+        log.keep_last(remembered.len());
     }
-    let restarts = i32::try_from(inspected.restart_count).unwrap_or(i32::MAX);
-    let last_run = last_run.unwrap_or((started - created) / restarts);
-    let has_recovered = is_running && now - started > last_run * 2 + TimeDelta::seconds(1);
-    Ok((!has_recovered).then_some(exits))
+    (log.restarts, log.until) = (seen.restart_count, started.max(ended));
+    Ok(log)
+}
+
+/// A program that TERM has ended, as by `timeout`, has not failed.
+fn ending_by(exit_code: i64) -> Ending {
+    if [0, TERMINATED].contains(&exit_code) { Ending::Clean } else { Ending::Failed }
 }

@@ -52,6 +52,10 @@ impl IncidentKind {
     /// Describes an incident, as in `exit 137, OOM`.
     pub fn describe(&self) -> String {
         match *self {
+            // The engine sets the exit code to 0 at each start.
+            IncidentKind::Exited { code: 0, oom: false, restarts: restarts @ 1.., runs: true } => {
+                format!("runs again after {restarts} restarts by docker")
+            }
             IncidentKind::Exited { code, oom, restarts, runs } => {
                 let mut what = format!("exit {code}");
                 if oom {

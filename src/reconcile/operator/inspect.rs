@@ -54,6 +54,8 @@ pub struct ServiceFacts {
     pub(crate) gaps: BTreeMap<Gap, Vec<String>>,
     /// A warning for each compose service that gets a reference in place of a secret.
     pub(crate) references: Vec<Problem>,
+    /// A warning for each health check that has never passed.
+    pub(crate) broken_checks: Vec<Problem>,
     /// A warning for each network that was joined by hand.
     pub(crate) extra_networks: Vec<Problem>,
 }
@@ -174,6 +176,8 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         snapshot_obstacles,
         covers,
         gaps,
+        broken_checks: coverage::broken_checks(cx.clients, service, &stacks, &record)
+            .unwrap_or_default(),
         references,
         extra_networks: advice.unwrap_or_default(),
     })

@@ -12,6 +12,7 @@ use crate::health::{GateQuery, HealthUrl, Prober, UrlHistory, with_prober};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::checks::runs_unchecked;
 use crate::reconcile::report::Gate;
 use crate::reconcile::stack::secrets;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
@@ -150,7 +151,9 @@ impl<'a> QuorumGate<'a> {
                 continue;
             }
             let health = match container.state {
-                State::Running => engine.inspect(&container.id)?.and_then(|seen| seen.health),
+                State::Running if !runs_unchecked(&observation.record, container) => {
+                    engine.inspect(&container.id)?.and_then(|seen| seen.health)
+                }
                 _ => None,
             };
             let works = match (&container.state, health) {

@@ -37,6 +37,12 @@ pub fn begin(
         if let Some(release) = begun.service_mut(&action.key()).filter(|_| listened.is_some()) {
             release.listened.clone_from(&listened);
         }
+        // An earlier attempt has seen the old version, and what runs now is none to go by.
+        if record.attempt(&action.key()).is_none() {
+            let habits = &mut begun.pending.conduct.habits;
+            habits.retain(|(key, _)| !action.belongs_to(key));
+            habits.extend(outset.habits.get(&action.key()).map(|habit| (action.key(), *habit)));
+        }
         let attempts = begun.attempts.entry(action.project.clone()).or_default();
         let earlier = attempts.get(&action.compose_service);
         let same = earlier.filter(|earlier| earlier.goal.runs_as(&goal) && !earlier.ended);

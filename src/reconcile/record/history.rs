@@ -78,11 +78,13 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let deployed = headline::deployed(report, record.as_ref());
     let record = record.unwrap_or_default();
     let (serving, runs_now) = runs_now.unzip();
+    let waived_checks = report.warnings.iter().filter(|it| it.cause == Cause::Unchecked);
     let details = RunDetails {
         serving,
         deed: change.as_ref().map(|entry| headline::deed(report, entry, &record)),
         deployed,
         new_warning: new_warning(cx, report),
+        unverified: waived_checks.map(|warning| warning.message.clone()).collect(),
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
         approval: record.approvals.request,

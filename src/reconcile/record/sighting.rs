@@ -9,6 +9,7 @@ use crate::events::Serving;
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
+use crate::reconcile::observe::checks::runs_unchecked;
 use crate::reconcile::report::ServiceReport;
 use crate::secrets::hide;
 use crate::state::Record;
@@ -41,7 +42,7 @@ pub(super) fn look(
         if known.is_some_and(|known| known.completed || known.replicas == 0) {
             continue;
         }
-        seen.release_runs &= !own.is_empty() && own.iter().all(|one| works(one));
+        seen.release_runs &= !own.is_empty() && own.iter().all(|one| works(&record, one));
         if own.iter().all(|one| one.state != State::Running) {
             seen.down.insert(key);
         }
@@ -69,7 +70,7 @@ fn runs_now(
         let is_changed = record.attempt(&key).is_some_and(|attempt| !attempt.has_goal(past));
         match running.clone().find(|it| past.containers.contains(&it.id.0)).or(running.next()) {
             None => down.push(key.service),
-            Some(one) if !works(one) => failing.push(key.service),
+            Some(one) if !works(record, one) => failing.push(key.service),
             Some(one) if !past.containers.contains(&one.id.0) && is_changed => {
                 new.push(key.service)
             }
@@ -124,8 +125,9 @@ fn members(record: &Record, report: &ServiceReport) -> BTreeSet<ServiceKey> {
     members
 }
 
-fn works(container: &Container) -> bool {
-    container.state == State::Running && !StatusText::Unhealthy.is_in(&container.status)
+fn works(record: &Record, container: &Container) -> bool {
+    runs_unchecked(record, container)
+        || container.state == State::Running && !StatusText::Unhealthy.is_in(&container.status)
 }
 
 fn image_of(container: &Container, record: &Record) -> SeenImage {

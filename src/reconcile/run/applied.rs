@@ -62,6 +62,8 @@ pub struct Applied {
     pub withheld: BTreeMap<ServiceKey, String>,
     /// The compose services whose change stays open, so that the next run judges it.
     pub open: BTreeSet<ServiceKey>,
+    /// Those of them whose work no longer excuses them, each with its problem.
+    pub stalled: BTreeMap<ServiceKey, Problem>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
 }
@@ -110,6 +112,11 @@ impl Applied {
             Verdict::Undecided(why) => Some((key, why)),
             Verdict::Good | Verdict::Starting | Verdict::Bad(_) => None,
         })
+    }
+
+    /// The compose services that need a human, and their problems.
+    pub fn troubled(&self) -> BTreeMap<ServiceKey, Problem> {
+        self.failed().into_iter().chain(self.stalled.clone()).collect()
     }
 
     /// The compose services with a bad verdict, and their problems.

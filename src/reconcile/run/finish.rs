@@ -1,5 +1,6 @@
 //! The record and clean-up steps of a run.
 
+mod conduct;
 mod dependents;
 pub mod outcome;
 mod pending;

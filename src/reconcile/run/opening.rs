@@ -12,9 +12,9 @@ use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
 use super::targets::{Target, settled, started_by_hand};
-use crate::decide::plan::{Action, Gist};
+use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::{Observation, checks};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::resolve::kept_output;
 use crate::reconcile::wait::Resumable;
@@ -57,8 +57,19 @@ pub fn open(
     }
 
     let mut plan = Plan::draft(scope, target, observation, record);
+    review_checks(scope, &mut plan, record)?;
     plan.ask_gate(scope)?;
     Ok(Opening { plan, applied, report })
+}
+
+/// Enters what the health checks show, before any container is replaced.
+fn review_checks(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) -> Result<(), Problem> {
+    let Plan { observation, actions, .. } = plan;
+    let is_replaced = |key: &ServiceKey| actions.iter().any(|it| it.belongs_to(key) && it.makes());
+    let checks = checks::review(scope.cx.clients, record, &observation.containers, is_replaced)?;
+    observation.record.pending.conduct.checks.clone_from(&checks);
+    record.pending.conduct.checks = checks;
+    Ok(())
 }
 
 /// A target, with what runs in its place.

@@ -23,6 +23,7 @@ use crate::reconcile::data::members::Members;
 use crate::reconcile::data::survey::{Listed, Survey};
 use crate::reconcile::data::unattended::new_containers;
 use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::checks::needed_by;
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::obstacles::replanned;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
@@ -311,7 +312,15 @@ impl Plan {
     ) -> Result<Outset, Problem> {
         let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
         let dependencies = all_dependencies(&target.stacks.depends_on());
-        let mut outset = Outset::observe(clients, observation, actions, dependencies)?;
+        let mut checks = record.pending.conduct.checks.clone();
+        // A rollback only has to bring back what there was.
+        checks.failing.retain(|check| {
+            target.restores(&check.key)
+                || needed_by(scope.service, &target.stacks, &check.key).is_none()
+        });
+        let soak = scope.service.verify.soak;
+        let mut outset =
+            Outset::observe(clients, observation, actions, dependencies, checks, soak)?;
         outset.ports = Ports { scope, target, observation }.owed(record, actions)?;
         Ok(outset)
     }

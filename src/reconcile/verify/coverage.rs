@@ -1,14 +1,16 @@
-//! Finds the compose services of which a verification can see little, for `renew doctor`.
+//! Finds the compose services of which a verification can see little.
 
 use std::collections::BTreeMap;
 
 use crate::config::Service;
-use crate::docker::engine::{Inspected, State};
-use crate::problem::Problem;
+use crate::docker::engine::{Container, Inspected, State};
+use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::routes::Routes;
-use crate::reconcile::observe::listeners;
-use crate::reconcile::stack::Stack;
+use crate::reconcile::observe::{checks, listeners};
+use crate::reconcile::stack::{Stack, Stacks, declared};
+use crate::state::Record;
+use crate::state::conduct::Checks;
 
 /// A gap in the verification of a compose service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +47,51 @@ pub fn gaps(
         }
     }
     Ok(found)
+}
+
+/// Warns of each health check of some stacks that has never passed.
+pub fn broken_checks(
+    clients: &Clients<'_>,
+    service: &Service,
+    stacks: &Stacks,
+    record: &Record,
+) -> Result<Vec<Problem>, Problem> {
+    let mut containers = Vec::new();
+    for project in stacks.projects() {
+        containers.extend(clients.engine()?.containers(&project)?);
+    }
+    containers.retain(|container| declared(&stacks.list, &container.key()).is_some());
+    let checks = checks::review(clients, record, &containers, |_| false)?;
+    let mut warnings = BTreeMap::new();
+    for container in &containers {
+        let Some(check) = waived_check(clients, &checks, container)? else { continue };
+        let message = match checks::needed_by(service, stacks, &container.key()) {
+            Some(other) => format!("{check}, and {other} needs it, so an update must mend it"),
+            None => format!("{check}, so an update is verified without it"),
+        };
+        let resolution = format!(
+            "repair the check; `docker inspect -f '{{{{json .State.Health}}}}' {}` has its output",
+            container.name
+        );
+        warnings.insert(container.key(), Problem::setup(Cause::Unchecked, message, resolution));
+    }
+    Ok(warnings.into_values().collect())
+}
+
+/// Says that the health check of a container has never passed, if it is waived for that.
+pub fn waived_check(
+    clients: &Clients<'_>,
+    checks: &Checks,
+    container: &Container,
+) -> Result<Option<String>, Problem> {
+    let key = container.key();
+    if checks.waived(&key, &container.image_id.0).next().is_none() {
+        return Ok(None);
+    }
+    let seen = clients.engine()?.inspect(&container.id)?;
+    let check = seen.and_then(|mut seen| checks::overlook(checks, &key, &mut seen));
+    let command = check.as_ref().map(checks::command_of);
+    Ok(command.map(|it| format!("the health check of {} ({it}) has never passed", key.service)))
 }
 
 fn gap_of(

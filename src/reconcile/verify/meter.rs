@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::verdict::activity::{WorkCounters, is_at_work};
+use crate::decide::verdict::activity::{Work, WorkCounters, is_at_work};
 use crate::docker::engine::{ContainerId, Inspected, usage};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::sys::processes::tree_usage;
+use crate::sys::processes::{ProcessUsage, Usage, tree_usage};
 
 /// The most processor time that one health check is thought to take. A longer one waits.
 const PROBE_MAX: Duration = Duration::from_secs(1);
@@ -28,7 +28,7 @@ struct Reading {
     /// By the engine's statistics, which include health checks and lack the disk on some kernels.
     of_engine: Option<WorkCounters>,
     /// By the container's own processes, if they are visible.
-    of_processes: Option<WorkCounters>,
+    of_processes: Option<BTreeMap<String, ProcessUsage>>,
 }
 
 impl Meter {
@@ -56,25 +56,47 @@ impl Meter {
         Ok(())
     }
 
-    /// Returns true if the container has been at work since the start.
+    /// Returns the work of the container since the start.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn finish(mut self, clients: &Clients<'_>) -> Result<bool, Problem> {
-        let Some(inspected) = running(clients, &self.id)? else { return Ok(false) };
+    pub fn finish(mut self, clients: &Clients<'_>) -> Result<Work, Problem> {
+        let Some(inspected) = running(clients, &self.id)? else { return Ok(Work::Idle) };
         let last = Reading::take(clients, &inspected)?;
         self.look(clients)?;
         let window = (last.at - self.first.at).to_std().unwrap_or_default();
         // One more may be under way.
         let probes = self.probes.values().chain(self.probes.values().max()).sum();
-        let sources = [
-            (self.first.of_engine.zip(last.of_engine), probes),
-            (self.first.of_processes.zip(last.of_processes), Duration::ZERO),
-        ];
-        Ok(sources.into_iter().any(|(readings, probes)| {
-            readings.is_some_and(|(first, last)| is_at_work(first, last, window, probes))
-        }))
+        let of_engine = last.of_engine.zip(self.first.of_engine);
+        let of_engine = of_engine.map(|(last, first)| last.less(first)).unwrap_or_default();
+        let (before, after) = self.first.of_processes.zip(last.of_processes).unwrap_or_default();
+        let [all_before, all_after] =
+            [&before, &after].map(|tree| sum(tree.values().map(|it| it.with_ended)));
+        let [lasting_before, lasting_after] = [&before, &after].map(|tree| {
+            let lasting = before.keys().filter(|pid| after.contains_key(*pid));
+            sum(lasting.map(|pid| tree[pid].own))
+        });
+        let of_all = all_after.less(all_before);
+        let of_lasting = lasting_after.less(lasting_before);
+        Ok(if is_at_work(of_lasting, window, Duration::ZERO) {
+            Work::Lasting
+        } else if is_at_work(of_all, window, Duration::ZERO) {
+            Work::ShortLived
+        } else if is_at_work(of_engine.less(of_all.less(of_lasting)), window, probes) {
+            Work::Lasting
+        } else if is_at_work(of_engine, window, probes) {
+            Work::ShortLived
+        } else {
+            Work::Idle
+        })
     }
+}
+
+fn sum(usages: impl Iterator<Item = Usage>) -> WorkCounters {
+    usages.fold(WorkCounters::default(), |sum, (processor, disk_bytes)| WorkCounters {
+        processor: sum.processor.saturating_add(processor),
+        disk_bytes: sum.disk_bytes.saturating_add(disk_bytes),
+    })
 }
 
 impl Reading {
@@ -84,8 +106,7 @@ impl Reading {
         Ok(Reading {
             at: clients.clock.now(),
             of_engine: of_engine.inspect_err(|error| log::debug!("{error}")).ok(),
-            of_processes: of_processes
-                .map(|(processor, disk_bytes)| WorkCounters { processor, disk_bytes }),
+            of_processes,
         })
     }
 }

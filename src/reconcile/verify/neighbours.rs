@@ -6,17 +6,22 @@ use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use super::readiness::{self, Recollection};
 use crate::decide::plan::ServiceKey;
 use crate::decide::rollback::mentions;
+use crate::decide::verdict::RESTARTS_MAX;
 use crate::decide::verdict::excuse::{
-    ChangeTimes, Excuse, Neighbour, NeighbourState, Readiness, Relation, excuse,
+    ChangeTimes, Excuse, Neighbour, NeighbourState, PORTLESS_START, Readiness, Relation, excuse,
 };
+use crate::decide::verdict::exits::{Ending, ExitLog};
 use crate::docker::engine::{Container, Inspected, State, signal_times};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::written_by;
+use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::condition::was_stopped;
-use crate::reconcile::observe::crash_loop::crashes;
+use crate::reconcile::observe::crash_loop::{USUAL_SOAK, exits, is_loop};
+use crate::state::conduct::Checks;
 use crate::sys::ports::inside::listens;
 
 /// The place of a changed compose service among the others, and the times of its change.
@@ -30,6 +35,8 @@ pub struct Setting {
     pub unproven: BTreeSet<ServiceKey>,
     /// The times of its change.
     pub times: ChangeTimes,
+    /// The health checks of its service.
+    pub checks: Checks,
 }
 
 impl Setting {
@@ -39,6 +46,7 @@ impl Setting {
         dependencies: &BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
         changed: impl Iterator<Item = &'k ServiceKey>,
         times: ChangeTimes,
+        checks: Checks,
     ) -> Setting {
         let mut relations: BTreeMap<_, _> =
             changed.map(|other| (other.clone(), Relation::ChangedToo)).collect();
@@ -49,7 +57,7 @@ impl Setting {
                 relations.insert(other.clone(), Relation::Dependent);
             }
         }
-        Setting { key: key.clone(), relations, unproven: BTreeSet::new(), times }
+        Setting { key: key.clone(), relations, unproven: BTreeSet::new(), times, checks }
     }
 
     /// The relation to another compose service.
@@ -57,9 +65,6 @@ impl Setting {
         self.relations.get(other).copied().unwrap_or(Relation::Other)
     }
 }
-
-/// The first evidence that a neighbour has come up, by its name and the time of its start.
-pub(super) type FirstReadiness = BTreeMap<(String, DateTime<Utc>), Readiness>;
 
 /// The neighbours of a failing container, each with its name.
 pub struct Neighbours {
@@ -77,39 +82,62 @@ impl Neighbours {
         failing: &Inspected,
         setting: &Setting,
     ) -> Result<Neighbours, Problem> {
+        Neighbours::recalling(clients, failing, setting, None)
+    }
+
+    /// The same for a watch, which has the evidence of `earlier` looks.
+    pub(super) fn recalling(
+        clients: &Clients<'_>,
+        failing: &Inspected,
+        setting: &Setting,
+        mut earlier: Option<&mut Recollection>,
+    ) -> Result<Neighbours, Problem> {
         let (engine, now) = (clients.engine()?, clients.clock.now());
         let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
         let mut list = Vec::new();
         for container in around(clients, failing, &setting.key)? {
-            let Some(inspected) = engine.inspect(&container.id)? else { continue };
+            let Some(mut inspected) = engine.inspect(&container.id)? else { continue };
+            overlook(&setting.checks, &container.key(), &mut inspected);
             let signal = signalled.get(&container.id).copied();
-            let Some(mut state) = state_of(clients, &container, &inspected, signal)? else {
-                continue;
-            };
+            let log = exits(clients, &inspected, None)?;
+            let Some(mut state) = state_of(clients, &inspected, &log, signal)? else { continue };
             let was_own_stop = clients.own_stops.borrow().contains(&container.id.0);
+            let mut relation = setting.relation(&container.key());
+            let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
+                && !names(failing, &inspected);
             let mut readiness = Readiness::Unknown;
             match &mut state {
-                NeighbourState::Running { since, begun, .. } => {
-                    readiness = readiness_of(&inspected, *since, now);
+                NeighbourState::Running { .. } | NeighbourState::Crashed(_)
+                    if is_stranger && is_restless(&inspected, &log, relation) =>
+                {
+                    continue;
+                }
+                NeighbourState::Running { since, begun, sick_since } => {
+                    let is_apart = was_own_stop || container.project != setting.key.project;
+                    if is_stranger && is_apart && sick_since.is_none() {
+                        relation = Relation::Bystander;
+                    }
                     if setting.unproven.contains(&container.key()) {
                         *begun = now;
                     }
+                    let start = (container.id.clone(), *since);
+                    readiness =
+                        match (&mut earlier, readiness::of(&inspected, *since, now), relation) {
+                            (None, present, _) => present,
+                            (Some(_), Readiness::Portless, Relation::Bystander) if was_own_stop => {
+                                Readiness::Resumed(*since + PORTLESS_START)
+                            }
+                            (Some(earlier), Readiness::Listening(_), _)
+                                if was_own_stop && relation != Relation::Bystander =>
+                            {
+                                earlier.of_resumed(clients, start)?
+                            }
+                            (Some(earlier), present, _) => earlier.earliest(start, present),
+                        };
                 }
                 // renew keeps it down for the sake of a snapshot, so waiting is of no use.
                 _ if was_own_stop && inspected.state == State::Exited => continue,
                 _ => {}
-            }
-            let mut relation = setting.relation(&container.key());
-            if matches!(
-                (relation, state),
-                (
-                    Relation::Other | Relation::ChangedToo,
-                    NeighbourState::Running { sick_since: None, .. }
-                )
-            ) && (was_own_stop || container.project != setting.key.project)
-                && !names(failing, &inspected)
-            {
-                relation = Relation::Bystander;
             }
             let holds_data = !written_by(&container).is_empty();
             list.push((container.name, Neighbour { relation, state, holds_data, readiness }));
@@ -124,21 +152,6 @@ impl Neighbours {
             name.to_owned(),
             Neighbour { relation, state, holds_data: false, readiness: Readiness::Unknown },
         ));
-    }
-
-    /// Takes the evidence of earlier looks, and adds that of this one. The engine remembers only five
-    /// health checks, and nobody the time at which a port was opened.
-    pub(super) fn recall(mut self, first: &mut FirstReadiness) -> Neighbours {
-        for (name, one) in &mut self.list {
-            if let (
-                NeighbourState::Running { since, .. },
-                Readiness::Healthy(_) | Readiness::Listening(_),
-            ) = (one.state, one.readiness)
-            {
-                one.readiness = *first.entry((name.clone(), since)).or_insert(one.readiness);
-            }
-        }
-        self
     }
 
     /// Names a neighbour that somebody has stopped since the change, whatever its relation.
@@ -189,25 +202,18 @@ fn names(container: &Inspected, other: &Inspected) -> bool {
     hosts.any(|host| texts.iter().any(|text| mentions(text, &host)))
 }
 
-/// The evidence that a container which runs `since` that time has come up.
-fn readiness_of(seen: &Inspected, since: DateTime<Utc>, now: DateTime<Utc>) -> Readiness {
-    if seen.health.is_some() {
-        let first = seen.passes.iter().find(|at| **at > since).filter(|_| seen.is_healthy());
-        first.map_or(Readiness::Unknown, |at| Readiness::Healthy(*at))
-    } else if seen.network_mode != "host" && listens(seen.id.as_str(), seen.pid) {
-        Readiness::Listening(now)
-    } else if seen.exposed_ports.is_empty() {
-        Readiness::Portless
-    } else {
-        Readiness::Unknown
-    }
+/// Returns true if the last start of a neighbour that nobody needs or names says nothing: it is a worker
+/// that exits by design, or it keeps crashing of the same change.
+fn is_restless(seen: &Inspected, log: &ExitLog, relation: Relation) -> bool {
+    log.last_ending() == Ending::Clean && !listens(seen.id.as_str(), seen.pid)
+        || relation == Relation::ChangedToo && log.restarts >= RESTARTS_MAX
 }
 
 /// The state of a neighbour that was last `signalled` at that time; `None` if it tells nothing.
 fn state_of(
     clients: &Clients<'_>,
-    container: &Container,
     inspected: &Inspected,
+    log: &ExitLog,
     signalled: Option<DateTime<Utc>>,
 ) -> Result<Option<NeighbourState>, Problem> {
     let Inspected { created, started_at: Some(started), finished_at, .. } = *inspected else {
@@ -221,9 +227,7 @@ fn state_of(
         }
         State::Exited if inspected.exit_code == 0 => NeighbourState::Completed,
         State::Exited | State::Dead => NeighbourState::Crashed(ended),
-        _ if crashes(clients.engine()?, container, inspected, clients.clock.now())?.is_some() => {
-            NeighbourState::Looping
-        }
+        _ if is_loop(log, inspected, USUAL_SOAK, clients.clock.now()) => NeighbourState::Looping,
         State::Restarting => NeighbourState::Crashed(ended),
         State::Running | State::Removing => {
             // A database closes its port when it gets the signal to stop, and runs on for a while.

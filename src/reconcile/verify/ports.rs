@@ -1,15 +1,18 @@
 //! `verify.ports`: a container must listen where the last good release did. Makes no connection.
 
+use std::collections::BTreeSet;
+
 use crate::docker::engine::Inspected;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::routes::Routes;
-use crate::reconcile::observe::crash_loop::looping;
+use crate::reconcile::observe::crash_loop::{USUAL_SOAK, looping};
 use crate::reconcile::observe::listeners::siblings;
 use crate::state::Listened;
+use crate::state::conduct::Conduct;
 use crate::sys::ports::InnerPorts;
-use crate::sys::ports::inside::listening;
+use crate::sys::ports::inside::{Socket, listening, sockets};
 
 /// The ports that the containers of a compose service owe.
 #[derive(Debug, Clone, Default)]
@@ -39,6 +42,13 @@ impl OwedPorts {
     pub fn has_any(&self, container: &Inspected) -> bool {
         let open = listening(container.id.as_str(), container.pid);
         open.is_some_and(|open| !open.is_disjoint(&self.of(container)))
+    }
+
+    /// The inodes of the sockets with which a container listens on them.
+    pub fn sockets(&self, container: &Inspected) -> BTreeSet<u64> {
+        let owed = self.of(container);
+        let open = owed.first().and_then(|_| sockets(container.id.as_str(), container.pid));
+        open.iter().flatten().filter(|it| owed.contains(&it.port())).map(Socket::inode).collect()
     }
 
     /// The first port on which a container is seen not to listen, without an excuse.
@@ -82,5 +92,6 @@ fn lacks_a_sibling(
     present.retain(|it| {
         before.siblings.contains(&it.name) && !StatusText::Unhealthy.is_in(&it.status)
     });
-    Ok(present.len() < before.siblings.len() || !looping(clients, &present)?.is_empty())
+    Ok(present.len() < before.siblings.len()
+        || !looping(clients, &present, USUAL_SOAK, &mut Conduct::default())?.is_empty())
 }

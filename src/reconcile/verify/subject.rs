@@ -9,14 +9,14 @@ use super::neighbours::Setting;
 use super::ports::OwedPorts;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::verdict::excuse::ChangeTimes;
+use crate::decide::verdict::exits::{DELAY_RESET, Habit};
 use crate::docker::engine::{ContainerId, HealthStatus, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
-
-/// The uptime after which a container that has crashed before runs well again. The engine, too,
-/// then forgets its delay between restarts (moby `restartmanager`).
-const WELL_AFTER: TimeDelta = TimeDelta::seconds(10);
+use crate::reconcile::observe::checks::overlook;
+use crate::reconcile::observe::crash_loop::{exits, is_loop};
+use crate::state::conduct::Checks;
 
 /// A compose service to verify.
 pub struct Subject {
@@ -32,6 +32,8 @@ pub struct Subject {
     pub origin: Watched,
     /// `verify.timeout`.
     pub timeout: Duration,
+    /// `verify.soak`.
+    pub soak: Duration,
     /// Its containers after the change.
     pub containers: Vec<ContainerId>,
     /// The containers that this change did not start. Their earlier restarts do not count.
@@ -70,6 +72,10 @@ pub struct Outset {
     pub dependencies: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
     /// The ports that the new containers owe.
     pub ports: BTreeMap<ServiceKey, OwedPorts>,
+    /// The health checks, with those that they do not owe.
+    pub checks: Checks,
+    /// The compose services that worked although they restarted often.
+    pub habits: BTreeMap<ServiceKey, Habit>,
 }
 
 impl Outset {
@@ -82,17 +88,28 @@ impl Outset {
         observation: &Observation,
         actions: &[Action],
         dependencies: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
+        checks: Checks,
+        soak: Duration,
     ) -> Result<Outset, Problem> {
         let changing: BTreeSet<ServiceKey> = actions.iter().map(Action::key).collect();
         let at = clients.clock.now();
         let (mut steady, mut well_since) = (BTreeSet::new(), BTreeMap::new());
+        let mut habits = BTreeMap::new();
         for key in &changing {
-            if let Some(container) =
-                observation.containers_of(key).find(|c| c.state == State::Running)
-                && let Some(seen) = clients.engine()?.inspect(&container.id)?
-                && let (State::Running, Some(started)) = (seen.state, seen.started_at)
-                && (seen.restart_count == 0 || at - started > WELL_AFTER)
-            {
+            let find = |state| observation.containers_of(key).find(move |c| c.state == state);
+            let Some(container) = find(State::Running).or(find(State::Restarting)) else {
+                continue;
+            };
+            let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { continue };
+            let Some((created, started)) = seen.created.zip(seen.started_at) else { continue };
+            overlook(&checks, key, &mut seen);
+            let known = observation.record.pending.conduct.exits.get(&seen.id.0);
+            let log = exits(clients, &seen, known.cloned())?;
+            if !seen.is_unhealthy() && !is_loop(&log, &seen, soak, at) {
+                habits.extend(Habit::of(&log, at - created).map(|habit| (key.clone(), habit)));
+            }
+            let has_settled = seen.restart_count == 0 || at - started > DELAY_RESET;
+            if seen.state == State::Running && has_settled || log.rests(soak) {
                 steady.insert(key.clone());
                 if seen.health.is_none_or(|health| health == HealthStatus::Healthy) {
                     well_since.insert(key.clone(), started);
@@ -113,6 +130,8 @@ impl Outset {
             earlier,
             dependencies,
             ports: BTreeMap::new(),
+            checks,
+            habits,
         })
     }
 
@@ -141,6 +160,7 @@ impl Outset {
             &self.dependencies,
             self.changing.iter().chain(self.earlier.keys()),
             times,
+            self.checks.clone(),
         )
     }
 }

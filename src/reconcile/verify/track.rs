@@ -1,22 +1,20 @@
 //! Follows one container over the looks of a watch, and turns each into a sign. Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
 use super::subject::{Subject, Watched};
 use crate::decide::plan::Lifetime;
-use crate::decide::verdict::{Period, RESTARTS_MAX, Sign, Time};
+use crate::decide::verdict::exits::ExitLog;
+use crate::decide::verdict::{Period, RESTARTS_MAX, STEADY, Sign, Time};
 use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::condition::was_stopped;
+use crate::reconcile::observe::crash_loop::exits;
 use crate::sys::processes;
-
-/// The time that a container without a health check must stay up. A command that fails at once is
-/// still `running` for an instant.
-pub(super) const STEADY: Duration = Duration::from_secs(1);
 
 /// The longest wait for one more health check of a healthy container.
 const NEXT_CHECK_MAX: Duration = Duration::from_secs(300);
@@ -43,6 +41,21 @@ pub(super) struct Track {
     forgiven: u64,
     /// The restarts before its last try, which resets the engine's count.
     before_last_try: u64,
+    /// The exit by design that its present run follows, if it does.
+    planned_exit: Option<PlannedExit>,
+    /// The sockets of its owed ports when it was first good.
+    sockets: Option<BTreeSet<u64>>,
+    /// True once it has closed one of them. A supervisor may start a program again and again that listens
+    /// before it crashes, and only frequent looks see the gaps.
+    pub has_reopened: bool,
+}
+
+/// The run of a container that has outlived the soak, and ended with 0.
+#[derive(Clone, Copy, PartialEq)]
+enum PlannedExit {
+    /// It was good, so its next start need not be awaited.
+    AfterGoodRun,
+    BeforeAnyGood,
 }
 
 impl Track {
@@ -71,6 +84,9 @@ impl Track {
             restarts: forgiven,
             forgiven,
             before_last_try: 0,
+            planned_exit: None,
+            sockets: None,
+            has_reopened: false,
         }
     }
 
@@ -98,6 +114,7 @@ impl Track {
         seen: &Inspected,
     ) -> Result<(Sign, Time), Problem> {
         let now = clients.clock.monotonic();
+        self.pass_planned_exit(clients, subject, seen)?;
         if std::mem::replace(&mut self.started_at, seen.started_at) != seen.started_at {
             (self.steady_from, self.was_well) = (now + STEADY, false);
             self.gone_since = None;
@@ -115,7 +132,14 @@ impl Track {
         };
         if sign == Sign::Well {
             self.was_well = true;
+            let sockets = subject.ports.sockets(seen);
+            let first = self.sockets.get_or_insert_with(|| sockets.clone());
+            self.has_reopened |= !first.is_subset(&sockets);
             return Ok((sign, Time::Left));
+        }
+        let is_coming_up = matches!(sign, Sign::Unsettled | Sign::Starting | Sign::NotListening(_));
+        if is_coming_up && self.planned_exit == Some(PlannedExit::AfterGoodRun) && !self.had_ended {
+            return Ok((Sign::Well, Time::Left));
         }
         let waited = now - *self.unwell_since.get_or_insert(now);
         let is_up = if sign == Sign::Starting {
@@ -125,7 +149,36 @@ impl Track {
         } else {
             waited + self.head_start >= subject.timeout
         };
-        Ok((sign, if is_up { Time::Up } else { Time::Left }))
+        // Each start resets the health check, which then never fails. That of the old version has passed.
+        let evades_check =
+            self.planned_exit.is_some() && subject.setting.times.well_since.is_some();
+        Ok(match (sign, is_up) {
+            (Sign::Starting, true) if evades_check => (Sign::NotYetHealthy, Time::Up),
+            (_, true) => (sign, Time::Up),
+            (_, false) => (sign, Time::Left),
+        })
+    }
+
+    /// Takes a restart after an exit by design as none. A signal is not meant to cause even that.
+    fn pass_planned_exit(
+        &mut self,
+        clients: &Clients<'_>,
+        subject: &Subject,
+        seen: &Inspected,
+    ) -> Result<(), Problem> {
+        if seen.restart_count <= self.restarts || subject.origin == Watched::Signal {
+            return Ok(());
+        }
+        let known = ExitLog::since(self.start_of_judged_run(seen), self.restarts);
+        let is_planned = exits(clients, seen, Some(known))?.rests(subject.soak);
+        let was_good = self.was_well || self.planned_exit == Some(PlannedExit::AfterGoodRun);
+        let exit = if was_good { PlannedExit::AfterGoodRun } else { PlannedExit::BeforeAnyGood };
+        self.planned_exit = is_planned.then_some(exit);
+        if is_planned {
+            self.restarts = seen.restart_count;
+            self.forgive();
+        }
+        Ok(())
     }
 
     /// Takes the restarts so far as no evidence.
@@ -167,6 +220,7 @@ impl Track {
                     Watched::ThisRun | Watched::EarlierRun => self.restarts - self.forgiven,
                 },
             },
+            (State::Restarting, _) if self.planned_exit.is_some() => Sign::Unsettled,
             (State::Restarting, _) => Sign::BackingOff,
             (_, Some(HealthStatus::Healthy)) => match subject.alone_since {
                 Some(since) if has_passed_since(seen, since) => Sign::Well,

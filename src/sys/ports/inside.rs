@@ -10,6 +10,10 @@ use crate::sys::identity::Identity;
 pub(crate) struct Socket(Entry);
 
 impl Socket {
+    pub fn inode(&self) -> u64 {
+        self.0.inode
+    }
+
     pub fn port(&self) -> (u16, Protocol) {
         (self.0.port.number, self.0.port.protocol)
     }

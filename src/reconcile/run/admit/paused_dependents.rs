@@ -14,7 +14,7 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
     let mut blocked = Blocked::new();
     for action in actions.iter().filter(|it| it.step == Step::Recreate && !it.reason.is_repair()) {
         let key = action.key();
-        for parent in plan.observation.containers_of(&key).filter(|it| it.is_working()) {
+        for parent in plan.observation.containers_of(&key).filter(|it| plan.observation.works(it)) {
             let dependents = scope.cx.worktree.ownership().dependents(&parent.name);
             for name in dependents {
                 if let Some(service) = scope.cx.config.service(&name)

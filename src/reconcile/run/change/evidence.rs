@@ -6,7 +6,6 @@ use crate::docker::engine::{Container, LogTail, State, has_begun, log_tail};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::crash_loop::looping;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -22,7 +21,7 @@ const TAIL_BYTES_MAX: usize = 256 << 10;
 
 /// Collects the output of the compose services with a bad verdict.
 pub fn collect_from_failed(scope: RunScope<'_>, observation: &Observation, applied: &mut Applied) {
-    let failed: Vec<ServiceKey> = applied.failed().into_keys().collect();
+    let failed: Vec<ServiceKey> = applied.troubled().into_keys().collect();
     // The output of the container that was replaced does not explain why the new one failed.
     for key in failed.iter().filter(|key| observation.containers_of(key).next().is_some()) {
         applied.evidence.retain(|it| ServiceKey::new(&it.project, &it.compose_service) != *key);
@@ -44,7 +43,7 @@ pub fn collect_from_leaving(
         return;
     }
     let observation = &plan.observation;
-    let loops = looping(scope.cx.clients, &observation.containers).unwrap_or_default();
+    let loops = observation.looping(scope.cx.clients, scope.service).unwrap_or_default();
     let is_failing = |container: &Container| {
         let fact = observation.observed.containers.iter().find(|fact| fact.id == container.id.0);
         has_failed(container, fact.map(|fact| fact.state))

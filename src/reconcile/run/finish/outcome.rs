@@ -1,6 +1,6 @@
 //! The error and the result of a run that was not rolled back.
 
-use super::release;
+use super::{conduct, release};
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -11,7 +11,6 @@ use crate::reconcile::run::images::skipped_updates::awaits_age;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::{Target, waits};
-use crate::reconcile::run::verify::soak;
 use crate::reconcile::run::withheld::{command, not_rolled_back};
 use crate::reconcile::verify::Verdict;
 use crate::state::{OrderStage, Record};
@@ -20,11 +19,12 @@ use crate::state::{OrderStage, Record};
 pub fn record(
     scope: RunScope<'_>,
     plan: &mut Plan,
-    record: &LockedRecord<'_>,
+    record: &mut LockedRecord<'_>,
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Result<Outcome, Problem> {
-    let unrecorded = soak::find_crash_loops(scope, plan, record, &mut applied.verdicts)?;
+    let unrecorded = conduct::find_failing(scope, plan, record, applied)?;
+    conduct::note(scope, plan, record, applied, report)?;
     plan.vetoes.add(Source::Failure, Extent::LeftOut, unrecorded);
     evidence::collect_from_failed(scope, &plan.observation, applied);
     let root = root_cause(plan, applied).filter(|_| plan.vetoes.would_show(Source::Failure));
@@ -123,7 +123,7 @@ fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Out
 /// well. They are taken by name, so that the error stays the same from run to run.
 fn root_cause(plan: &Plan, applied: &Applied) -> Option<(ServiceKey, Problem)> {
     let (target, mut failing) = (&plan.target, plan.vetoes.services_of(Source::Delay));
-    failing.extend(applied.failed());
+    failing.extend(applied.troubled());
     let root = failing.iter().find(|(key, _)| target.failed_dependency(key, &failing).is_none());
     root.or(failing.first_key_value()).map(|(key, problem)| (key.clone(), problem.clone()))
 }

@@ -26,10 +26,10 @@ pub fn after_run(
     new: &Record,
 ) -> Result<Pending, Problem> {
     let record = &plan.observation.record;
-    let networks = new.pending.networks.clone();
+    let Pending { networks, conduct, .. } = new.pending.clone();
     // A first deployment that has failed has no version to protect.
     if !record.is_release() && !plan.target.has_waits() {
-        return Ok(Pending { networks, ..Pending::default() });
+        return Ok(Pending { networks, conduct, ..Pending::default() });
     }
     let left = left_undone(plan, applied);
     let redeclared = stack_files::redeclared(&plan.target, record, &left);
@@ -64,7 +64,7 @@ pub fn after_run(
             changes.push(PendingChange { key, has_new_image, in_tree, left_by_rollback });
         }
     }
-    Ok(Pending { changes, files, networks })
+    Ok(Pending { changes, files, networks, conduct })
 }
 
 /// The containers that nobody has started by hand, although they may not be of the release. A rollback

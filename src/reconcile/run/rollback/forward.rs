@@ -7,7 +7,6 @@ use chrono::TimeDelta;
 
 use crate::decide::plan::{ServiceKey, Wait};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::crash_loop::looping;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
@@ -31,7 +30,7 @@ pub fn find(
     }
     let mut failed = applied.failed();
     // The old version may crash only after its soak.
-    for container in looping(scope.cx.clients, &plan.observation.containers)? {
+    for container in plan.observation.looping(scope.cx.clients, scope.service)? {
         let problem = restarting(&container.compose_service, &container.name, 0);
         if !applied.verdicts.contains_key(&container.key()) {
             failed.insert(container.key(), problem);

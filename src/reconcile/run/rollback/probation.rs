@@ -9,22 +9,24 @@ use crate::decide::failure::KEPT;
 use crate::decide::plan::ServiceKey;
 use crate::decide::rollback::kept;
 use crate::decide::verdict::excuse::{ChangeTimes, Relation};
-use crate::decide::verdict::{Period, Ruling, Sign, Time, judge};
+use crate::decide::verdict::exits::ExitLog;
+use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, Sign, Time, judge};
 use crate::docker::engine::{Container, Inspected, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
-use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::data::moves;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::hosts::names;
+use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
-use crate::reconcile::observe::crash_loop::crashes;
+use crate::reconcile::observe::crash_loop::{exits, is_loop};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::preflight::vanished;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::{self, AllDependencies, Versions};
 use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
+use crate::state::conduct::Conduct;
 use crate::state::{Forward, Probation, Quarantine, Record, Release, releases, torn_files};
 
 /// The compose services that have failed on probation.
@@ -53,21 +55,30 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Prob
     }
     let times = ChangeTimes { changed, well_since: Some(changed), timeout };
     let review = Review { scope, record, probation, times };
-    let mut faults = review.find_faults(&mut withheld)?;
+    let mut conduct = record.pending.conduct.clone();
+    let mut faults = review.find_faults(&mut conduct, &mut withheld)?;
     // Read even without a fault, so that a broken file is logged before it is needed.
     let releases = releases::load(&scope.cx.state, scope.name());
     let earlier = releases.iter().rev().find(|release| release.id < record.release);
-    faults.retain(|key, (_, message)| {
+    faults.retain(|key, (cause, message)| {
         let why = review
             .hindrance(key)
             .or_else(|| earlier.is_none().then(|| "there is no earlier release".to_owned()));
         let Some(why) = why else { return true };
         log::warn!("{}: {message}; not rolled back, because {why}", scope.name());
+        // Healing starts and judges one that has exited.
+        let running = record.service(key).filter(|_| *cause != Cause::Exited);
+        let ids = running.into_iter().flat_map(|release| &release.containers);
+        conduct.failed.extend(ids.map(|id| (id.clone(), why.clone())));
         withheld.insert(key.clone(), why);
         false
     });
-    let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else { return Ok(withheld) };
+    let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else {
+        record.pending.conduct = conduct;
+        return Ok(withheld);
+    };
     *record = review.go_back(&faults, earlier, &mut withheld)?;
+    record.pending.conduct = conduct;
     for (_, message) in faults.values() {
         log::warn!("{}: within its probation: {message}", scope.name());
     }
@@ -79,8 +90,12 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Prob
 
 impl Review<'_> {
     /// Finds the compose services of which a recorded container failed by itself. Adds those that a
-    /// neighbour excuses to `withheld`.
-    fn find_faults(&self, withheld: &mut Withheld) -> Result<Faults, Problem> {
+    /// neighbour excuses to `withheld`, and their exits to the `conduct`.
+    fn find_faults(
+        &self,
+        conduct: &mut Conduct,
+        withheld: &mut Withheld,
+    ) -> Result<Faults, Problem> {
         let (clients, mut faults) = (self.scope.cx.clients, Faults::new());
         let torn = torn_files::by_container(&self.scope.cx.state);
         for (project, names) in &self.probation.services {
@@ -90,20 +105,70 @@ impl Review<'_> {
                 // change.
                 let recorded = self.record.service(&key).filter(|recorded| !recorded.completed);
                 if names.contains(&key.service)
-                    && !is_steady(&container)
                     && !torn.contains_key(&container.id.0)
                     && !is_temporary(&container.name)
                     && Outgoing::of(&container).is_none()
                     && recorded.is_some_and(|known| known.containers.contains(&container.id.0))
-                    && let Some(seen) = clients.engine()?.inspect(&container.id)?
-                    && let Some(fault) = self.fault(&container, &seen, withheld)?
+                    && let Some(mut seen) = clients.engine()?.inspect(&container.id)?
                 {
-                    withheld.remove(&key);
-                    faults.entry(key).or_insert(fault);
+                    overlook(&conduct.checks, &key, &mut seen);
+                    let mut log = self.exits(&key, &seen)?;
+                    if let Some(fault) = self.fault(&container, &seen, &mut log, withheld)? {
+                        withheld.remove(&key);
+                        faults.entry(key).or_insert(fault);
+                    }
+                    if !log.exits.is_empty() || log.restarts > 0 {
+                        conduct.exits.insert(seen.id.0, log);
+                    }
                 }
             }
         }
         Ok(faults)
+    }
+
+    /// The exits of a container. One that the change has created has a log if it restarted before the
+    /// end of its soak.
+    fn exits(&self, key: &ServiceKey, seen: &Inspected) -> Result<ExitLog, Problem> {
+        let conduct = &self.record.pending.conduct;
+        let is_new = !self.probation.ran_before.contains(&seen.id.0);
+        let empty = is_new.then(|| ExitLog::since(self.times.changed, 0));
+        let known = conduct.exits.get(&seen.id.0).cloned().or(empty);
+        let mut log = exits(self.scope.cx.clients, seen, known)?;
+        if let Some(habit) = conduct.habit(key) {
+            log.assume(habit);
+        }
+        Ok(log)
+    }
+
+    /// Counts the exits since the soak that speak against the change. Those of a present crash loop always
+    /// do, and the other failed ones unless the old version had as many.
+    fn crashes(&self, key: &ServiceKey, seen: &Inspected, log: &ExitLog) -> u64 {
+        let (now, changed) = (self.scope.now(), self.times.changed);
+        let (soak, failures) = (self.scope.service.verify.soak, log.failures_after(changed));
+        if is_loop(log, seen, soak, now) {
+            let streak = log.streak(soak).filter(|exit| exit.at > changed && !exit.is_excused);
+            return failures.max(streak.count() as u64);
+        }
+        match self.record.pending.conduct.habit(key) {
+            Some(habit)
+                if habit.explains(failures, now - changed, self.probation.until - changed) =>
+            {
+                0
+            }
+            Some(_) | None => failures,
+        }
+    }
+
+    /// Marks the exits that the `neighbours` or a start of the engine explain. A later run may no longer
+    /// see that cause.
+    fn excuse_exits(&self, log: &mut ExitLog, neighbours: &Neighbours) -> Result<(), Problem> {
+        let (engine, changed) = (self.scope.cx.clients.engine()?, self.times.changed);
+        let has_stayed_up = is_up_since(engine, changed, self.scope.now())?;
+        for exit in log.exits.iter_mut().filter(|exit| exit.at > changed && !exit.is_excused) {
+            exit.is_excused = neighbours.excuse(exit.began..exit.at).is_some()
+                || !has_stayed_up && !is_up_since(engine, exit.at - SETTLING, self.scope.now())?;
+        }
+        Ok(())
     }
 
     /// Judges one container.
@@ -111,45 +176,45 @@ impl Review<'_> {
         &self,
         container: &Container,
         seen: &Inspected,
+        log: &mut ExitLog,
         withheld: &mut Withheld,
     ) -> Result<Option<(Cause, String)>, Problem> {
         let (clients, now, key) = (self.scope.cx.clients, self.scope.now(), container.key());
         let Inspected { restart_count: times, exit_code, .. } = *seen;
-        // The restarts of a container that ran before the change may be older than it.
-        let exits = match self.probation.ran_before.contains(&seen.id.0) {
-            true => None,
-            false => crashes(clients.engine()?, container, seen, now)?,
-        };
         // An exit by KILL or TERM may be a person's `docker kill`, so it is no crash.
         let has_crashed = ![0, KILLED, TERMINATED].contains(&exit_code) || seen.oom_killed;
         let is_unhealthy = seen.state == State::Running && seen.is_unhealthy();
-        if !(is_unhealthy || exits.is_some() || seen.state == State::Exited && has_crashed)
-            || !self.failed_by_itself(seen)?
-        {
+        let has_exited = seen.state == State::Exited && has_crashed;
+        let is_looping = is_loop(log, seen, self.scope.service.verify.soak, now);
+        let has_restarted = is_looping || log.failures_after(self.times.changed) > 0;
+        if !(is_unhealthy || has_exited || has_restarted) || !self.failed_by_itself(seen)? {
             return Ok(None);
         }
         if let Some(path) = vanished::of_container(clients.engine()?, container)?.first() {
+            log.excuse_all();
             withheld.insert(key, format!("{} has vanished from this host", path.display()));
             return Ok(None);
         }
         let neighbours = self.neighbours(&key, seen)?;
         let (name, started) = (&key.service, seen.started_at.unwrap_or(now));
-        let (sign, cause, message) = if let Some(exits) = exits.filter(|_| !is_unhealthy) {
-            // Each life of the container began at the exit before it, and the first at the change.
-            let runs = [&self.times.changed].into_iter().chain(&exits).zip(&exits);
-            let excused =
-                runs.filter(|(from, to)| neighbours.excuse(**from..**to).is_some()).count();
-            let sign = Sign::Restarted { times, unexcused: times.saturating_sub(excused as u64) };
-            (sign, Cause::Restarting, format!("{name} restarted {times} times after its change"))
-        } else if is_unhealthy {
-            let is_unproven = started > self.times.changed || self.probation.unverified;
-            let is_early = is_unproven && now - started < self.times.timeout;
-            let sign = if is_early { Sign::NotYetHealthy } else { Sign::TurnedUnhealthy };
-            (sign, Cause::Unhealthy, format!("{name} became unhealthy soon after its change"))
-        } else {
-            let message = format!("{name} exited with code {exit_code} soon after its change");
-            (Sign::Exited, Cause::Exited, message)
-        };
+        self.excuse_exits(log, &neighbours)?;
+        let unexcused = self.crashes(&key, seen, log);
+        let (sign, cause, message) =
+            if unexcused >= RESTARTS_MAX || is_looping && !is_unhealthy && !has_exited {
+                let message =
+                    format!("{name} restarted {} times after its change", times.max(unexcused));
+                (Sign::Restarted { times, unexcused }, Cause::Restarting, message)
+            } else if is_unhealthy {
+                let is_unproven = started > self.times.changed || self.probation.unverified;
+                let is_early = is_unproven && now - started < self.times.timeout;
+                let sign = if is_early { Sign::NotYetHealthy } else { Sign::TurnedUnhealthy };
+                (sign, Cause::Unhealthy, format!("{name} became unhealthy soon after its change"))
+            } else if has_exited {
+                let message = format!("{name} exited with code {exit_code} soon after its change");
+                (Sign::Exited, Cause::Exited, message)
+            } else {
+                return Ok(None);
+            };
         let failed_at = seen.finished_at.filter(|_| !is_unhealthy).unwrap_or(now);
         let (excuse, by) = neighbours.excuse(started.min(failed_at)..failed_at).unzip();
         if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
@@ -180,7 +245,9 @@ impl Review<'_> {
         let RunScope { cx, .. } = self.scope;
         let changed: Vec<ServiceKey> = self.probation.keys().collect();
         let definition = self.record.service(key).map(|own| &own.definition["service"]);
-        let mut setting = Setting::new(key, &self.dependencies(), changed.iter(), self.times);
+        let checks = self.record.pending.conduct.checks.clone();
+        let mut setting =
+            Setting::new(key, &self.dependencies(), changed.iter(), self.times, checks);
         // An application may exit only now because its database, which changed with it, was slow.
         for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
             let is_named = definition.is_some_and(|own| names(own, &other.service));
@@ -274,10 +341,4 @@ impl Review<'_> {
         moves::follow(&mut record, |_| true);
         Ok(record)
     }
-}
-
-/// Returns true if the list shows that a container is well, which spares an inspection.
-fn is_steady(container: &Container) -> bool {
-    let doubts = [StatusText::Unhealthy, StatusText::UpUnderTwoMinutes];
-    container.state == State::Running && !doubts.iter().any(|doubt| doubt.is_in(&container.status))
 }

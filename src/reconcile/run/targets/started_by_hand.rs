@@ -11,11 +11,10 @@ use super::Target;
 use crate::decide::plan::{
     Action, ContainerFact, ContainerState, Definition, Gist, ImagePair, Reason, ServiceKey, Step,
 };
-use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::condition::{KILLED, ORPHANED, TERMINATED};
-use crate::reconcile::observe::{Observation, crash_loop};
 use crate::reconcile::record::declared_record;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::declared;
@@ -83,8 +82,8 @@ fn has_crashing_hotfix(
         ContainerState::Exited(code) => ![0, KILLED, TERMINATED, ORPHANED].contains(&code),
         _ => false,
     });
-    let containers: Vec<Container> = observation.containers_of(key).cloned().collect();
-    Ok(has_crashed || !crash_loop::looping(clients, &containers)?.is_empty())
+    Ok(has_crashed
+        || observation.looping(clients, &target.service)?.iter().any(|it| it.belongs_to(key)))
 }
 
 /// The attempt that has led to the present containers of a compose service.

@@ -1,16 +1,19 @@
 //! The last look before a rollback: a container that is visibly at work on its data may be in the
-//! middle of a migration, and is left running. Changes no container.
+//! middle of a migration, and is left running. If it does not come up, a person has to decide. Changes
+//! no container.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 
 use super::failure::Failure;
 use crate::decide::plan::ServiceKey;
+use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::hosts::calls;
+use crate::reconcile::observe::checks::{command_of, overlook};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -26,6 +29,12 @@ use crate::state::Record;
 const WINDOW: Duration = Duration::from_secs(10);
 /// The least such time, and that for containers which would only go back with another.
 const WINDOW_MIN: Duration = Duration::from_secs(3);
+/// The time after its timeout for which the work of a lasting process excuses a container.
+const PATIENCE: TimeDelta = TimeDelta::minutes(30);
+
+/// The reason why a change stays although its work no longer excuses it.
+const STALLED: &str =
+    "it or its database is at work: it may be crashing under a supervisor, or migrating data";
 
 /// The measurement of the containers whose work a rollback would cut off.
 pub struct WorkCheck {
@@ -100,9 +109,11 @@ impl WorkCheck {
         }
         let elapsed = clients.clock.monotonic() - self.began.0;
         let (mut is_over, mut undecided) = (elapsed >= self.window, BTreeMap::new());
+        let mut late = Vec::new();
         for container in &self.overdue {
             let seen = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;
-            let Some(seen) = seen else { continue };
+            let Some(mut seen) = seen else { continue };
+            overlook(&applied.outset.checks, &container.key(), &mut seen);
             is_over &= self.has_fresh_health(&seen, elapsed);
             if has_come_up(scope, applied, &container.key(), &seen)
                 || is_over
@@ -110,15 +121,27 @@ impl WorkCheck {
                     && plan.gate(scope).answers()?
             {
                 undecided.insert(container.key(), "it came up only after its timeout".to_owned());
+            } else {
+                late.push((container.key(), seen));
             }
         }
         if !is_over {
             return Err(look_again(clients, PAUSE_MAX));
         }
-        for (key, name, meter) in self.meters.drain(..) {
-            if !undecided.contains_key(&key) && meter.finish(clients)? {
-                undecided.insert(key, format!("{name} is at work, and may be migrating data"));
+        for (key, (work, worker)) in self.busiest(scope)? {
+            let mut why = format!("{worker} is at work, and may be migrating data");
+            if let Some((_, seen)) = late.iter().find(|(late, _)| *late == key)
+                && let Some(problem) = lack(scope, applied, &key, seen)?
+            {
+                if is_stalled(scope, plan, &key, seen, work) {
+                    why = STALLED.to_owned();
+                    applied.stalled.insert(key.clone(), problem);
+                } else {
+                    why = format!("{why} ({})", problem.message);
+                }
+                undecided.remove(&key);
             }
+            undecided.entry(key).or_insert(why);
         }
         // If the URL is silent because one container is migrating, no other is to blame for that.
         let of_url = undecided.iter().find(|(key, _)| is_blamed_for_url(applied, key));
@@ -132,6 +155,22 @@ impl WorkCheck {
         Ok(())
     }
 
+    /// Ends the measurement. Returns the weightiest work for each compose service that has any, with the
+    /// name of the container that does it.
+    fn busiest(
+        &mut self,
+        scope: RunScope<'_>,
+    ) -> Result<BTreeMap<ServiceKey, (Work, String)>, Problem> {
+        let mut busiest: BTreeMap<ServiceKey, (Work, String)> = BTreeMap::new();
+        for (key, name, meter) in self.meters.drain(..) {
+            let work = meter.finish(scope.cx.clients)?;
+            if work > busiest.get(&key).map_or(Work::Idle, |(work, _)| *work) {
+                busiest.insert(key, (work, name));
+            }
+        }
+        Ok(busiest)
+    }
+
     /// Returns true if a health check has run during the measurement, or is overdue. An older result
     /// may be from just before a migration ended.
     fn has_fresh_health(&self, seen: &Inspected, elapsed: Duration) -> bool {
@@ -141,6 +180,47 @@ impl WorkCheck {
         seen.probes.iter().any(|probe| probe.start > self.began.1)
             || elapsed > check.interval.saturating_add(check.timeout.saturating_mul(2))
     }
+}
+
+/// Names the port, the check or the URL that a late container still owes. Its verdict advises more time,
+/// which a container that stays has anyway.
+fn lack(
+    scope: RunScope<'_>,
+    applied: &Applied,
+    key: &ServiceKey,
+    seen: &Inspected,
+) -> Result<Option<Problem>, Problem> {
+    let Some(Verdict::Bad(verdict)) = applied.verdicts.get(key) else { return Ok(None) };
+    let port = applied.outset.ports_of(key).first_missing(scope.cx.clients, seen)?;
+    let name = &key.service;
+    let message = match (&verdict.cause, port, &seen.healthcheck) {
+        (Cause::NotListening, Some(port), _) => {
+            format!("{name} does not listen on port {port} as it did before")
+        }
+        (Cause::Unhealthy, _, Some(check)) => {
+            format!("{name} runs and its health check fails: {}", command_of(check))
+        }
+        _ => verdict.message.clone(),
+    };
+    let resolution = format!("look at `docker logs {}`", seen.name);
+    Ok(Some(Problem::engine(verdict.cause.clone(), message, resolution)))
+}
+
+/// Returns true if its `work` no longer excuses a late container. That lasts, so that a measurement
+/// which happens to differ takes no alarm back.
+fn is_stalled(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    key: &ServiceKey,
+    seen: &Inspected,
+    work: Work,
+) -> bool {
+    let record = &plan.observation.record;
+    let changed = record.attempt(key).and_then(|it| it.began).into_iter().chain(seen.created).min();
+    let beyond = changed.and_then(|changed| (scope.now() - changed - PATIENCE).to_std().ok());
+    work == Work::ShortLived
+        || beyond.is_some_and(|beyond| beyond >= scope.service.verify.timeout)
+        || record.pending.conduct.stalled.contains(&seen.id.0)
 }
 
 /// Returns true if a container that was late now passes its health check, and listens.

@@ -4,17 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
-use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::restart::watching;
-use crate::reconcile::observe::crash_loop::looping;
 use crate::reconcile::observe::engine_outage::is_unreachable;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::verify::Watch;
 use crate::reconcile::verify::subject::{Subject, Watched};
-use crate::reconcile::verify::{Verdict, Verdicts, Watch, restarting};
 use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::Record;
 
@@ -121,38 +119,6 @@ pub fn rule_out_outage(
     result.and(Err(outage))
 }
 
-/// Adds verdicts for containers in a crash loop that this run did not touch. A compose service
-/// without a record gets none, so that it is recorded as it runs; the first such problem is
-/// returned.
-pub fn find_crash_loops(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    record: &Record,
-    verdicts: &mut Verdicts,
-) -> Result<Option<Problem>, Problem> {
-    let Plan { target, observation, .. } = plan;
-    let mut unrecorded = None;
-    for container in looping(scope.cx.clients, &observation.containers)? {
-        let key = container.key();
-        if verdicts.contains_key(&key) || target.effective().service(&key).is_none() {
-            continue;
-        }
-        // The exit code is only known between two starts. It is left out to keep the message
-        // stable.
-        let problem = restarting(&key.service, &container.name, 0);
-        let has_just_started =
-            |other: &ServiceKey| observation.containers_of(other).any(Container::is_young);
-        if record.service(&key).is_none() {
-            unrecorded.get_or_insert(problem);
-        } else if target.dependencies_of(&key).iter().any(has_just_started) {
-            verdicts.insert(key, Verdict::Starting);
-        } else {
-            verdicts.insert(key, Verdict::Bad(problem));
-        }
-    }
-    Ok(unrecorded)
-}
-
 fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey) -> Subject {
     let declared = plan.target.effective().service(key);
     let timeout = scope.service.verify.timeout;
@@ -160,6 +126,7 @@ fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey
         setting: applied.outset.setting(key, timeout),
         origin: if applied.action(key).is_some() { Watched::ThisRun } else { Watched::EarlierRun },
         timeout,
+        soak: scope.service.verify.soak,
         lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
         is_none: declared.is_some_and(|declared| declared.replicas == 0),
         must_end: false,

@@ -1,0 +1,142 @@
+//! The last look of a run at how its containers behave. It finds those that fail although the run has
+//! not touched them, and notes what later verdicts go by. Changes no container.
+
+use std::collections::BTreeSet;
+
+use chrono::TimeDelta;
+
+use crate::decide::plan::ServiceKey;
+use crate::decide::verdict::RESTARTS_MAX;
+use crate::docker::engine::Container;
+use crate::problem::foreign::engine::StatusText;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::observe::checks;
+use crate::reconcile::observe::crash_loop::{exits, has_just_started, looping};
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::verify::coverage::waived_check;
+use crate::reconcile::verify::{Verdict, restarting, unhealthy};
+use crate::state::Record;
+use crate::state::conduct::Conduct;
+
+/// Adds verdicts for failing containers that this run did not touch. A compose service without a record
+/// gets none, so that it is recorded as it runs; the first such problem is returned.
+pub fn find_failing(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut Record,
+    applied: &mut Applied,
+) -> Result<Option<Problem>, Problem> {
+    let Plan { target, observation, .. } = plan;
+    let (conduct, soak) = (&mut record.pending.conduct, scope.service.verify.soak);
+    let loops = looping(scope.cx.clients, &observation.containers, soak, conduct)?;
+    let mut unrecorded = None;
+    for container in &observation.containers {
+        let key = container.key();
+        if applied.verdicts.contains_key(&key) || target.effective().service(&key).is_none() {
+            continue;
+        }
+        let is_young =
+            |other: &ServiceKey| observation.containers_of(other).any(Container::is_young);
+        if let Some((problem, why)) = kept_failure(scope, container, &mut record.pending.conduct)? {
+            applied.withheld.insert(key.clone(), why);
+            applied.verdicts.insert(key, Verdict::Bad(problem));
+        } else if loops.iter().all(|it| it.id != container.id) {
+            continue;
+        } else if record.service(&key).is_none() {
+            unrecorded.get_or_insert(crashing(container));
+        } else if target.dependencies_of(&key).iter().any(is_young) {
+            applied.verdicts.insert(key, Verdict::Starting);
+        } else {
+            applied.verdicts.insert(key, Verdict::Bad(crashing(container)));
+        }
+    }
+    Ok(unrecorded)
+}
+
+/// The exit code is only known between two starts. It is left out to keep the message stable.
+fn crashing(container: &Container) -> Problem {
+    restarting(&container.compose_service, &container.name, 0)
+}
+
+/// The problem of a container that has failed its probation, and the reason why it stays. It is good again
+/// once it is healthy, and has gone without a crash for as long as a probation.
+fn kept_failure(
+    scope: RunScope<'_>,
+    container: &Container,
+    conduct: &mut Conduct,
+) -> Result<Option<(Problem, String)>, Problem> {
+    let id = &container.id.0;
+    let Some(why) = conduct.failed.get(id).cloned() else { return Ok(None) };
+    update_exits(scope, container, conduct)?;
+    let length = TimeDelta::from_std(scope.service.verify.probation).unwrap_or(TimeDelta::MAX);
+    let since = scope.now().checked_sub_signed(length).unwrap_or_default();
+    let log = conduct.exits.get(id).filter(|log| log.restarts >= log.before_soak + RESTARTS_MAX);
+    if log.is_some_and(|log| log.failures_after(since) > 0) {
+        return Ok(Some((crashing(container), why)));
+    }
+    if StatusText::Unhealthy.is_in(&container.status)
+        && conduct.checks.passed.contains(&container.key())
+    {
+        return Ok(Some((unhealthy(&container.compose_service, &container.name), why)));
+    }
+    conduct.failed.remove(id);
+    Ok(None)
+}
+
+/// Continues the log of a container, unless the search for crash loops has just done so.
+fn update_exits(
+    scope: RunScope<'_>,
+    container: &Container,
+    conduct: &mut Conduct,
+) -> Result<(), Problem> {
+    let clients = scope.cx.clients;
+    if !has_just_started(container)
+        && let Some(seen) = clients.engine()?.inspect(&container.id)?
+        && seen.restart_count > 0
+    {
+        let log = exits(clients, &seen, conduct.exits.get(&seen.id.0).cloned())?;
+        conduct.exits.insert(seen.id.0, log);
+    }
+    Ok(())
+}
+
+/// Enters how the containers of this run have done, and warns of each check that it has waived.
+pub fn note(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut Record,
+    applied: &Applied,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let (clients, containers) = (scope.cx.clients, &plan.observation.containers);
+    let verified = Vec::from_iter(
+        containers.iter().filter(|it| applied.verified.contains(&it.key())).cloned(),
+    );
+    record.pending.conduct.checks = checks::review(clients, record, &verified, |_| false)?;
+    let declared = plan.target.desired.services().map(|(key, _)| key);
+    let services = declared.chain(record.services().map(|(key, _)| key)).collect();
+    let conduct = &mut record.pending.conduct;
+    for container in &verified {
+        update_exits(scope, container, conduct)?;
+        if let Some(log) = conduct.exits.get_mut(&container.id.0) {
+            (log.before_soak, log.until) = (log.restarts, scope.now());
+        }
+        let warning = waived_check(clients, &applied.outset.checks, container)?.map(|check| {
+            let message =
+                format!("{check}, so {} was verified without it", container.compose_service);
+            Problem::setup(Cause::Unchecked, message, "repair the check, or take it out")
+        });
+        if let Some(warning) = warning.filter(|it| !report.warnings.contains(it)) {
+            report.warn(warning);
+        }
+    }
+    for key in applied.stalled.keys() {
+        conduct.stalled.extend(plan.observation.ids_of(key));
+    }
+    let existing: BTreeSet<String> = containers.iter().map(|it| it.id.0.clone()).collect();
+    conduct.retain(&services, &existing);
+    Ok(())
+}
