@@ -180,7 +180,10 @@ mod small_host {
     mod power;
 }
 mod verify {
+    mod main_shapes;
     pub mod ports;
+    #[allow(dead_code, reason = "as above")]
+    mod real_programs;
     mod shared_network;
 }
 

@@ -56,6 +56,7 @@ mod container {
     mod lifecycle;
     mod nas;
     mod paths;
+    mod verdict;
 }
 mod daemon {
     pub mod lifecycle;
@@ -229,9 +230,15 @@ mod takeover {
     pub mod leave;
 }
 mod verify {
+    pub mod broken_check;
+    pub mod busy;
+    mod crashes;
     pub mod evidence;
     pub mod failure_attribution;
+    mod further_shapes;
     pub mod local_url;
+    #[allow(dead_code, reason = "as above")]
+    mod real_programs;
     pub mod slow_start;
 }
 

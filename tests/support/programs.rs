@@ -1,4 +1,4 @@
-//! Layers with this machine's PostgreSQL, proxies and sqlite3, and with the scripts of
+//! Layers with this machine's databases, proxies, interpreters and supervisors, and with the scripts of
 //! `tests/programs`. Each holds only the files that its programs load.
 
 use std::collections::BTreeMap;
@@ -12,8 +12,14 @@ use super::run;
 /// The commands of busybox that the scripts use, beside those of every image.
 const APPLETS: &str = "chown cp date dd gzip httpd id ln mkdir mv rm sed seq su touch wc wget";
 const NOTES: &str = include_str!("../programs/notes.sh");
+const GUNICORN: &str =
+    "#!/bin/sh\nexec /usr/bin/python3 -m gunicorn --chdir /srv -b :8080 \"$@\" shop:app\n";
+const FPM_POOL: &str = "error_log = /dev/stderr\n[www]\nuser = root\nlisten = 127.0.0.1:9000\n\
+    pm = static\npm.max_children = 1\n";
+const FASTCGI_SITE: &str = "server { listen 8080; location / { fastcgi_pass 127.0.0.1:9000;
+    fastcgi_param SCRIPT_FILENAME /srv/index.php; fastcgi_param REQUEST_METHOD GET; } }";
 
-/// What an image has beside busybox.
+/// What an image has beside busybox. In each, `is-bad` succeeds if its tag is `bad`.
 #[derive(Clone, Copy)]
 pub enum Program {
     /// `/bin/database`, which starts PostgreSQL, and `psql`.
@@ -38,6 +44,14 @@ pub enum Program {
     Member,
     /// `/bin/till`.
     Till,
+    /// `redis-server` and `redis-cli`.
+    Redis,
+    /// `php`, and the scripts in `/srv`.
+    Php,
+    /// `gunicorn` with `/srv/shop.py`, and s6 and supervisord, which can run it.
+    Python,
+    /// nginx and `php-fpm`, which `supervisord -c /srv/php.ini` runs.
+    PhpBehindNginx,
 }
 
 impl Program {
@@ -45,6 +59,7 @@ impl Program {
         let mut files = Files::default();
         files.text("/etc/passwd", "root:x:0:0::/:/bin/sh\npostgres:x:70:70::/:/bin/sh\n");
         files.text("/etc/group", "root:x:0:\npostgres:x:70:\n");
+        files.text("/bin/is-bad", "#!/bin/sh\nbusybox grep -q ':bad ' /VERSION\n");
         match self {
             Program::Postgres => files.postgres(),
             Program::PostgresWithPassword => {
@@ -77,6 +92,10 @@ impl Program {
             }
             Program::Member => files.text("/bin/member", include_str!("../programs/member.sh")),
             Program::Till => files.text("/bin/till", include_str!("../programs/till.sh")),
+            Program::Redis => files.commands(&["redis-server", "redis-cli"]),
+            Program::Php => files.php(),
+            Program::Python => files.python(),
+            Program::PhpBehindNginx => files.php_behind_nginx(),
         }
         files.layer()
     }
@@ -97,6 +116,21 @@ fn postgres_home() -> PathBuf {
     let homes = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let servers = homes.map(|home| home.path()).filter(|home| home.join("bin/postgres").exists());
     servers.max().expect("PostgreSQL: run scripts/setup")
+}
+
+/// The configuration of a supervisord with these names and commands.
+fn supervised(programs: &[(&str, &str)]) -> String {
+    let sections = programs
+        .iter()
+        .map(|(name, command)| format!("[program:{name}]\ncommand={command}\nautorestart=true\n"));
+    format!("[supervisord]\nnodaemon=true\nuser=root\n{}", sections.collect::<String>())
+}
+
+/// The entries of a `folder` of this machine whose names begin with `prefix`.
+fn named(folder: impl AsRef<Path>, prefix: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let found = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
+    found.map(|entry| entry.path()).collect()
 }
 
 enum Entry {
@@ -148,6 +182,56 @@ impl Files {
         for library in listed.split_whitespace().filter(|word| word.starts_with('/')) {
             self.copy(Path::new(library));
         }
+    }
+
+    fn commands(&mut self, names: &[&str]) {
+        names.iter().for_each(|name| self.command(&Path::new("/usr/bin").join(name)));
+    }
+
+    fn php(&mut self) {
+        self.commands(&["php"]);
+        self.copy(Path::new("/usr/share/zoneinfo/UTC"));
+        self.text("/srv/index.php", include_str!("../programs/index.php"));
+        self.text("/srv/worker.php", include_str!("../programs/worker.php"));
+    }
+
+    fn php_behind_nginx(&mut self) {
+        self.php();
+        self.nginx();
+        self.python();
+        let fpm = named("/usr/sbin", "php-fpm").pop().expect("php-fpm: run scripts/setup");
+        self.command(&fpm);
+        self.put(Path::new("/bin/php-fpm"), Entry::Link(fpm));
+        self.text("/srv/fpm.conf", FPM_POOL);
+        self.text("/etc/nginx/conf.d/php.conf", FASTCGI_SITE);
+        let programs = [("nginx", "nginx"), ("php", "php-fpm -FRn -y /srv/fpm.conf")];
+        self.text("/srv/php.ini", &supervised(&programs));
+    }
+
+    fn python(&mut self) {
+        self.commands(&["python3", "s6-svscan", "s6-supervise"]);
+        let python = fs::canonicalize("/usr/bin/python3").expect("Python");
+        let library = Path::new("/usr/lib").join(python.file_name().expect("a version"));
+        self.copy(&library);
+        named(library.join("lib-dynload"), "").iter().for_each(|module| self.libraries(module));
+        for package in ["gunicorn", "supervisor", "pkg_resources", "packaging", "jaraco", "more_it"]
+        {
+            named("/usr/lib/python3/dist-packages", package).iter().for_each(|it| self.copy(it));
+        }
+        // The compiled files belong to sources of another age, and a name in a layer has 100 bytes.
+        self.0.retain(|path, _| {
+            let path = path.to_string_lossy();
+            !path.contains("/__pycache__") && !path.contains("/config-3") && path.len() <= 100
+        });
+        self.text("/bin/gunicorn", GUNICORN);
+        self.text(
+            "/bin/supervisord",
+            "#!/bin/sh\nexec /usr/bin/python3 -m supervisor.supervisord \"$@\"\n",
+        );
+        self.text("/srv/shop.py", include_str!("../programs/shop.py"));
+        self.text("/srv/s6/shop/run", "#!/bin/sh\nexec gunicorn\n");
+        self.text("/srv/shop.ini", &supervised(&[("shop", "gunicorn --preload")]));
+        self.put(Path::new("/tmp"), Entry::Folder);
     }
 
     fn nginx(&mut self) {

@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::chaos::{Call, Moment, Point, Route, Source, Traps, Victim};
 use crate::rollback::extent::push_a_migration_with_a_bad_dependent;
 use crate::support::{Sandbox, free_address, text};
+use crate::verify::broken_check::{start_unhealthy, web};
 use crate::verify::local_url::push_a_new_address_behind_a_proxy;
 use crate::verify::slow_start::{host, late_database, push, script_of, sync};
 
@@ -130,4 +131,14 @@ fn a_container_that_waited_for_its_database_stays_after_any_kill() {
     Scenario { prepare, code: 0, versions, examine }.survives_each_kill();
     let is_left_out = host(&json!({})).is_none();
     assert!(n_last_tries.into_inner() > 0 || is_left_out, "no run came to the last try");
+}
+
+#[test]
+fn a_check_that_failed_at_the_takeover_is_waived_after_any_kill() {
+    let prepare = |sandbox: &Sandbox| {
+        start_unhealthy(sandbox, &[&web(1, ":")]);
+        push(sandbox, &[&web(2, ":")]);
+    };
+    Scenario { prepare, code: 0, versions: &[("web", 2)], examine: &|_, _| () }
+        .survives_each_kill();
 }

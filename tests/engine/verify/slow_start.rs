@@ -10,9 +10,9 @@ use crate::support::{Sandbox, wait_for};
 /// Runs until it is stopped.
 pub const IDLE: &str = "trap 'exit 0' TERM; sleep 100000 & wait";
 /// Keeps a processor busy until `/data/enough` exists.
-const WORK: &str = "trap 'exit 0' TERM; until [ -e /data/enough ]; do :; done";
-const DATA: &str = "volumes: [\"../data:/data\"]";
-const CHECK: &str =
+pub const WORK: &str = "trap 'exit 0' TERM; until [ -e /data/enough ]; do :; done";
+pub const DATA: &str = "volumes: [\"../data:/data\"]";
+pub const CHECK: &str =
     "healthcheck: {test: [CMD-SHELL, \"[ -e /ready ]\"], interval: 1s, timeout: 20s, retries: 1}";
 
 /// A compose service that runs `script` under a restart policy, with `more` keys.
@@ -56,18 +56,18 @@ pub fn script_of(sandbox: &Sandbox, name: &str) -> String {
     sandbox.container(name)["Config"]["Cmd"][2].as_str().expect("a script").to_owned()
 }
 
-fn running(settings: &Value, services: &[&str]) -> Option<Sandbox> {
+pub fn running(settings: &Value, services: &[&str]) -> Option<Sandbox> {
     let sandbox = host(settings)?;
     push(&sandbox, services);
     sync(&sandbox, 0, "changed");
     Some(sandbox)
 }
 
-fn verify(timeout: &str, soak: &str) -> Value {
+pub fn verify(timeout: &str, soak: &str) -> Value {
     json!({ "verify": { "timeout": timeout, "soak": soak } })
 }
 
-fn restarts(sandbox: &Sandbox, name: &str) -> u64 {
+pub fn restarts(sandbox: &Sandbox, name: &str) -> u64 {
     sandbox.container(name)["RestartCount"].as_u64().expect("a count")
 }
 

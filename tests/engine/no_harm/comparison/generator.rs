@@ -43,6 +43,8 @@ enum Health {
     WithStartPeriod,
     /// The new version answers, and is never healthy.
     Wrong,
+    /// No version is ever healthy, and the first was started by hand.
+    NeverPassed,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +77,8 @@ struct Member {
     data: Data,
     /// An earlier member.
     needs: Option<(&'static str, Dependency)>,
+    /// True if its image also runs a worker that exits by design.
+    has_worker: bool,
 }
 
 impl Member {
@@ -113,6 +117,7 @@ impl Member {
             ]),
             data: random.of(&[Data::None, Data::Kept, Data::Migrated, Data::Migrated]),
             needs: None,
+            has_worker: false,
         };
         if !earlier.is_empty() && random.below(3) > 0 {
             let other = random.of(earlier);
@@ -167,6 +172,9 @@ impl Member {
         if self.health != Health::Unchecked {
             service["healthcheck"] = health_check("[ -e /healthy ]");
         }
+        if self.health == Health::NeverPassed {
+            service["healthcheck"] = health_check("curl http://localhost:8080");
+        }
         if self.health == Health::WithStartPeriod {
             service["healthcheck"]["start_period"] = "2m".into();
         }
@@ -194,6 +202,12 @@ fn generate(seed: u64) -> Vec<Member> {
     for _ in 0..2 + random.below(2) {
         members.push(Member::generate(&mut random, &members));
     }
+    for member in members.iter_mut().filter(|member| member.health == Health::Unchecked) {
+        member.health = random.of(&[Health::Unchecked, Health::NeverPassed]);
+    }
+    for member in &mut members {
+        member.has_worker = random.below(4) == 0;
+    }
     members
 }
 
@@ -214,7 +228,14 @@ impl<'a> Stack<'a> {
             host.sandbox
                 .publish_program(Program::Member, &[&format!("{name}:1"), &format!("{name}:2")]);
         }
-        host.deploy("app", &stack.services(|_| 1)).expect(0);
+        host.push("app", &stack.services(|_| 1));
+        for member in members.iter().filter(|member| member.health == Health::NeverPassed) {
+            host.sandbox.host_pull();
+            host.sandbox.compose(["-f", "app.yaml", "up", "-d"]);
+            assert!(eventually(|| stack.answers().len() == members.len()), "{}", host.logs());
+            host.wait_for_health(member.name, "1", "unhealthy");
+        }
+        host.finish(host.begin("app")).expect(0);
         let all_answer = eventually(|| stack.answers().len() == members.len());
         assert!(all_answer, "{operator:?}: version 1 does not run\n{}", host.logs());
         // A run may wait the whole timeout for a member that is not good.
@@ -231,7 +252,11 @@ impl<'a> Stack<'a> {
         let services = self.members.iter().zip(&self.addresses).map(|(member, address)| {
             (member.name.to_owned(), member.compose_service(&self.host, version(member), *address))
         });
-        Value::Object(services.collect())
+        let workers = self.members.iter().filter(|member| member.has_worker).map(|member| {
+            let image = format!("{}:{}", member.name, version(member));
+            (format!("{}-worker", member.name), self.host.compose_service(&image, "sleep 6"))
+        });
+        Value::Object(services.chain(workers).collect())
     }
 
     fn answers(&self) -> BTreeMap<String, String> {

@@ -1,0 +1,18 @@
+//! The rows of the table of real programs that every change must pass.
+
+use super::real_programs::shapes;
+
+#[test]
+fn nginx_without_curl_is_judged_rightly() {
+    shapes::NGINX_WITHOUT_CURL.is_judged_rightly();
+}
+
+#[test]
+fn s6_is_judged_rightly() {
+    shapes::S6.is_judged_rightly();
+}
+
+#[test]
+fn worker_is_judged_rightly() {
+    shapes::WORKER.is_judged_rightly();
+}
