@@ -39,6 +39,9 @@ pub(crate) struct Checks {
     /// The checks that failed before any of their compose service had passed.
     #[serde(skip_serializing_if = "is_zero")]
     pub failing: Vec<FailingCheck>,
+    /// The containers that have a waived one.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub unchecked: BTreeSet<String>,
 }
 
 /// One command of a health check.
@@ -90,6 +93,7 @@ impl Conduct {
             Debt::Owed { container, .. } => containers.contains(container),
             Debt::Waived { .. } => services.contains(&check.key),
         });
+        checks.unchecked.retain(|id| containers.contains(id));
         habits.retain(|(key, _)| services.contains(key));
         exits.retain(|id, _| containers.contains(id));
         failed.retain(|id, _| containers.contains(id));

@@ -7,10 +7,13 @@ use chrono::{DateTime, TimeDelta, Utc};
 /// The time that a bystander without a health check or a port gets to come up.
 pub(crate) const PORTLESS_START: TimeDelta = TimeDelta::seconds(10);
 
+/// The time that docker gives a container to stop.
+const USUAL_STOP: TimeDelta = TimeDelta::seconds(10);
+
 /// The ways in which a neighbour explains a failure, the weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Excuse {
-    /// renew has only stopped and started it, and it shows no sign of being slow.
+    /// renew has only stopped and started it, and it is not known to be ready yet.
     Resuming,
     /// It has crashed, is unhealthy or has just started.
     Unready,
@@ -108,6 +111,13 @@ pub(crate) fn excuse(
     match of.state {
         _ if of.relation == Relation::Dependent => None,
         NeighbourState::Completed | NeighbourState::Looping => None,
+        // The deployment of another stack does not explain the crashes before it. But a database may have
+        // been down for long.
+        NeighbourState::Running { begun, .. }
+            if of.relation == Relation::Bystander && !of.holds_data && at < begun - USUAL_STOP =>
+        {
+            None
+        }
         // A version that came up beside it has shown that it is ready.
         NeighbourState::Running { since, begun, .. }
             if times.well_since.is_none_or(|well| begun > well)

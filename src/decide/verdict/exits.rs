@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
@@ -36,6 +37,14 @@ pub(crate) enum Ending {
     Failed,
     /// No exit of the container has been seen. That counts as failed.
     Unseen,
+    /// The same, but it came at the pace at which the old version exited by design.
+    Usual,
+}
+
+impl Ending {
+    pub fn is_clean(self) -> bool {
+        matches!(self, Ending::Clean | Ending::Usual)
+    }
 }
 
 /// One run of a container that has ended by itself.
@@ -52,7 +61,7 @@ pub(crate) struct Exit {
 impl Exit {
     /// Returns true for a clean exit after the `soak`, as that of a worker at its time limit.
     pub fn is_planned(&self, soak: Duration) -> bool {
-        self.ending == Ending::Clean && outlives(self.at - self.began, soak)
+        self.ending.is_clean() && outlives(self.at - self.began, soak)
     }
 }
 
@@ -85,15 +94,17 @@ pub(crate) struct ExitLog {
     pub restarts: u64,
     /// The part of that count from before the end of its soak.
     pub before_soak: u64,
-    /// A time after these exits, and before any later one.
+    /// The beginning of the run after these exits.
+    pub began: DateTime<Utc>,
+    /// A time at which that run had not ended.
     pub until: DateTime<Utc>,
     pub exits: Vec<Exit>,
 }
 
 impl ExitLog {
-    /// Begins a log at a time when the container had so many `restarts`.
-    pub fn since(until: DateTime<Utc>, restarts: u64) -> ExitLog {
-        ExitLog { restarts, until, ..ExitLog::default() }
+    /// Begins a log with the run that `began` after so many `restarts`.
+    pub fn since(began: DateTime<Utc>, restarts: u64) -> ExitLog {
+        ExitLog { restarts, began, until: began, ..ExitLog::default() }
     }
 
     /// Adds so many `lost` exits, and then the `seen` ones. The last of all was at the time `ended`.
@@ -102,7 +113,11 @@ impl ExitLog {
     /// otherwise ended like the last that anybody saw.
     pub fn extend(&mut self, lost: u64, seen: &[SeenExit], ended: DateTime<Utc>) {
         let clean = seen.iter().find(|it| it.ending == Ending::Clean);
-        let ending = clean.or(seen.last()).map_or(self.last_ending(), |it| it.ending);
+        let ending = match (clean.or(seen.last()), self.last_ending()) {
+            (Some(exit), _) => exit.ending,
+            (None, Ending::Usual) => Ending::Unseen,
+            (None, last) => last,
+        };
         for exit in self.exits.iter_mut().filter(|it| it.ending == Ending::Unseen) {
             exit.ending = ending;
         }
@@ -112,10 +127,11 @@ impl ExitLog {
             Some(SeenExit { began: Some(began), .. }) => (lost, *began),
             Some(SeenExit { began: None, at, .. }) => (lost + 1, *at),
         };
-        let life = (end - self.until).max(TimeDelta::zero()) / lives.max(1);
+        let share = |from: DateTime<Utc>| (end - from).max(TimeDelta::zero()) / lives.max(1);
+        let (life, step) = (share(self.began), share(self.until));
         for number in (0..lost).rev().take(EXITS_MAX).rev() {
-            let began = end - life * (lives - number);
-            self.exits.push(Exit { began, at: began + life, ending, is_excused: false });
+            let at = end - step * (lives - number - 1);
+            self.exits.push(Exit { began: at - life, at, ending, is_excused: false });
         }
         for &SeenExit { began, at, ending } in seen {
             let began = began.unwrap_or(at - life);
@@ -143,11 +159,12 @@ impl ExitLog {
     }
 
     /// Takes the exits that nobody saw as planned, if they are no more than the old version had by design.
-    pub fn assume(&mut self, habit: &Habit) {
+    pub fn assume(&mut self, habit: Option<&Habit>) {
+        let Some(habit) = habit else { return };
         for exit in self.exits.iter_mut().filter(|it| it.ending == Ending::Unseen) {
             let expected = habit.restarts_in(exit.at - exit.began);
             if habit.ending != Ending::Failed && expected * CHANCE >= 1.0 {
-                exit.ending = Ending::Clean;
+                exit.ending = Ending::Usual;
             }
         }
     }
@@ -164,13 +181,11 @@ impl ExitLog {
         };
         let life = last.at - last.began;
         let recent = self.streak(soak).filter(|exit| now - exit.at < LOOP_PERIOD).count();
-        let exits_cleanly = self.exits.iter().any(|exit| exit.ending == Ending::Clean);
+        let exits_cleanly = self.exits.iter().any(|exit| exit.ending.is_clean());
         let is_frequent = recent >= if exits_cleanly { 3 } else { 2 };
         match phase {
             Phase::Down => is_frequent || self.exits.len() == recent && life < DELAY_RESET,
-            Phase::Up { uptime, .. } if last.ending == Ending::Clean && outlives(uptime, soak) => {
-                false
-            }
+            Phase::Up { uptime, .. } if last.ending.is_clean() && outlives(uptime, soak) => false,
             Phase::Up { uptime, .. } => {
                 is_frequent && uptime <= RECOVERED_AFTER.min(life * 2 + TimeDelta::seconds(1))
             }
@@ -184,7 +199,7 @@ impl ExitLog {
 
     /// Counts the failed exits after a time that have no excuse.
     pub fn failures_after(&self, time: DateTime<Utc>) -> u64 {
-        let failed = self.exits.iter().filter(|exit| exit.ending != Ending::Clean);
+        let failed = self.exits.iter().filter(|exit| !exit.ending.is_clean());
         failed.filter(|exit| exit.at > time && !exit.is_excused).count() as u64
     }
 }
@@ -200,14 +215,29 @@ pub(crate) struct Habit {
 }
 
 impl Habit {
-    /// The habit of a container of this `age`, if it has restarted more than by accident.
-    pub fn of(log: &ExitLog, age: TimeDelta) -> Option<Habit> {
-        let restarts = log.restarts.saturating_sub(log.before_soak);
-        (restarts >= RESTARTS_MAX).then_some(Habit {
-            restarts: restarts.try_into().ok()?,
-            seconds: age.num_seconds().max(1).try_into().ok()?,
-            ending: log.last_ending(),
-        })
+    /// The habit of a container in its `life`, if it has restarted more than by accident. A reboot resets
+    /// the engine's count, so the exits of the log decide if they are more frequent.
+    pub fn of(log: &ExitLog, life: Range<DateTime<Utc>>) -> Option<Habit> {
+        let since = |time: DateTime<Utc>, restarts: u64| {
+            (restarts >= RESTARTS_MAX).then_some(Habit {
+                restarts: restarts.try_into().ok()?,
+                seconds: (life.end - time).num_seconds().max(1).try_into().ok()?,
+                ending: log.last_ending(),
+            })
+        };
+        let counted = log.restarts.saturating_sub(log.before_soak);
+        let oldest = log.exits.iter().rev().zip(1..=counted).last();
+        let recent = oldest.and_then(|(exit, restarts)| since(exit.began, restarts));
+        let pace = |habit: &Habit| habit.restarts_in(LOOP_PERIOD);
+        recent
+            .into_iter()
+            .chain(since(life.start, counted))
+            .max_by(|a, b| pace(a).total_cmp(&pace(b)))
+    }
+
+    /// Returns true if a container of this `age` is too young to show that it has no such habit.
+    pub fn may_last(&self, age: TimeDelta) -> bool {
+        self.restarts_in(age) < 3.0 * CHANCE
     }
 
     /// Returns true if so many `failures` in the `elapsed` part of a `probation` are no worse than this.
@@ -217,7 +247,7 @@ impl Habit {
         let shown = probation.min(TimeDelta::seconds(self.seconds.into()));
         let allowed = self.restarts_in(elapsed.max(shown)) * CHANCE;
         let failures = f64::from(u32::try_from(failures).unwrap_or(u32::MAX));
-        self.ending != Ending::Clean && failures <= allowed
+        !self.ending.is_clean() && failures <= allowed
     }
 
     fn restarts_in(&self, time: TimeDelta) -> f64 {

@@ -78,7 +78,7 @@ fn running(since: i64, begun: i64) -> NeighbourState {
 #[test]
 fn only_a_neighbour_that_the_old_version_needed_excuses_a_failure() {
     use NeighbourState::{Completed, Crashed, Looping};
-    use Relation::{ChangedToo, Dependency, Dependent, Other};
+    use Relation::{Bystander, ChangedToo, Dependency, Dependent, Other};
     let stopped = |seconds| NeighbourState::Stopped(at(seconds));
     let sick =
         |from| NeighbourState::Running { since: at(0), begun: at(0), sick_since: Some(at(from)) };
@@ -91,6 +91,8 @@ fn only_a_neighbour_that_the_old_version_needed_excuses_a_failure() {
         // One `up` created both, and started the neighbour a moment later.
         (Other, running(901, 898), false, well, 1010, None),
         (Other, running(899, 899), false, unwell, 1010, Some(Unready)),
+        (Bystander, running(1100, 1100), false, well, 1010, None),
+        (Bystander, running(1100, 1100), true, well, 1010, Some(Unready)),
         (Dependent, running(1001, 1001), false, well, 1010, None),
         (Dependency, sick(1005), false, well, 1010, Some(Unready)),
         (Dependency, sick(1005), false, well, 1126, None),

@@ -36,44 +36,80 @@ pub fn review(
 ) -> Result<Checks, Problem> {
     let (mut checks, now) = (record.pending.conduct.checks.clone(), clients.clock.now());
     for container in containers.iter().filter(|it| it.state == State::Running) {
-        let key = container.key();
-        let is_healthy = shows_health(&container.status);
+        let (key, id) = (container.key(), &container.id.0);
         let has_failed = checks.failing.iter().any(|check| check.key == key);
-        if checks.passed.contains(&key) || is_healthy && !has_failed {
-            checks.passed.insert(key);
-            continue;
-        }
-        if container.is_working() && !is_healthy {
-            continue; // It has no check.
-        }
-        let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
-        if has_passed(&seen) {
-            note_pass(&mut checks, key, &seen);
-            continue;
-        }
-        let (release, attempt) = (record.service(&key), record.attempt(&key));
-        let is_taken_over = attempt.is_none() && release.is_none_or(|it| it.first_seen.is_some());
-        let owed_until = match is_taken_over {
-            true => (!seen.probes.is_empty()).then_some(now),
-            false => failing_since(&seen).map(|since| since + HOPELESS_AFTER),
+        let is_healthy = shows_health(&container.status);
+        let has_news = match (checks.passed.contains(&key), is_healthy) {
+            (true, true) => false,
+            (true, false) => has_failed && !container.is_working(),
+            (false, true) => has_failed,
+            (false, false) => !container.is_working(),
         };
-        let is_old = attempt.is_none_or(|it| release.is_some_and(|release| it.has_goal(release)));
-        let may_waive = seen.is_unhealthy() && (is_old || is_replaced(&key));
-        let Some(debt) = debt_of(&mut checks, key, &seen, owed_until) else { continue };
-        match debt {
-            Debt::Owed { container, until }
-                if may_waive && *container == seen.id.0 && *until <= now =>
-            {
-                *debt = Debt::Waived { images: vec![seen.image_id.0] };
+        checks.unchecked.remove(id);
+        if has_news && let Some(mut seen) = clients.engine()?.inspect(&container.id)? {
+            if has_passed(&seen) {
+                note_pass(&mut checks, key, &seen);
+                continue;
             }
-            Debt::Waived { images } if !images.contains(&seen.image_id.0) => {
-                images.insert(0, seen.image_id.0);
-                images.truncate(IMAGES_MAX);
+            if !checks.passed.contains(&key) {
+                let role = role_of(record, &key, &is_replaced);
+                note_failure(&mut checks, &key, &seen, role, now);
             }
-            Debt::Owed { .. } | Debt::Waived { .. } => {}
+            let waived = overlook(&checks, &key, &mut seen);
+            checks.unchecked.extend(waived.map(|_| id.clone()));
+        } else if is_healthy {
+            checks.passed.insert(key);
         }
     }
     Ok(checks)
+}
+
+/// What a container is to renew.
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    /// This run finds it.
+    TakenOver,
+    /// It is the measure for the next version.
+    Old,
+    /// It has to prove itself.
+    New,
+}
+
+fn role_of(record: &Record, key: &ServiceKey, is_replaced: &impl Fn(&ServiceKey) -> bool) -> Role {
+    match (record.attempt(key), record.service(key)) {
+        (None, Some(release)) if release.first_seen.is_none() => Role::Old,
+        (None, _) => Role::TakenOver,
+        (Some(attempt), Some(release)) if attempt.has_goal(release) => Role::Old,
+        (Some(_), _) if is_replaced(key) => Role::Old,
+        (Some(_), _) => Role::New,
+    }
+}
+
+fn note_failure(
+    checks: &mut Checks,
+    key: &ServiceKey,
+    seen: &Inspected,
+    role: Role,
+    now: DateTime<Utc>,
+) {
+    let owed_until = match role {
+        Role::TakenOver => (!seen.probes.is_empty()).then_some(now),
+        Role::Old | Role::New => failing_since(seen).map(|since| since + HOPELESS_AFTER),
+    };
+    let Some(debt) = debt_of(checks, key, seen, owed_until) else { return };
+    let (may_waive, image) = (seen.is_unhealthy() && role != Role::New, seen.image_id.0.clone());
+    match debt {
+        Debt::Owed { container, until }
+            if may_waive && *container == seen.id.0 && *until <= now =>
+        {
+            *debt = Debt::Waived { images: vec![image] };
+        }
+        Debt::Waived { images } if !images.contains(&image) => {
+            images.insert(0, image);
+            images.truncate(IMAGES_MAX);
+        }
+        Debt::Owed { .. } | Debt::Waived { .. } => {}
+    }
 }
 
 fn has_passed(seen: &Inspected) -> bool {
@@ -98,11 +134,11 @@ fn note_pass(checks: &mut Checks, key: ServiceKey, seen: &Inspected) {
 /// Finds the entry for the check of a container. One that is `owed_until` some time is added.
 fn debt_of<'c>(
     checks: &'c mut Checks,
-    key: ServiceKey,
+    key: &ServiceKey,
     seen: &Inspected,
     owed_until: Option<DateTime<Utc>>,
 ) -> Option<&'c mut Debt> {
-    let is_own = |check: &FailingCheck| check.key == key && is_of(check, seen);
+    let is_own = |check: &FailingCheck| check.key == *key && is_of(check, seen);
     if !checks.failing.iter().any(is_own) {
         let check = seen.healthcheck.as_ref()?;
         checks.failing.push(FailingCheck {
@@ -132,9 +168,22 @@ fn hash_of(check: &Healthcheck) -> String {
     sha256(&check.command.join("\0"))
 }
 
-/// The command of a check, fit to be shown.
-pub fn command_of(check: &Healthcheck) -> String {
-    one_line(&hide(&check.command.get(1..).unwrap_or_default().join(" ")))
+fn command_of(check: &Healthcheck) -> String {
+    hide(&check.command.get(1..).unwrap_or_default().join(" "))
+}
+
+/// The beginning of the command of a check. A password may stand nowhere else, and so be unknown to renew.
+/// The name therefore ends before the first word that is more than a flag, a path or a local address.
+pub fn name_of(check: &Healthcheck) -> String {
+    let command = command_of(check);
+    let words = Vec::from_iter(command.split_whitespace().skip_while(|word| word.contains('=')));
+    let is_harmless = |word: &&&str| {
+        let beginnings = ["--", "/", "http://localhost", "http://127.0.0.1"];
+        let is_plain = !word.contains(['=', '?', '@']);
+        word.len() <= 2 || is_plain && beginnings.iter().any(|it| word.starts_with(it))
+    };
+    let shown = words.len().min(1 + words.iter().skip(1).take_while(is_harmless).count());
+    one_line(&words[..shown].join(" ")) + if shown < words.len() { " …" } else { "" }
 }
 
 /// Makes a container look like one without a health check, if its check is waived and has not just passed.
@@ -149,8 +198,8 @@ pub fn overlook(checks: &Checks, key: &ServiceKey, seen: &mut Inspected) -> Opti
 
 /// Returns true if a listed container runs, and the health in its status text is that of a waived check.
 pub fn runs_unchecked(record: &Record, container: &Container) -> bool {
-    let (checks, key) = (&record.pending.conduct.checks, container.key());
-    container.state == State::Running && checks.waived(&key, &container.image_id.0).next().is_some()
+    let checks = &record.pending.conduct.checks;
+    container.state == State::Running && checks.unchecked.contains(&container.id.0)
 }
 
 /// Names what cannot do without the check of a compose service, which is therefore never waived.
@@ -162,4 +211,28 @@ pub fn needed_by(service: &Service, stacks: &Stacks, key: &ServiceKey) -> Option
     dependents
         .find(|(_, on)| on.get(&key.service) == Some(&Condition::Healthy))
         .map(|(name, _)| name)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::{Healthcheck, name_of};
+
+    #[test]
+    fn the_name_of_a_check_has_no_password() {
+        for (command, name) in [
+            ("curl -f http://localhost:80/up", "curl -f http://localhost:80/up"),
+            ("curl --fail http://localhost/?token=plum", "curl --fail …"),
+            ("mysqladmin -pplum ping", "mysqladmin …"),
+            ("PGPASSWORD=plum psql -l", "psql -l"),
+            ("redis-cli -a plum ping", "redis-cli -a …"),
+            ("", ""),
+        ] {
+            let command = vec!["CMD-SHELL".to_owned(), command.to_owned()];
+            let [interval, timeout, start_period] = [Duration::ZERO; 3];
+            let check = Healthcheck { command, interval, timeout, start_period, retries: 1 };
+            assert_eq!(name_of(&check), name);
+        }
+    }
 }

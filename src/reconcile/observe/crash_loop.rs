@@ -31,7 +31,8 @@ pub fn looping<'c>(
     for container in containers.iter().filter(|c| has_just_started(c)) {
         let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
         let known = conduct.exits.get(&seen.id.0);
-        let log = exits(clients, &seen, known.cloned())?;
+        let mut log = exits(clients, &seen, known.cloned())?;
+        log.assume(conduct.habit(&container.key()));
         if is_loop(&log, &seen, soak, now) {
             found.push(container);
         }
@@ -83,11 +84,13 @@ pub fn exits(
         (log.restarts, log.before_soak) = (0, 0);
     }
     let growth = seen.restart_count - log.restarts;
-    let times = seen.started_at.zip(seen.finished_at).filter(|_| growth > 0);
+    let has_news =
+        growth > 0 || is_known && seen.finished_at > Some(log.until) && seen.has_process();
+    let times = seen.started_at.zip(seen.finished_at).filter(|_| has_news);
     let Some((started, ended)) = times else { return Ok(log) };
 
     let mut runs = past_runs(clients.engine()?, &seen.id, started.min(clients.clock.now()))?;
-    runs.retain(|run| run.ended > log.until);
+    runs.retain(|run| run.ended > log.until && run.started.is_none_or(|at| at >= log.began));
     let (stopped, own): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.was_stopped);
     let mut remembered = Vec::from_iter(own.iter().map(|run| SeenExit {
         began: run.started,
@@ -99,14 +102,15 @@ pub fn exits(
         remembered.push(SeenExit { began: Some(started), at: ended, ending });
     }
     let older = remembered.len().saturating_sub(usize::try_from(growth).unwrap_or(usize::MAX));
-    let remembered = &remembered[older..];
+    // The count lacks the exits from before a stop by hand.
+    let remembered = &remembered[if stopped.is_empty() { older } else { 0 }..];
     let lost = growth.saturating_sub((remembered.len() + stopped.len()) as u64);
     log.extend(lost, remembered, ended);
     if !is_known {
         log.keep_last(remembered.len());
     }
-    (log.restarts, log.until) = (seen.restart_count, started.max(ended));
-    Ok(log)
+    let began = started.max(ended);
+    Ok(ExitLog { restarts: seen.restart_count, began, until: began, ..log })
 }
 
 /// A program that TERM has ended, as by `timeout`, has not failed.

@@ -90,7 +90,7 @@ pub fn waived_check(
     }
     let seen = clients.engine()?.inspect(&container.id)?;
     let check = seen.and_then(|mut seen| checks::overlook(checks, &key, &mut seen));
-    let command = check.as_ref().map(checks::command_of);
+    let command = check.as_ref().map(checks::name_of);
     Ok(command.map(|it| format!("the health check of {} ({it}) has never passed", key.service)))
 }
 

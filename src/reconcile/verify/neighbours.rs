@@ -11,9 +11,9 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::rollback::mentions;
 use crate::decide::verdict::RESTARTS_MAX;
 use crate::decide::verdict::excuse::{
-    ChangeTimes, Excuse, Neighbour, NeighbourState, PORTLESS_START, Readiness, Relation, excuse,
+    ChangeTimes, Excuse, Neighbour, NeighbourState, Readiness, Relation, excuse,
 };
-use crate::decide::verdict::exits::{Ending, ExitLog};
+use crate::decide::verdict::exits::ExitLog;
 use crate::docker::engine::{Container, Inspected, State, signal_times};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -120,20 +120,14 @@ impl Neighbours {
                     if setting.unproven.contains(&container.key()) {
                         *begun = now;
                     }
-                    let start = (container.id.clone(), *since);
-                    readiness =
-                        match (&mut earlier, readiness::of(&inspected, *since, now), relation) {
-                            (None, present, _) => present,
-                            (Some(_), Readiness::Portless, Relation::Bystander) if was_own_stop => {
-                                Readiness::Resumed(*since + PORTLESS_START)
-                            }
-                            (Some(earlier), Readiness::Listening(_), _)
-                                if was_own_stop && relation != Relation::Bystander =>
-                            {
-                                earlier.of_resumed(clients, start)?
-                            }
-                            (Some(earlier), present, _) => earlier.earliest(start, present),
-                        };
+                    let present = || readiness::of(&inspected, *since, now);
+                    readiness = match &mut earlier {
+                        Some(it) if was_own_stop => {
+                            it.of_resumed(clients, &inspected, *since, relation)?
+                        }
+                        Some(it) => it.earliest((container.id.clone(), *since), present()),
+                        None => present(),
+                    };
                 }
                 // renew keeps it down for the sake of a snapshot, so waiting is of no use.
                 _ if was_own_stop && inspected.state == State::Exited => continue,
@@ -205,7 +199,7 @@ fn names(container: &Inspected, other: &Inspected) -> bool {
 /// Returns true if the last start of a neighbour that nobody needs or names says nothing: it is a worker
 /// that exits by design, or it keeps crashing of the same change.
 fn is_restless(seen: &Inspected, log: &ExitLog, relation: Relation) -> bool {
-    log.last_ending() == Ending::Clean && !listens(seen.id.as_str(), seen.pid)
+    log.last_ending().is_clean() && !listens(seen.id.as_str(), seen.pid)
         || relation == Relation::ChangedToo && log.restarts >= RESTARTS_MAX
 }
 

@@ -6,10 +6,11 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::meter::Meter;
 use crate::decide::verdict::activity::Work;
-use crate::decide::verdict::excuse::Readiness;
+use crate::decide::verdict::excuse::{PORTLESS_START, Readiness, Relation};
 use crate::docker::engine::{ContainerId, Inspected};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::listeners;
 use crate::sys::ports::inside::listens;
 
 /// The time for which a container that renew has only stopped and started must listen and idle.
@@ -52,16 +53,41 @@ impl Recollection {
         }
     }
 
-    /// The evidence for a container that listens again after renew has stopped it. A database listens
-    /// while it loads, so the container is measured from one look to a later one until it is found idle.
+    /// The same for a container that renew has only stopped and started.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn of_resumed(
         &mut self,
         clients: &Clients<'_>,
-        start: Start,
+        seen: &Inspected,
+        since: DateTime<Utc>,
+        relation: Relation,
     ) -> Result<Readiness, Problem> {
+        let (start, present) = ((seen.id.clone(), since), of(seen, since, clients.clock.now()));
+        let is_to_measure = match (present, relation) {
+            _ if seen.health.is_some() => false,
+            (Readiness::Portless, Relation::Bystander) => {
+                return Ok(Readiness::Resumed(since + PORTLESS_START));
+            }
+            (Readiness::Listening(_), _) => relation != Relation::Bystander,
+            // A worker never opens the port that its image exposes for the application.
+            (_, Relation::Bystander) => true,
+            _ if seen.network_mode == "host" => {
+                listeners::look(clients, seen)?.is_some_and(|it| !it.listened.own.is_empty())
+            }
+            _ => false,
+        };
+        if is_to_measure {
+            self.once_idle(clients, start)
+        } else {
+            Ok(self.earliest(start, present))
+        }
+    }
+
+    /// A database listens while it loads, so a container is measured from one look to a later one until it
+    /// is found idle.
+    fn once_idle(&mut self, clients: &Clients<'_>, start: Start) -> Result<Readiness, Problem> {
         if let Some(known) = self.first.get(&start) {
             return Ok(*known);
         }
@@ -69,15 +95,13 @@ impl Recollection {
         if let Some((_, end)) = self.meters.get(&start).filter(|(_, end)| now < *end) {
             return Ok(Readiness::Resumed(*end));
         }
-        let mut readiness = Readiness::Resumed(now + RESUMED_AFTER);
-        if let Some((meter, end)) = self.meters.remove(&start) {
-            if meter.finish(clients)? == Work::Idle {
-                return Ok(self.earliest(start, Readiness::Resumed(end)));
-            }
-            readiness = Readiness::Unknown;
+        if let Some((meter, end)) = self.meters.remove(&start)
+            && meter.finish(clients)? == Work::Idle
+        {
+            return Ok(self.earliest(start, Readiness::Resumed(end)));
         }
         let meter = Meter::start(clients, &start.0)?;
         self.meters.extend(meter.map(|meter| (start, (meter, now + RESUMED_AFTER))));
-        Ok(readiness)
+        Ok(Readiness::Resumed(now + RESUMED_AFTER))
     }
 }

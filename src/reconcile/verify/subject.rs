@@ -94,7 +94,7 @@ impl Outset {
         let changing: BTreeSet<ServiceKey> = actions.iter().map(Action::key).collect();
         let at = clients.clock.now();
         let (mut steady, mut well_since) = (BTreeSet::new(), BTreeMap::new());
-        let mut habits = BTreeMap::new();
+        let (conduct, mut habits) = (&observation.record.pending.conduct, BTreeMap::new());
         for key in &changing {
             let find = |state| observation.containers_of(key).find(move |c| c.state == state);
             let Some(container) = find(State::Running).or(find(State::Restarting)) else {
@@ -103,10 +103,13 @@ impl Outset {
             let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { continue };
             let Some((created, started)) = seen.created.zip(seen.started_at) else { continue };
             overlook(&checks, key, &mut seen);
-            let known = observation.record.pending.conduct.exits.get(&seen.id.0);
-            let log = exits(clients, &seen, known.cloned())?;
+            let known = conduct.exits.get(&seen.id.0);
+            let mut log = exits(clients, &seen, known.cloned())?;
+            log.assume(conduct.habit(key));
             if !seen.is_unhealthy() && !is_loop(&log, &seen, soak, at) {
-                habits.extend(Habit::of(&log, at - created).map(|habit| (key.clone(), habit)));
+                let inherited = conduct.habit(key).filter(|habit| habit.may_last(at - created));
+                let habit = Habit::of(&log, created..at).or(inherited.copied());
+                habits.extend(habit.map(|habit| (key.clone(), habit)));
             }
             let has_settled = seen.restart_count == 0 || at - started > DELAY_RESET;
             if seen.state == State::Running && has_settled || log.rests(soak) {

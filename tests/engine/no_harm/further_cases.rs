@@ -21,13 +21,19 @@ fn ends_alike(events: impl Fn(&Host) -> Outcome) {
     assert_eq!(by_renew, by_hand);
 }
 
-/// Version 2 keeps migrating until the run that deployed it and the next run have ended.
-fn overdue_migration(host: &Host, notes: &Notes, stack: impl Fn(u8) -> Value) -> Outcome {
+/// Version 2 keeps migrating until the run that deployed it and the next run have ended. The first
+/// has this exit `code`.
+fn overdue_migration(
+    host: &Host,
+    notes: &Notes,
+    code: i32,
+    stack: impl Fn(u8) -> Value,
+) -> Outcome {
     host.deploy("app", &stack(1)).expect(0);
     notes.write("before");
     host.verify_timeout("10s");
     host.close_gate("migration");
-    host.deploy("app", &stack(2)).expect(0);
+    host.deploy("app", &stack(2)).expect(if host.operator == Operator::Renew { code } else { 0 });
     host.wait_for_health("web", "2", "unhealthy");
     host.next_run();
     host.open_gate("migration");
@@ -40,7 +46,8 @@ fn overdue_migration(host: &Host, notes: &Notes, stack: impl Fn(u8) -> Value) ->
 fn a_migration_that_outlasts_the_timeout_is_left_running() {
     ends_alike(|host| {
         let notes = Notes::publish(host, Store::Sqlite);
-        overdue_migration(host, &notes, |version| json!({ "web": notes.checked_web(version) }))
+        // It consists of short commands, so renew asks for a human.
+        overdue_migration(host, &notes, 2, |version| json!({ "web": notes.checked_web(version) }))
     });
 }
 
@@ -48,7 +55,7 @@ fn a_migration_that_outlasts_the_timeout_is_left_running() {
 fn a_migration_whose_work_is_done_by_the_database_is_left_running() {
     ends_alike(|host| {
         let notes = Notes::publish(host, Store::Postgres);
-        overdue_migration(host, &notes, |version| notes.behind_db(notes.checked_web(version)))
+        overdue_migration(host, &notes, 0, |version| notes.behind_db(notes.checked_web(version)))
     });
 }
 

@@ -102,12 +102,18 @@ fn start_first_and_a_dependent_need_it() {
 }
 
 #[test]
-fn it_causes_no_endless_recreating() {
+fn it_causes_no_recreating_until_it_is_repaired() {
     let Some(sandbox) = taken_over(json!({ "recreate_on": ["config", "unhealthy"] })) else {
         return;
     };
     await_health(&sandbox, "unhealthy");
     sandbox.settled();
+    sandbox.amend_config(|config| config["defaults"]["verify"]["probation"] = "0s".into());
+    push(&sandbox, &[&web(2, PASSES).replace("/ready", "/mended")]);
+    sync(&sandbox, 0, "changed");
+    sandbox.docker(["exec", &sandbox.ids()["web"][0], "busybox", "rm", "/mended"]);
+    await_health(&sandbox, "unhealthy");
+    sync(&sandbox, 0, "changed");
 }
 
 /// Makes the failures in the record a day older, syncs, and returns the exit code.

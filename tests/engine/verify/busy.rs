@@ -11,9 +11,14 @@ use crate::support::{Sandbox, needs, text, wait_for};
 pub const SHORT_COMMANDS: &str =
     "until [ -e /data/enough ]; do sh -c 'i=0; while [ $((i+=1)) -lt 50000 ]; do :; done'; done";
 
+const PAUSE: &str = "until [ -e /data/go ]; do sleep 1; done";
+
 fn migrating(work: &str) -> Option<Sandbox> {
     let sandbox = running(&verify("3s", "0s"), &[&service("web", IDLE, &[DATA])])?;
-    push(&sandbox, &[&service("web", &format!("{work}; : >/ready; {IDLE}"), &[DATA, CHECK])]);
+    push(
+        &sandbox,
+        &[&service("web", &format!("{work}; {PAUSE}; : >/ready; {IDLE}"), &[DATA, CHECK])],
+    );
     Some(sandbox)
 }
 
@@ -28,6 +33,8 @@ fn needs_a_human_and_then_becomes_the_release(sandbox: &Sandbox) {
     }
     sandbox.renew(["status"]).shows(&["Needs a human:"]);
     sandbox.write("data/enough", "");
+    assert_eq!(sync(sandbox, 2, "failed")["error"], error, "a pause rolls nothing back");
+    sandbox.write("data/go", "");
     await_health(sandbox, "healthy");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&at_work, &[]);

@@ -131,6 +131,15 @@ fn restarts_by_hand_and_crashes_without_the_database_do_not_count() {
 }
 
 #[test]
+fn a_restart_by_hand_does_not_wipe_the_crashes_before_it() {
+    let Some(host) = Host::on_probation() else { return };
+    host.exit("worker", 1, 3);
+    host.0.compose(["stop", "worker"]);
+    host.0.compose(["start", "worker"]);
+    sync(&host.0, 2, "rolled_back");
+}
+
+#[test]
 fn an_old_version_that_crashed_as_often_excuses_all_but_a_loop() {
     let Some(host) = Host::open() else { return };
     host.exit("worker", 1, 5);

@@ -19,7 +19,7 @@ fn log_of(lives: &[(i64, Ending)]) -> ExitLog {
     for &(seconds, ending) in lives {
         let end = log.until + TimeDelta::seconds(seconds);
         log.extend(0, &[SeenExit { began: Some(log.until), at: end, ending }], end);
-        log.until = end;
+        (log.began, log.until) = (end, end);
     }
     log
 }
@@ -76,8 +76,11 @@ fn unseen_exits_are_planned_only_at_the_pace_of_the_old_version() {
     for (ending, lost, failures) in [(Clean, 3, 0), (Unseen, 3, 0), (Failed, 3, 3), (Clean, 9, 9)] {
         let mut log = log_of(&[]);
         log.extend(lost, &[], at(180));
-        log.assume(&Habit { restarts: 60, seconds: 3600, ending });
+        log.assume(Some(&Habit { restarts: 60, seconds: 3600, ending }));
         assert_eq!(log.failures_after(at(0)), failures, "{ending:?} {lost}");
+        (log.began, log.until) = (at(180), at(180));
+        log.extend(12, &[], at(360));
+        assert_eq!(log.failures_after(at(180)), 12, "a guess is not handed down");
     }
 }
 
@@ -95,5 +98,15 @@ fn an_old_version_explains_as_many_failures_as_it_had() {
         assert_eq!(explains, expected, "{habit:?} {failures}");
     }
     let slow_start = ExitLog { before_soak: 8, ..log_of(&[]) };
-    assert_eq!(Habit::of(&slow_start, TimeDelta::minutes(1)), None);
+    assert_eq!(Habit::of(&slow_start, at(0)..at(60)), None);
+    let rebooted = Habit::of(&log_of(&[(200, Failed); 9]), at(-2_000_000)..at(1800));
+    assert_eq!(rebooted, Some(Habit { restarts: 9, seconds: 1800, ending: Failed }));
+}
+
+#[test]
+fn lost_exits_keep_the_part_of_their_life_from_before_the_last_look() {
+    let mut log = ExitLog { until: at(23), ..log_of(&[(12, Clean)]) };
+    log.extend(3, &[], at(48));
+    assert!(log.rests(SOAK), "{log:?}");
+    assert!(log.exits[1].at > at(23), "{log:?}");
 }

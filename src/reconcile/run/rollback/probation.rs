@@ -126,17 +126,14 @@ impl Review<'_> {
         Ok(faults)
     }
 
-    /// The exits of a container. One that the change has created has a log if it restarted before the
-    /// end of its soak.
+    /// The exits of a container. One without a log had not restarted by the end of its soak.
     fn exits(&self, key: &ServiceKey, seen: &Inspected) -> Result<ExitLog, Problem> {
         let conduct = &self.record.pending.conduct;
-        let is_new = !self.probation.ran_before.contains(&seen.id.0);
-        let empty = is_new.then(|| ExitLog::since(self.times.changed, 0));
-        let known = conduct.exits.get(&seen.id.0).cloned().or(empty);
-        let mut log = exits(self.scope.cx.clients, seen, known)?;
-        if let Some(habit) = conduct.habit(key) {
-            log.assume(habit);
-        }
+        let unbroken = ExitLog::since(seen.created.unwrap_or_default(), 0);
+        let unbroken = ExitLog { until: self.times.changed, ..unbroken };
+        let known = conduct.exits.get(&seen.id.0).cloned().unwrap_or(unbroken);
+        let mut log = exits(self.scope.cx.clients, seen, Some(known))?;
+        log.assume(conduct.habit(key));
         Ok(log)
     }
 

@@ -13,7 +13,7 @@ use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::hosts::calls;
-use crate::reconcile::observe::checks::{command_of, overlook};
+use crate::reconcile::observe::checks::{name_of, overlook};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -33,8 +33,7 @@ const WINDOW_MIN: Duration = Duration::from_secs(3);
 const PATIENCE: TimeDelta = TimeDelta::minutes(30);
 
 /// The reason why a change stays although its work no longer excuses it.
-const STALLED: &str =
-    "it or its database is at work: it may be crashing under a supervisor, or migrating data";
+const STALLED: &str = "it or its database was found at work: it may be crashing under a supervisor, or migrating data";
 
 /// The measurement of the containers whose work a rollback would cut off.
 pub struct WorkCheck {
@@ -130,18 +129,19 @@ impl WorkCheck {
         }
         for (key, (work, worker)) in self.busiest(scope)? {
             let mut why = format!("{worker} is at work, and may be migrating data");
-            if let Some((_, seen)) = late.iter().find(|(late, _)| *late == key)
-                && let Some(problem) = lack(scope, applied, &key, seen)?
-            {
-                if is_stalled(scope, plan, &key, seen, work) {
+            let seen = late.iter().find(|(late, _)| *late == key).map(|(_, seen)| seen);
+            let problem = seen.map(|seen| lack(scope, applied, &key, seen)).transpose()?.flatten();
+            match seen.zip(problem) {
+                Some((seen, problem)) if is_stalled(scope, plan, &key, seen, work) => {
                     why = STALLED.to_owned();
                     applied.stalled.insert(key.clone(), problem);
-                } else {
-                    why = format!("{why} ({})", problem.message);
                 }
-                undecided.remove(&key);
+                _ if work == Work::Idle => continue,
+                Some((_, problem)) => why = format!("{why} ({})", problem.message),
+                None if undecided.contains_key(&key) => continue,
+                None => {}
             }
-            undecided.entry(key).or_insert(why);
+            undecided.insert(key, why);
         }
         // If the URL is silent because one container is migrating, no other is to blame for that.
         let of_url = undecided.iter().find(|(key, _)| is_blamed_for_url(applied, key));
@@ -155,7 +155,7 @@ impl WorkCheck {
         Ok(())
     }
 
-    /// Ends the measurement. Returns the weightiest work for each compose service that has any, with the
+    /// Ends the measurement. Returns the weightiest work for each compose service, with the
     /// name of the container that does it.
     fn busiest(
         &mut self,
@@ -164,7 +164,7 @@ impl WorkCheck {
         let mut busiest: BTreeMap<ServiceKey, (Work, String)> = BTreeMap::new();
         for (key, name, meter) in self.meters.drain(..) {
             let work = meter.finish(scope.cx.clients)?;
-            if work > busiest.get(&key).map_or(Work::Idle, |(work, _)| *work) {
+            if busiest.get(&key).is_none_or(|(most, _)| work > *most) {
                 busiest.insert(key, (work, name));
             }
         }
@@ -198,7 +198,7 @@ fn lack(
             format!("{name} does not listen on port {port} as it did before")
         }
         (Cause::Unhealthy, _, Some(check)) => {
-            format!("{name} runs and its health check fails: {}", command_of(check))
+            format!("{name} runs and its health check fails: {}", name_of(check))
         }
         _ => verdict.message.clone(),
     };
@@ -206,8 +206,8 @@ fn lack(
     Ok(Some(Problem::engine(verdict.cause.clone(), message, resolution)))
 }
 
-/// Returns true if its `work` no longer excuses a late container. That lasts, so that a measurement
-/// which happens to differ takes no alarm back.
+/// Returns true if its `work` no longer excuses a late container. That lasts: once a person has been
+/// called, a pause in the work neither takes the alarm back nor causes a rollback.
 fn is_stalled(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -219,7 +219,8 @@ fn is_stalled(
     let changed = record.attempt(key).and_then(|it| it.began).into_iter().chain(seen.created).min();
     let beyond = changed.and_then(|changed| (scope.now() - changed - PATIENCE).to_std().ok());
     work == Work::ShortLived
-        || beyond.is_some_and(|beyond| beyond >= scope.service.verify.timeout)
+        || work == Work::Lasting
+            && beyond.is_some_and(|beyond| beyond >= scope.service.verify.timeout)
         || record.pending.conduct.stalled.contains(&seen.id.0)
 }
 
