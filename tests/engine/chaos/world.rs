@@ -1,6 +1,7 @@
 //! The sandbox in which the matrix runs: its stacks, the change that starts each route, and the running of
 //! one point.
 
+mod ceded;
 mod data;
 mod pushed;
 mod rest;
@@ -10,6 +11,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use self::ceded::Ceded;
 use self::data::Data;
 use super::point::{Point, Route, Source, Victim};
 use super::traps::Traps;
@@ -26,7 +28,7 @@ services:
     image: IMAGES/web:IMAGE
     environment: {TOKEN: \"${TOKEN}\", RELEASE: \"TURN\"}
     WEB_KEYS
-    volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\"]
+    volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\", \"./kept:/kept:ro\"]
 ";
 const SIDE: &str = "services:\n  cache:\n    image: IMAGES/cache:1\n    OTHER_KEYS\n";
 
@@ -71,6 +73,8 @@ pub struct World {
     starts_first: bool,
     /// The data of `app`, if it has a `snapshot`.
     data: Option<Data>,
+    /// The files that leave git and come back, on the routes that have the effects of git.
+    ceded: Option<Ceded>,
     /// The numbers of commits and of versions of the env file so far.
     pushes: usize,
     tokens: usize,
@@ -132,6 +136,7 @@ impl World {
         }
         sandbox.write("renew.json", &sandbox.fill(&config.to_string()));
         let mut world = World {
+            ceded: (!route.starts_first() && !route.has_data()).then(|| Ceded::begin(&sandbox)),
             sandbox,
             traps,
             own_engine,
@@ -264,6 +269,9 @@ impl World {
         // Remove the files of the previous commit, or each commit would have more effects than the last.
         for folder in ["notes", "conf.d"] {
             let _ = fs::remove_dir_all(self.sandbox.root().join("author").join(folder));
+        }
+        if let Some(ceded) = &mut self.ceded {
+            ceded.draft(&self.sandbox, self.pushes, push);
         }
         let files = [
             ("compose.yaml", app.as_str()),

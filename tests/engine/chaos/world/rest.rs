@@ -13,6 +13,7 @@ impl World {
     pub(super) fn check_invariants(&self) -> Result<(), String> {
         self.runs_the_release()?;
         self.tree_is_clean()?;
+        self.host_keeps_its_content()?;
         state_is_intact(&self.sandbox.state())?;
         self.no_process_is_left()
     }
@@ -102,9 +103,6 @@ impl World {
         let (host, author) = (&self.sandbox.host, self.sandbox.root().join("author"));
         let git = |dir: &Path, args: &[&str]| self.sandbox.git(dir, args);
         let status = git(host, &["status", "--porcelain"]);
-        let own = git(host, &["for-each-ref", "refs/renew"]);
-        let saved: String =
-            own.lines().filter(|line| !line.contains("refs/renew/pushed/")).collect();
         if git(host, &["rev-parse", "HEAD"]) != git(&author, &["rev-parse", "HEAD"]) {
             return Err("the tree is not at the target".to_owned());
         }
@@ -112,11 +110,12 @@ impl World {
         let stays = |line: &str| {
             // The output is trimmed, so its first line may lack the leading space.
             let path = line.rsplit(' ').next().unwrap_or_default();
-            let is_mounted = path == "web.conf" || path.starts_with("conf.d/");
+            let is_mounted =
+                path == "web.conf" || path.starts_with("conf.d/") || path.starts_with("kept/");
             self.current != self.pushes && (is_mounted || path == "compose.yaml")
         };
-        if !status.lines().all(stays) || !saved.is_empty() {
-            return Err(format!("the tree is not clean: {status}; saved: {saved}"));
+        if !status.lines().all(stays) {
+            return Err(format!("the tree is not clean: {status}"));
         }
         let mut left = Vec::new();
         walk(&host.join(".git"), &mut |path| {

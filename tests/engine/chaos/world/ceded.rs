@@ -1,0 +1,81 @@
+//! Two mounted files that the host edits. Each commit cedes one of them, and tracks the other again.
+
+use std::fs;
+
+use super::{Push, World};
+use crate::support::Sandbox;
+
+const OF_GIT: &str = "git's";
+
+/// The files, as the last commit has them.
+pub struct Ceded {
+    tracked: &'static str,
+    ignored: &'static str,
+    last: Push,
+}
+
+impl Ceded {
+    /// Gives the host a commit that tracks both.
+    pub fn begin(sandbox: &Sandbox) -> Ceded {
+        let ceded = Ceded { tracked: "kept/a", ignored: "kept/b", last: Push::Good };
+        sandbox.commit(&[(ceded.tracked, OF_GIT), (ceded.ignored, OF_GIT)], "Files to cede");
+        sandbox.host_pull();
+        ceded
+    }
+
+    /// Edits them on the host, and prepares the commit of this `turn`. After a bad one it tries the same again.
+    pub fn draft(&mut self, sandbox: &Sandbox, turn: usize, push: Push) {
+        if self.last == Push::Good {
+            std::mem::swap(&mut self.tracked, &mut self.ignored);
+            sandbox.author(&format!("rm -q --cached {}", self.ignored));
+            sandbox.draft(".gitignore", self.ignored);
+        }
+        self.last = push;
+        for path in [self.tracked, self.ignored] {
+            fs::write(sandbox.host.join(path), of_host(turn)).expect("a file");
+        }
+        for reference in own_references(sandbox) {
+            sandbox.git(&sandbox.host, &["update-ref", "-d", &reference]);
+        }
+    }
+}
+
+impl World {
+    /// Checks that the host's content is in place, or saved where git's has replaced it, and that nothing
+    /// else is saved.
+    pub(super) fn host_keeps_its_content(&self) -> Result<(), String> {
+        let git = |args: &[&str]| self.sandbox.git(&self.sandbox.host, args);
+        let saved = own_references(&self.sandbox);
+        let Some(Ceded { tracked, ignored, last }) = self.ceded else {
+            return if saved.is_empty() { Ok(()) } else { Err(format!("{saved:?} were saved")) };
+        };
+        let of_host = of_host(self.pushes);
+        let (content, in_index) = match last {
+            Push::Good => (OF_GIT, tracked),
+            Push::Bad => (of_host.as_str(), ""),
+        };
+        let read = |path| fs::read_to_string(self.sandbox.host.join(path)).unwrap_or_default();
+        let found = [read(tracked), read(ignored), git(&["ls-files", "kept"])];
+        if found != [content, &of_host, in_index] {
+            return Err(format!("{tracked}, {ignored} and the index have {found:?}"));
+        }
+        let mut contents =
+            Vec::from_iter(saved.iter().map(|it| git(&["show", &format!("{it}:{tracked}")])));
+        // A run that is killed after saving leaves the next one to save again.
+        contents.dedup();
+        if contents != [of_host] {
+            return Err(format!("{saved:?} have {contents:?} in {tracked}"));
+        }
+        Ok(())
+    }
+}
+
+fn of_host(turn: usize) -> String {
+    format!("the host's {turn}")
+}
+
+/// The references of renew, except those of pushes.
+fn own_references(sandbox: &Sandbox) -> Vec<String> {
+    let all = sandbox.git(&sandbox.host, &["for-each-ref", "--format=%(refname)", "refs/renew"]);
+    all.lines().filter(|it| !it.starts_with("refs/renew/pushed/")).map(str::to_owned).collect()
+}
