@@ -62,6 +62,9 @@ pub(crate) struct Choice {
     /// The files that do not count. `.env` stands for its `COMPOSE_FILE`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unused: BTreeMap<String, Unused>,
+    /// The containers that can write those of them that are unused for that reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub writers: BTreeMap<String, BTreeSet<String>>,
     /// The reason why the stack is not deployed from these files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flaw: Option<Flaw>,
@@ -92,8 +95,8 @@ pub(crate) trait Evidence {
         fit: &dyn Fn(&[PathBuf]) -> bool,
     ) -> Option<DateTime<Utc>>;
 
-    /// Tells if any container can write or replace a file.
-    fn is_writable(&self, file: &Path) -> Option<bool>;
+    /// The names of the containers that can write or replace a file.
+    fn writers(&self, file: &Path) -> Option<BTreeSet<String>>;
 }
 
 /// The evidence of a caller without an engine. What counted before goes on counting, and nothing else.
@@ -104,7 +107,7 @@ impl Evidence for NoEvidence {
         None
     }
 
-    fn is_writable(&self, _: &Path) -> Option<bool> {
+    fn writers(&self, _: &Path) -> Option<BTreeSet<String>> {
         None
     }
 }
@@ -127,6 +130,11 @@ impl Folder<'_> {
             }
         }
         choice.unused.retain(|name, _| !choice.files.contains(name));
+        for (name, _) in choice.unused.iter().filter(|(_, why)| **why == Unused::Writable) {
+            if let Some(writers) = evidence.writers(&self.place(name)).filter(|it| !it.is_empty()) {
+                choice.writers.insert(name.clone(), writers);
+            }
+        }
         if let Some(flaw) = chooser.lost_file(&choice) {
             chooser.block(flaw, &mut choice);
         }
@@ -361,7 +369,7 @@ impl Chooser<'_> {
             Rules::Contained => return Err(Unused::Contained),
         }
         for name in names {
-            if self.evidence.is_writable(&self.folder.place(name)) == Some(true) {
+            if self.evidence.writers(&self.folder.place(name)).is_some_and(|it| !it.is_empty()) {
                 return Err(Unused::Writable);
             }
         }

@@ -22,7 +22,12 @@ pub(super) fn warnings<'c>(
     let mut warnings = Vec::new();
     for (folder, choice) in &catalogue.choices {
         for (name, why) in &choice.unused {
-            warnings.push((folder, why.warning(folder, name, project_for(folder).as_deref())));
+            let mut warning = why.warning(folder, name, project_for(folder).as_deref());
+            if let Some(writers) = choice.writers.get(name) {
+                let names = Vec::from_iter(writers.iter().map(String::as_str)).join(", ");
+                warning.message = format!("{} (mounted by {names})", warning.message);
+            }
+            warnings.push((folder, warning));
         }
         // A folder without files has no service whose run would report it.
         if let (Some(flaw), []) = (&choice.flaw, &choice.files[..]) {

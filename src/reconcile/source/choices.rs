@@ -272,14 +272,37 @@ fn earlier_choice(
     for file in model.iter().flat_map(|it| it.files()) {
         files.extend(top.join(file).strip_prefix(real(folder.root)).map(|it| folder.name_of(it)));
     }
-    if files.iter().any(|name| !name.starts_with("../")) {
-        return Choice::regardless_of(ignored, files);
+    if let Some(model) = model
+        && files.iter().any(|name| !name.starts_with("../"))
+    {
+        let stamps = stamps_of(folder, &files, &model.untracked);
+        return Choice { stamps, ..Choice::regardless_of(ignored, files) };
     }
     if old.predates_choices() {
         let files = old.folders.get(folder.path).map(|it| it.files.clone());
         return Choice::regardless_of(ignored, files.unwrap_or_default());
     }
     Choice::default()
+}
+
+/// Finds the files of the host that gave a stack these `files`, among the `untracked` inputs of its model.
+fn stamps_of(
+    folder: Folder<'_>,
+    files: &[String],
+    untracked: &[(PathBuf, Stamp)],
+) -> BTreeMap<String, Stamp> {
+    let mut names = Vec::from_iter(files.iter().map(String::as_str));
+    // Other files than compose's own choice have come from a `COMPOSE_FILE`.
+    if names != compose_files_among(|name| names.contains(&name)) {
+        names.push(ENV);
+    }
+    let mut stamps = BTreeMap::new();
+    for (path, stamp) in untracked.iter().filter(|(_, stamp)| *stamp != Stamp::Absent) {
+        if let Some(&name) = names.iter().find(|name| real(&folder.place(name)) == real(path)) {
+            stamps.insert(name.to_owned(), stamp.clone());
+        }
+    }
+    stamps
 }
 
 /// Returns true if the index has a file of the working tree. Of a link it must have both ends.

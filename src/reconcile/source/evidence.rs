@@ -2,7 +2,7 @@
 //! asked once, and only if a discovered folder has a file that git lacks.
 
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
@@ -25,8 +25,8 @@ pub(super) struct EngineEvidence<'a> {
 
 struct Answers {
     containers: Vec<Container>,
-    /// The real paths of all writable mounts.
-    written: BTreeSet<PathBuf>,
+    /// The real paths of all writable mounts, with the names of their containers.
+    written: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
 impl<'a> EngineEvidence<'a> {
@@ -83,27 +83,33 @@ impl Evidence for EngineEvidence<'_> {
         None
     }
 
-    fn is_writable(&self, file: &Path) -> Option<bool> {
+    fn writers(&self, file: &Path) -> Option<BTreeSet<String>> {
         let written = &self.answers()?.written;
         // Whoever can write a folder on the way can replace a link in it.
-        let mut passes_mount = written.contains(Path::new("/"));
+        let mut writers = written.get(Path::new("/")).cloned().unwrap_or_default();
         let end = follow_links(file, |step| {
-            passes_mount |= written.contains(step);
+            writers.extend(written.get(step).into_iter().flatten().cloned());
             step.read_link().ok()
         });
-        Some(passes_mount || end.is_none())
+        // A way that has no end may lead into any mount.
+        if end.is_none() {
+            writers.extend(written.values().flatten().cloned());
+        }
+        Some(writers)
     }
 }
 
 fn ask(engine: &Engine) -> Result<Answers, Problem> {
     let containers = engine.every_container()?;
     let bound = engine.bound_paths()?;
-    let mut written = BTreeSet::new();
+    let mut written: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
     // A container of renew has the engine's socket, and gains nothing by a file.
-    for mount in containers.iter().filter(|it| !it.is_renew()).flat_map(|it| &it.mounts) {
-        let source = bound.get(&mount.name).map_or(Path::new(&mount.source), PathBuf::as_path);
-        if mount.writable && source.is_absolute() {
-            written.insert(real(source));
+    for container in containers.iter().filter(|it| !it.is_renew()) {
+        for mount in &container.mounts {
+            let source = bound.get(&mount.name).map_or(Path::new(&mount.source), PathBuf::as_path);
+            if mount.writable && source.is_absolute() {
+                written.entry(real(source)).or_default().insert(container.name.clone());
+            }
         }
     }
     Ok(Answers { containers, written })

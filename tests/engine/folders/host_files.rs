@@ -6,6 +6,7 @@ use super::repository::{level, with_wiki};
 use crate::support::Sandbox;
 
 const OVERRIDE: &str = "compose.override.yaml";
+const LIST: &str = "COMPOSE_FILE=compose.yaml:prod.yaml";
 
 /// A stack that a person has given an override, and a sync after that.
 fn overridden(settings: &Value) -> Option<Sandbox> {
@@ -16,13 +17,26 @@ fn overridden(settings: &Value) -> Option<Sandbox> {
     Some(sandbox)
 }
 
+/// A stack that runs with the `COMPOSE_FILE` of a tracked `.env`.
+fn listed_in_git() -> Option<Sandbox> {
+    let sandbox = with_wiki(&json!({}))?;
+    sandbox.commit(&[("apps/wiki/.env", LIST), ("apps/wiki/prod.yaml", &level(2))], "Production");
+    sandbox.renew(["sync"]).expect(0);
+    Some(sandbox)
+}
+
+fn cede_env(sandbox: &Sandbox) {
+    sandbox.draft(".gitignore", ".env");
+    sandbox.push_after("rm apps/wiki/.env");
+}
+
 #[test]
 fn an_override_outlasts_a_rollback_a_revert_and_the_catalogue() {
     let Some(sandbox) = overridden(&json!({})) else { return };
     let crash = "services:\n  wiki:\n    entrypoint: [/missing]\n";
     let env = ("apps/wiki/.env", "COMPOSE_FILE=compose.yaml:bad.yaml\n");
     sandbox.commit(&[env, ("apps/wiki/bad.yaml", crash)], "Break it");
-    assert_ne!(sandbox.renew(["sync"]).code, 0);
+    sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
     assert!(sandbox.has_env("wiki", "LEVEL=2"));
     sandbox.push_after("rm apps/wiki/.env");
     sandbox.plan_then_sync(0);
@@ -91,16 +105,28 @@ fn an_override_that_any_container_can_write_does_not_count() {
 }
 
 #[test]
-fn a_backup_that_mounts_the_tree_for_a_while_recreates_nothing() {
-    let Some(sandbox) = overridden(&json!({})) else { return };
-    let before = sandbox.ids();
-    let mount = format!("{}:/all", sandbox.host.display());
-    let backup = sandbox.docker(["create", "-v", &mount, &sandbox.fill("IMAGES/web:1")]);
-    sandbox.renew(["sync", "--json"]).expect(1).shows(&["a container can write it"]);
-    sandbox.docker(["rm", &backup]);
-    sandbox.plan_then_sync(0);
-    sandbox.only_changed(&before, &[]);
-    sandbox.settled();
+fn a_backup_that_mounts_the_tree_recreates_nothing_even_if_the_catalogue_is_lost() {
+    for (name, text) in [(OVERRIDE, &*level(2)), (".env", LIST)] {
+        let Some(sandbox) = with_wiki(&json!({})) else { return };
+        sandbox.commit(&[("apps/wiki/prod.yaml", &level(2))], "Production");
+        sandbox.host_pull();
+        sandbox.write_beside_wiki(name, text);
+        sandbox.wiki_by_hand("up -d");
+        sandbox.renew(["sync"]).expect(0);
+        let before = sandbox.ids();
+        let backup = sandbox.fill("SANDBOX-backup");
+        let mount = format!("{}:/all", sandbox.host.display());
+        sandbox.docker(["create", "--name", &backup, "-v", &mount, &sandbox.fill("IMAGES/web:1")]);
+        sandbox.renew(["sync", "--json"]).expect(1).shows(&["a container can write it"]);
+
+        std::fs::remove_file(sandbox.state().join("folders.json")).expect("a catalogue");
+        sandbox.renew(["sync", "--json"]).expect(1).shows(&["the stack runs with it"]);
+        sandbox.renew(["doctor", "--json"]).shows(&[&format!("(mounted by {backup})")]);
+        sandbox.docker(["rm", &backup]);
+        sandbox.plan_then_sync(0);
+        sandbox.only_changed(&before, &[]);
+        sandbox.settled();
+    }
 }
 
 #[test]
@@ -152,12 +178,8 @@ fn each_value_of_compose_file_needs_containers_made_with_it() {
 
 #[test]
 fn a_compose_file_goes_on_counting_when_its_env_is_taken_out_of_git() {
-    let Some(sandbox) = with_wiki(&json!({})) else { return };
-    let env = ("apps/wiki/.env", "COMPOSE_FILE=compose.yaml:prod.yaml\n");
-    sandbox.commit(&[env, ("apps/wiki/prod.yaml", &level(2))], "Production");
-    sandbox.renew(["sync"]).expect(0);
-    sandbox.git(&sandbox.root().join("author"), &["rm", env.0]);
-    sandbox.commit(&[(".gitignore", ".env\n")], "Ignore it");
+    let Some(sandbox) = listed_in_git() else { return };
+    cede_env(&sandbox);
     sandbox.plan_then_sync(0).assert_actions("wiki none settled");
     sandbox.commit(&[("apps/wiki/prod.yaml", &level(3))], "A change");
     sandbox.plan_then_sync(0);
@@ -200,13 +222,10 @@ fn a_renamed_folder_waits_for_the_override_that_it_has_left_behind() {
 
 #[test]
 fn a_compose_file_that_leaves_git_where_it_cannot_count_takes_no_file_away() {
-    let Some(sandbox) = with_wiki(&json!({})) else { return };
-    let list = "COMPOSE_FILE=compose.yaml:prod.yaml";
-    sandbox.commit(&[("apps/wiki/.env", list), ("apps/wiki/prod.yaml", &level(2))], "Production");
+    let Some(sandbox) = listed_in_git() else { return };
     sandbox.push_stacks(&[("editor", "    volumes: ['../wiki:/all']\n")]);
     sandbox.renew(["sync"]).expect(0);
-    sandbox.push_after("rm apps/wiki/.env");
-    sandbox.commit(&[(".gitignore", ".env")], "Ignore it");
+    cede_env(&sandbox);
     for _ in 0..2 {
         sandbox.renew(["sync", "--json"]).expect(1).shows(&["the stack runs with it"]);
         assert!(sandbox.has_env("wiki", "LEVEL=2"));
