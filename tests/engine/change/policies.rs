@@ -547,16 +547,15 @@ fn an_unknown_name_in_per_service_shows_in_the_status_if_the_entry_is_its_own() 
     let plan = sandbox.renew(["plan"]).expect(0);
     assert!(plan.stdout.contains("note: per_service has bd"), "{plan}");
     sandbox.settled();
-    let status = sandbox.renew(["status", "--json"]).expect(0).json();
-    let warnings = status["warnings"].to_string();
+    let warnings = sandbox.status_warnings();
     for part in ["no_effect", "per_service has bd", "renew.json", "db"] {
         assert!(warnings.contains(part), "no {part} in {warnings}");
     }
-    let file = std::fs::read(sandbox.root().join("renew.json")).expect("the configuration");
-    let mut config: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
-    config["defaults"]["per_service"] = config["services"][0]["per_service"].take();
-    config["services"][0]["per_service"] = json!({ "db": { "heal": "none" }, "x-why": "backups" });
-    sandbox.write("renew.json", &config.to_string());
+    sandbox.amend_config(|config| {
+        config["defaults"]["per_service"] = config["services"][0]["per_service"].take();
+        config["services"][0]["per_service"] =
+            json!({ "db": { "heal": "none" }, "x-why": "backups" });
+    });
     sandbox.settled();
     let status = sandbox.renew(["status"]).expect(0);
     assert!(!status.stdout.contains("per_service"), "defaults are for any stack: {status}");

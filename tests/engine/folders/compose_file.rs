@@ -54,7 +54,7 @@ fn a_list_that_cannot_be_followed_blocks_changes_and_not_healing() {
         ("typo.yaml", "names typo.yaml"),
         ("${STAGE}.yaml", "has a variable"),
         ("../../../a.yaml", "outside repo.dir"),
-        ("broken.yaml", "yaml"),
+        ("broken.yaml", "did not find expected"),
     ] {
         sandbox.commit(&[(ENV, &format!("COMPOSE_FILE=base.yaml:{item}\n"))], "A mistake");
         sandbox.renew(["sync", "--json"]).expect(1).shows(&[words]);

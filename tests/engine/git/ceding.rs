@@ -35,7 +35,6 @@ pub fn running() -> Option<Sandbox> {
 /// Commits all [`FILES`] with this value.
 pub fn track(sandbox: &Sandbox, value: &str, level: &str) {
     for path in FILES {
-        fs::create_dir_all(sandbox.root().join("author/data")).expect("a folder");
         sandbox.draft(path, &format!("VALUE={value}"));
     }
     sandbox.commit(&[(".gitignore", ""), ("compose.yaml", &stack(level))], "Track the files");
@@ -69,7 +68,7 @@ pub fn assert_host_has(sandbox: &Sandbox, value: &str) {
 pub fn assert_web_has(sandbox: &Sandbox, value: &str) {
     assert_host_has(sandbox, value);
     let script = "echo $PW $VALUE $(cat /web.yml) $(cat /data/db.json)";
-    let seen = sandbox.docker(["exec", &sandbox.fill("SANDBOX-web-1"), "sh", "-c", script]);
+    let seen = sandbox.shell_in("web", script);
     assert_eq!(seen, format!("{value} {value} VALUE={value} VALUE={value}"));
 }
 

@@ -66,7 +66,7 @@ fn a_rollback_brings_back_what_git_had_overruled() {
 fn a_network_mode_that_the_old_container_had_too_drops_nothing() {
     let Some(sandbox) = joined(json!({}), &["network_mode: bridge"]) else { return };
     sandbox.publish("web:1");
-    sandbox.plan_then_sync(0);
+    sandbox.plan_then_sync(0).result("app", "changed");
     assert_joined(&sandbox);
 }
 
@@ -95,7 +95,7 @@ fn a_contained_service_keeps_only_a_network_that_it_may_ask_for() {
     let allowing = json!({ "contained": { "allow": ["network:SANDBOX-edge"] } });
     let Some(sandbox) = joined(allowing, &[]) else { return };
     commit(&sandbox, &[CHANGE]);
-    sandbox.plan_then_sync(0);
+    sandbox.plan_then_sync(0).result("app", "changed");
     assert_joined(&sandbox);
     sandbox.amend_config(|config| config["services"][0]["contained"] = json!({ "allow": [] }));
     commit(&sandbox, &[]);
@@ -176,5 +176,5 @@ fn the_advice_of_doctor_keeps_alias_and_address() {
     commit(&sandbox, &[&format!("networks: {{default: {{}}, {entry}}}")]);
     sandbox.plan_then_sync(0).result("app", "changed");
     assert_joined(&sandbox);
-    assert!(!sandbox.renew(["doctor"]).stdout.contains("network_foreign"));
+    assert!(!sandbox.renew(["doctor"]).stdout.contains("was joined to the network"));
 }

@@ -323,8 +323,7 @@ fn subpaths_are_compared_where_they_act() {
     for trial in Trial::both_ways() {
         trial.push(&["volumes: ['data:/d']"]);
         trial.by_hand("up -d").expect(0);
-        let id = &trial.sandbox.ids()["k00"][0];
-        trial.sandbox.docker(["exec", id, "sh", "-c", "mkdir /d/prod /d/test"]);
+        trial.sandbox.shell_in("k00", "mkdir /d/prod /d/test");
         for row in SUBPATHS.trim().lines() {
             trial.compare_if_able(row);
         }

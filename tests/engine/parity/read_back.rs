@@ -35,14 +35,10 @@ fn configs_and_secrets_of_a_container_made_by_hand_are_read_back() {
     let run = sandbox.plan_then_sync(0);
     sandbox.only_changed(&by_hand, &["blank", "file", "secret"]);
     assert!(!run.output.to_string().contains("k3y"), "{}", run.output);
-    let ids = sandbox.ids();
-    assert_eq!(sandbox.docker(["exec", &ids["blank"][0], "cat", "/token"]), "token=t0ken-of-git");
-    assert_eq!(
-        sandbox.docker(["exec", &ids["secret"][0], "cat", "/run/secrets/key"]),
-        "k3y-of-git"
-    );
+    assert_eq!(sandbox.shell_in("blank", "cat /token"), "token=t0ken-of-git");
+    assert_eq!(sandbox.shell_in("secret", "cat /run/secrets/key"), "k3y-of-git");
 
     // A container on record is not read again.
-    sandbox.docker(["exec", &ids["same"][0], "sh", "-c", "rm '/etc/ä b'"]);
+    sandbox.shell_in("same", "rm '/etc/ä b'");
     sandbox.settled();
 }

@@ -31,10 +31,6 @@ fn up_by_hand(sandbox: &Sandbox, token: &str) {
     sandbox.compose_with_plugins("up -d --force-recreate", &[("TOKEN", token)]).expect(0);
 }
 
-fn in_web(sandbox: &Sandbox, script: &str) -> String {
-    sandbox.docker(["exec", &sandbox.ids()["web"][0], "sh", "-c", script])
-}
-
 /// Syncs, and returns the log and the status. The container must stay.
 #[track_caller]
 fn sync_in_place(sandbox: &Sandbox) -> String {
@@ -67,7 +63,7 @@ fn the_content_tells_which_commit_a_container_has() {
         up_by_hand(&sandbox, RIGHT);
         push(&sandbox, lead, "");
         sandbox.plan_then_sync(0).assert_actions("web recreate config");
-        assert_eq!(in_web(&sandbox, "cat /token"), format!("{lead}={RIGHT}"));
+        assert_eq!(sandbox.shell_in("web", "cat /token"), format!("{lead}={RIGHT}"));
     }
     // This content fills two blocks of an archive exactly.
     push(&sandbox, &"x".repeat(1023 - RIGHT.len()), "");
@@ -82,7 +78,7 @@ fn a_config_that_its_container_has_edited_is_no_difference() {
     let Some(sandbox) = open("") else { return };
     for edit in ["echo more >> /token", "rm /token; ln -s /bin /token"] {
         up_by_hand(&sandbox, RIGHT);
-        in_web(&sandbox, edit);
+        sandbox.shell_in("web", edit);
         let said = sync_in_place(&sandbox);
         assert_eq!(said.matches("was written to").count(), 1, "{said}");
         assert!(!said.contains("not as git declares"), "{said}");
@@ -120,7 +116,7 @@ fn a_blank_config_is_found_in_a_container_that_has_not_started() {
     sandbox.renew(["sync"]).expect(0);
     sandbox.compose(["create", "--force-recreate"]);
     sandbox.plan_then_sync(0);
-    assert_eq!(in_web(&sandbox, "cat /token"), format!("first={RIGHT}"));
+    assert_eq!(sandbox.shell_in("web", "cat /token"), format!("first={RIGHT}"));
 }
 
 #[test]
@@ -137,5 +133,5 @@ fn a_blank_config_does_not_pass_for_an_unverified_change() {
     up_by_hand(&sandbox, "");
     sandbox.expire_backoff();
     sandbox.renew(["sync"]).expect(0);
-    assert_eq!(in_web(&sandbox, "cat /token"), format!("second={RIGHT}"));
+    assert_eq!(sandbox.shell_in("web", "cat /token"), format!("second={RIGHT}"));
 }
