@@ -3,7 +3,7 @@
 use super::nas::{Nas, quoted};
 use crate::start_first::web;
 use crate::support::prerequisites::fetched_sops;
-use crate::support::{free_address, needs, wait_for};
+use crate::support::{free_address, label, needs, wait_for};
 
 #[test]
 fn stacks_on_an_open_share_are_taken_over_built_and_started_first() {
@@ -214,4 +214,30 @@ fn what_a_person_has_added_on_the_host_survives_an_update() {
     sandbox.only_changed(&before, &["app", "vpn"]);
     assert!(sandbox.has_env("vpn", "KEY=1"));
     nas.types("docker exec SANDBOX-app-app-1 busybox ip link").expect(0).shows(&["eth0", "eth1"]);
+}
+
+#[test]
+fn compose_files_of_the_host_count_although_renews_container_can_write_them() {
+    let Some(nas) = Nas::open() else { return };
+    nas.install();
+    let db = nas.sandbox.container("db");
+    let folder = label(&db, "com.docker.compose.project.working_dir").expect("a folder");
+    for (tag, file, env) in [
+        ("2", "compose.override.yaml", ""),
+        ("3", "here.yaml", "COMPOSE_FILE=compose.yaml:here.yaml"),
+    ] {
+        let text = format!("services: {{db: {{environment: [FROM={file}]}}}}");
+        nas.types(&format!("cd {folder}; echo '{text}' >{file}; echo {env} >.env")).expect(0);
+        nas.sync().expect(0);
+        nas.renew("status").shows(&["override_unlisted"]);
+        assert!(!nas.sandbox.has_env("db", &format!("FROM={file}")));
+
+        nas.types(&format!("docker stop $NAME; cd {folder}; docker compose up -d --wait"))
+            .expect(0);
+        nas.up();
+        nas.push(tag);
+        nas.sync().expect(0);
+        nas.sandbox.comes_up_as("db", &format!("db:{tag}"));
+        assert!(nas.sandbox.has_env("db", &format!("FROM={file}")));
+    }
 }
