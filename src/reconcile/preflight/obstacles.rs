@@ -18,6 +18,8 @@ pub struct Obstacles<'a> {
     pub vetoes: &'a Vetoes,
     /// Files that did not move.
     pub unmoved: &'a Unmoved,
+    /// Files that git tracks again. The host has them, although no record does.
+    pub reclaimed: &'a Unmoved,
     /// The state that the stacks declare.
     pub desired: &'a Desired,
     /// The record of the service.
@@ -59,7 +61,11 @@ impl Obstacles<'_> {
             Step::Recreate if action.follows() => true,
             Step::Start | Step::Recreate => {
                 let mut paths = declared.files.keys().filter(|path| self.unmoved.touches(path));
-                !paths.all(|path| past.is_some_and(|past| past.files.contains_key(path)))
+                !paths.all(|path| {
+                    past.is_some_and(|past| {
+                        past.files.contains_key(path) || self.reclaimed.touches(path)
+                    })
+                })
             }
             Step::Signal => true,
             Step::Remove | Step::Nothing => false,

@@ -71,6 +71,7 @@ impl Host {
         };
         host.prepare_change();
         host.push_version(OLD);
+        host.add_own_file();
         host.renew("sync").expect(0);
         host
     }
@@ -99,7 +100,12 @@ impl Host {
                 self.stack["secrets"] = json!({ "pw": { "file": "../../password" } });
             }
             Change::AllData => self.set("snapshot", true),
-            Change::GitTag | Change::MovedTag | Change::Variable | Change::File => {}
+            Change::Overridden => self.stack["services"]["db"]["entrypoint"] = json!(["false"]),
+            Change::GitTag
+            | Change::MovedTag
+            | Change::Variable
+            | Change::File
+            | Change::Reclaimed => {}
         }
         if self.cell.state == State::SharedFile {
             let script = PROGRAM.replace(">>/data/log", "").replace(">>/ledger/starts", "");
@@ -111,6 +117,20 @@ impl Host {
                 &format!("mkdir ledger/other; echo '*{NEW}*' >ledger/other/fails"),
             );
             self.write_in_git("apps/other/compose.yaml", &stack.to_string());
+        }
+    }
+
+    /// Gives the host an untracked file without which the stand-in does not work, if the change has one.
+    fn add_own_file(&self) {
+        if self.cell.change == Change::Overridden {
+            self.sandbox.host_pull();
+            let file = self.sandbox.host.join("apps/shop/compose.override.yaml");
+            fs::write(file, "services: {db: {entrypoint: [busybox, env]}}").expect("a file");
+            self.compose("up -d");
+        } else if self.cell.change == Change::Reclaimed {
+            self.renew("sync").expect(0);
+            self.write_in_git(".gitignore", "conf");
+            self.sandbox.push_after("rm conf");
         }
     }
 
@@ -131,8 +151,12 @@ impl Host {
                 self.write_in_git("source/Dockerfile", &dockerfile);
                 self.write_in_git("source/VERSION", value.trim_matches(['<', '>']));
             }
-            Change::Variable => db["environment"]["VARIABLE"] = json!(value),
+            Change::Variable | Change::Overridden => db["environment"]["VARIABLE"] = json!(value),
             Change::File => self.write_in_git("conf", value),
+            Change::Reclaimed => {
+                self.write_in_git(".gitignore", "");
+                self.write_in_git("conf", value);
+            }
             Change::Secret => self.sandbox.write("secret.env", &format!("SECRET='{value}'\n")),
             Change::Sealed => {
                 let sealed = Tool::Age.seal(&self.sandbox, &format!("PW={value}\n"));

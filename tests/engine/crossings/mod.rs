@@ -29,7 +29,8 @@ const SAMPLE: &str = "Settled:Secret:BesideDaemon Window:MovedTag:Pull Approval:
     Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
     Window:MovedTag:RenamedService Refused:GitTag:Removed Job:AllData:Removed \
     Script:StatelessBuild:RenamedService Download:MovedTag:Removed Window:File:TornFile \
-    Approval:GitTag:OtherUp ApprovalInGit:MovedTag:LostState";
+    Approval:GitTag:OtherUp ApprovalInGit:MovedTag:LostState Quarantined:Overridden:Removed \
+    Window:Reclaimed:Removed";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;

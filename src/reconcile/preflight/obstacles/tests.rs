@@ -121,7 +121,15 @@ fn impossible_actions_are_blocked() {
         vetoes.add_services(Source::Preflight, blocked.clone());
         vetoes.add_services(Source::Delay, delayed.clone());
         let depends_on = BTreeMap::new();
-        let obstacles = Obstacles { vetoes, unmoved, desired, record, depends_on, restored: None };
+        let obstacles = Obstacles {
+            vetoes,
+            unmoved,
+            reclaimed: &free,
+            desired,
+            record,
+            depends_on,
+            restored: None,
+        };
         assert_eq!(obstacles.allow(&action), expected, "{action:?} {unmoved:?}");
     }
 }
@@ -143,7 +151,15 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
         vetoes.add_services(Source::Preflight, blocked.clone());
         let depends_on = BTreeMap::from([("p".to_owned(), waits.clone())]);
         let (desired, record) = (&desired, &record);
-        let obstacles = Obstacles { vetoes, unmoved, desired, record, depends_on, restored: None };
+        let obstacles = Obstacles {
+            vetoes,
+            unmoved,
+            reclaimed: &free,
+            desired,
+            record,
+            depends_on,
+            restored: None,
+        };
         names(&possible(planned, &obstacles, tried, &Observed::default(), |_| true))
     };
     let all = [recreate("job"), recreate("mail"), recreate("web"), recreate("db")];

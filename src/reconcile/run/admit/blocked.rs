@@ -16,7 +16,8 @@ use crate::reconcile::source::unmoved::Unmoved;
 pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
     let (Plan { vetoes, target, .. }, record) = (plan, &plan.observation.record);
     let (desired, depends_on) = (target.effective(), target.stacks.depends_on());
-    Obstacles { vetoes, unmoved, desired, record, depends_on, restored: Some(target.waits()) }
+    let (reclaimed, restored) = (&target.reclaimed, Some(target.waits()));
+    Obstacles { vetoes, unmoved, reclaimed, desired, record, depends_on, restored }
 }
 
 /// Predicts the files that are still unmoved after the move step.

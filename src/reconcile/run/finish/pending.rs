@@ -12,6 +12,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::stack_files;
+use crate::reconcile::source::path_owners::overlaps;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, declared};
 use crate::state::pending::{Declaration, Pending, PendingChange, StackFiles};
@@ -58,7 +59,7 @@ pub fn after_run(
     for key in &left | &in_doubt {
         let in_tree = in_tree.iter().find(|declared| declared.key == key).cloned();
         let has_new_image = left.contains(&key) && has_new_image(plan, &key);
-        let has_new_files = left.contains(&key) && changed_mounts(plan, &key).next().is_some();
+        let has_new_files = left.contains(&key) && !changed_mounts(scope, plan, &key).is_empty();
         if has_new_image || has_new_files || redeclared.contains(&key) || in_tree.is_some() {
             let left_by_rollback = left_by_rollback(plan, &key);
             changes.push(PendingChange { key, has_new_image, in_tree, left_by_rollback });
@@ -116,7 +117,9 @@ pub fn warning(
     let (mut versions, mut on_moved_files) = (Vec::new(), Vec::new());
     for PendingChange { key, has_new_image, in_tree, .. } in &pending.changes {
         let name = &key.service;
-        let moved_mount = changed_mounts(plan, key).find(|path| !applied.unmoved.touches(path));
+        let moved_mount = changed_mounts(scope, plan, key)
+            .into_iter()
+            .find(|path| !applied.unmoved.touches(path));
         on_moved_files.extend(moved_mount.map(|_| name.as_str()));
         versions.extend(match (in_tree, plan.observation.record.service(key)) {
             (Some(new), past) if past.is_none_or(|past| past.image != new.image) => {
@@ -214,14 +217,15 @@ fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
         || image.awaits_build(declared)
 }
 
-/// The mounted paths of a compose service that have other content in git.
-fn changed_mounts<'p>(plan: &'p Plan, key: &ServiceKey) -> impl Iterator<Item = &'p String> {
+/// The mounted paths of a compose service that have other content in git. No record has that of a ceded file.
+fn changed_mounts<'p>(scope: RunScope<'_>, plan: &'p Plan, key: &ServiceKey) -> Vec<&'p String> {
     let versions = plan.observation.record.service(key).zip(plan.target.desired.service(key));
-    versions.into_iter().flat_map(|(past, declared)| {
-        past.files
-            .keys()
-            .filter(|path| declared.files.get(*path).is_some_and(|id| *id != past.files[*path]))
-    })
+    let Some((past, declared)) = versions else { return Vec::new() };
+    let changed = declared.files.iter().filter(|(path, id)| match past.files.get(*path) {
+        Some(old) => old != *id,
+        None => overlaps(&scope.cx.worktree.choice.ceded.paths, path),
+    });
+    changed.map(|(path, _)| path).collect()
 }
 
 /// Returns true if the release's own reference would give compose the waiting image: its tag has

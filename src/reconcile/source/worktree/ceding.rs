@@ -8,6 +8,7 @@ use crate::config::Service;
 use crate::events::{self, Event};
 use crate::git::{Move, ceding};
 use crate::problem::Problem;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::ceded_files::{self, CededFile, CededFiles};
 use crate::sys::lock::Lock;
 
@@ -50,16 +51,25 @@ impl Worktree<'_> {
         paths
     }
 
+    /// The files that the target tracks again, and that still have the host's content.
+    pub(crate) fn reclaimed(&self) -> Unmoved {
+        if self.choice.ceded.paths.is_empty() {
+            return Unmoved::default();
+        }
+        // An error comes again when the differences are needed.
+        let changes = self.differences().unwrap_or_default();
+        Unmoved(changes.iter().filter(|it| it.is_reclaimed).map(|it| it.path.clone()).collect())
+    }
+
     /// Lets each reclaimed file wait for the services that used it. Other new files move at once, but
     /// this one replaces what their containers read.
     pub(super) fn assign_reclaimed(&self) {
-        if self.choice.ceded.paths.is_empty() {
+        let Unmoved(paths) = self.reclaimed();
+        if paths.is_empty() {
             return;
         }
         let stored = ceded_files::load(self.state);
-        // An error comes again when the differences are needed.
-        let changes = self.differences().unwrap_or_default();
-        for Move { path, .. } in changes.iter().filter(|change| change.is_reclaimed) {
+        for path in &paths {
             let Some(file) = stored.get(path) else { continue };
             for name in self.config.here().map(|service| service.name.as_str()) {
                 if file.services.contains(name) {
