@@ -29,7 +29,7 @@ const HELP: &str = "Usage: renew [--config PATH] discard NAME [--copy ID] [--jso
 
 When data goes back to its snapshot, the data that it replaces is set aside,
 with all that was written since. This deletes all such data of service NAME, for
-good. `renew status` lists it. The data in use and the snapshots stay. A copy
+good. `renew why` lists it. The data in use and the snapshots stay. A copy
 that a running container uses is refused.
 
 {options}

@@ -13,6 +13,7 @@ use crate::config::value::name::ServiceName;
 use crate::config::{Config, ConfigFile};
 use crate::problem::Problem;
 use crate::reconcile::short;
+use crate::state::data::without_commands;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
 use crate::state::{History, StateDir, known_services};
 use crate::status::KeptRelease;
@@ -180,7 +181,7 @@ fn table(services: &[ServicePart], screen: Screen) -> String {
 fn details(entry: &HistoryEntry) -> Vec<String> {
     let mut lines: Vec<String> = entry.all_causes().iter().map(|cause| truncate(cause)).collect();
     lines.extend(entry.actions.iter().map(action));
-    lines.extend(entry.set_aside.iter().map(|line| truncate(line)));
+    lines.extend(entry.set_aside.iter().map(|line| truncate(without_commands(line))));
     lines.extend(entry.error.as_ref().map(|error| truncate(&error.message)));
     if entry.times > 1 {
         lines.push(format!("{} times, last {}", entry.times, minute(entry.last_at)));

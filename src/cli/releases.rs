@@ -1,6 +1,7 @@
 //! Formats the releases that a service can go back to.
 
 use crate::reconcile::short;
+use crate::state::data::REPLACES;
 use crate::status::time::minute;
 use crate::status::{KeptImage, KeptRelease};
 use crate::text::sanitize::short_id;
@@ -27,7 +28,7 @@ pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> 
         let command = format!("renew rollback {name} --to {id}");
         match snapshot.map(minute) {
             Some(taken) => lines.extend([
-                format!("    -> `{command} --with-data` also restores the data of {taken}"),
+                format!("    -> `{command} --with-data` also {REPLACES} that of {taken}"),
                 format!("    -> `{command}` keeps the present data, which that release may be unable to read"),
             ]),
             None => lines.push(format!("    -> `{command}`")),

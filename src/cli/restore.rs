@@ -25,14 +25,14 @@ pub(super) const COPY: Flag = Flag::with_value(
     "--copy",
     "ID",
     "the id or the path of a copy",
-    "this copy, by its id or path as `renew status` lists it; it may be a snapshot",
+    "this copy, by its id or path as `renew why` lists it; it may be a snapshot",
 );
 
 const HELP: &str = "Usage: renew [--config PATH] restore NAME [--copy ID] [--json]
 
-Brings back the data of service NAME that was set aside last. The data that it
-replaces is set aside in turn, so nothing is lost. If another kept release wrote
-that data, the service goes to that release, and is held there until
+Replaces the present data of service NAME with the data that was set aside last.
+The present data is set aside in turn, so nothing is lost. If another kept
+release wrote the copy, the service goes to that release, and is held until
 `renew follow NAME`. If it fails on that data, everything is put back as it was.
 
 {options}

@@ -3,6 +3,7 @@
 //! An *owner* mounts the data writable. A *client* depends on an owner, names it or shares a namespace
 //! of it.
 
+pub(crate) mod databases;
 #[cfg(test)]
 mod tests;
 pub(crate) mod writers;

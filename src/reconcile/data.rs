@@ -5,7 +5,8 @@
 //! finds the containers that mount them, and `members` the ties between those; `survey` chooses what
 //! is copied, by its `obstacles`, and `cover` says so for `doctor`; `copy` takes the snapshot; `traffic` and `neighbours`
 //! see who could write meanwhile; `unattended` judges a change that a kill has left alone; `restore`
-//! exchanges the folders; `moves` follows data that a person has moved.
+//! exchanges the folders; `moves` follows data that a person has moved; `outside` finds what belongs with a
+//! copy and would not go back with it.
 
 pub mod candidates;
 pub mod copy;
@@ -14,6 +15,7 @@ pub mod members;
 pub mod moves;
 pub mod neighbours;
 pub mod obstacles;
+pub mod outside;
 pub mod places;
 pub mod restore;
 pub mod survey;

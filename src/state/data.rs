@@ -15,6 +15,9 @@ use crate::text::size::bytes;
 /// The time for which the newest snapshot and the previous version outlast `keep_releases`.
 pub(super) const REGRET: TimeDelta = TimeDelta::days(7);
 
+/// The words that follow each command which is offered to restore data.
+pub(crate) const REPLACES: &str = "replaces the present data with";
+
 /// Copies by their paths, each with the inode that it has to have: an exchange gives a path other data.
 pub(crate) type ChosenCopies = BTreeMap<PathBuf, u64>;
 
@@ -40,7 +43,8 @@ pub struct DataRecord {
     /// The copies that are restored once the way back has passed its checks.
     #[serde(skip_serializing_if = "is_zero")]
     pub due: ChosenCopies,
-    /// Owners, each with a container beside it. The due copies are restored only if no such pair has talked.
+    /// Owners and clients, each with a container beside it or a name for all other callers. The due copies
+    /// are restored only if no such pair has talked.
     #[serde(skip_serializing_if = "is_zero")]
     pub silences: BTreeSet<(ServiceKey, String)>,
     /// The copies that are restored only if the old version fails on the present data.
@@ -229,32 +233,47 @@ impl DataCopy {
         if let CopyStage::SetAside(until) = self.stage { Some(until) } else { None }
     }
 
-    /// Says what it is and where, with the command for it.
-    pub(crate) fn describe(&self, service: &str) -> String {
+    /// Says what it is and where.
+    pub(crate) fn describe(&self) -> String {
         let DataCopy { of, release, .. } = self;
         let (size, path, taken) = (bytes(self.bytes), self.path.display(), second(self.taken));
+        let id = self.id();
         match self.set_aside_at().map(second) {
             Some(until) => format!(
                 "{of} went back; the data with writes from {taken} until {until} is set \
-                 aside in {path} ({size}), the former folder of the snapshot, as copy {0}; \
-                 `renew restore {service} --copy {0}` brings it back, and \
-                 `renew discard {service} --copy {0}` deletes it",
-                self.id()
+                 aside in {path} ({size}), the former folder of the snapshot, as copy {id}"
             ),
-            None => {
-                format!("{of} has a snapshot of {taken} for release {release} in {path} ({size})")
-            }
+            None => format!(
+                "{of} has a snapshot of {taken} for release {release} in {path} ({size}), as copy {id}"
+            ),
         }
+    }
+
+    /// The same for data that was just set aside, with the commands for it.
+    pub(crate) fn describe_with_commands(&self, service: &str) -> String {
+        let (what, restore, id) = (self.describe(), self.offer(service), self.id());
+        format!("{what}; {restore}, and `renew discard {service} --copy {id}` deletes it")
+    }
+
+    /// The command that restores it, with its effect.
+    pub(crate) fn offer(&self, service: &str) -> String {
+        format!("`renew restore {service} --copy {}` {REPLACES} it", self.id())
     }
 }
 
-/// A [description](DataCopy::describe) for a notice, without the folder and with one command.
+/// A [description](DataCopy::describe_with_commands) for a notice, without the folder and with one command.
 pub(crate) fn in_brief(description: &str) -> String {
     let head = description.split_once(" is set aside in ").map(|(head, _)| head);
-    match head.zip(description.rsplit('`').nth(3)) {
-        Some((head, restore)) => format!("{head} is set aside; `{restore}` brings it back"),
-        None => description.to_owned(),
+    match (head, description.rsplit('`').nth(3)) {
+        (Some(head), Some(restore)) => format!("{head} is set aside; `{restore}` {REPLACES} it"),
+        (Some(head), None) => format!("{head} is set aside"),
+        (None, _) => description.to_owned(),
     }
+}
+
+/// Such a description for the history, where its commands would be out of date.
+pub(crate) fn without_commands(description: &str) -> &str {
+    description.split_once("; `").map_or(description, |(what, _)| what)
 }
 
 /// A time as part of the name of a copy.

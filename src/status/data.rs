@@ -6,18 +6,69 @@ use std::path::PathBuf;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
+use crate::problem::Cause;
 use crate::state::restore_target::release_for;
-use crate::state::{DataCopy, Record, RollbackOrder, StateDir, releases};
+use crate::state::{DataCopy, History, Record, RollbackOrder, StateDir, releases};
+use crate::text::size::bytes;
 
-/// The ids of the set-aside copies of a service that their release still mounts.
-pub(super) fn restorable(state: &StateDir, name: &str, record: &Record) -> BTreeSet<String> {
-    let set_aside = record.data.listed().filter(|copy| copy.set_aside_at().is_some());
-    let mut ids: BTreeSet<String> = set_aside.map(DataCopy::id).collect();
-    if !ids.is_empty() {
-        let earlier = releases::load(state, name);
-        ids.retain(|id| release_for(record, &record.data.named(id), &earlier).is_ok());
+/// The copies of a service, as a person gets to see them.
+#[derive(Debug, Default)]
+pub(crate) struct ShownCopies {
+    /// Those that no later release has followed: snapshots, then data that was set aside, each oldest first.
+    pub current: Vec<DataCopy>,
+    /// The number and the size of the other snapshots.
+    pub earlier_snapshots: Option<String>,
+    /// The same for the other data that was set aside.
+    pub earlier_set_aside: Option<String>,
+    /// A part of the data that was set aside last, if it is current and nothing speaks against its restore.
+    pub offered: Option<DataCopy>,
+}
+
+impl ShownCopies {
+    pub(super) fn of(
+        state: &StateDir,
+        name: &str,
+        record: &Record,
+        history: &History,
+    ) -> ShownCopies {
+        let mut all = Vec::from_iter(record.data.listed().cloned());
+        all.sort_by_key(|copy| (copy.set_aside_at(), copy.taken));
+        let last_restore = history.entries.iter().rfind(|entry| !entry.set_aside.is_empty());
+        let error = last_restore.and_then(|entry| entry.error.as_ref());
+        let was_undone = error.is_some_and(|it| it.reason == Cause::RollbackFailed.key());
+        let is_mounted = |copy: &DataCopy| {
+            release_for(record, &record.data.named(&copy.id()), &releases::load(state, name))
+                .is_ok()
+        };
+        let last = all.last().filter(|copy| copy.set_aside_at().is_some() && !was_undone);
+        let offered = last.filter(|copy| is_current(record, copy) && is_mounted(copy)).cloned();
+        let (current, earlier): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|it| is_current(record, it));
+        let (set_aside, snapshots): (Vec<_>, Vec<_>) =
+            earlier.iter().partition(|copy| copy.set_aside_at().is_some());
+        ShownCopies {
+            current,
+            earlier_snapshots: tally(&snapshots, ["snapshot", "snapshots"]),
+            earlier_set_aside: tally(&set_aside, ["copy set aside", "copies set aside"]),
+            offered,
+        }
     }
-    ids
+}
+
+/// Returns false once a later release runs. A person's restore may lead to any release, and holds it.
+fn is_current(record: &Record, copy: &DataCopy) -> bool {
+    match record.hold.as_ref().zip(copy.set_aside_at()) {
+        Some((hold, until)) => hold.since <= until,
+        None => record.release <= copy.release,
+    }
+}
+
+/// The number and the size of the copies that have these `parts`; `None` if there are none.
+fn tally(parts: &[&DataCopy], [one, many]: [&str; 2]) -> Option<String> {
+    let count = parts.iter().map(|part| part.id()).collect::<BTreeSet<_>>().len();
+    let size = bytes(parts.iter().map(|part| part.bytes).sum());
+    let noun = if count == 1 { one } else { many };
+    (count > 0).then(|| format!("{count} {noun} ({size})"))
 }
 
 /// A snapshot, or data that was set aside.

@@ -285,13 +285,11 @@ fn approval(ServiceStatus { name, record, .. }: &ServiceStatus) -> Option<Attent
 }
 
 /// The snapshots of a service, and the data that restores have set aside.
-fn copies(
-    config: &Config,
-    ServiceStatus { name, record, restorable, .. }: &ServiceStatus,
-) -> String {
-    let (mut snapshots, mut set_aside) = (Vec::new(), Vec::new());
-    for copy @ DataCopy { of, release, .. } in record.data.listed() {
-        let (id, taken, size) = (copy.id(), minute(copy.taken), bytes(copy.bytes));
+fn copies(config: &Config, ServiceStatus { name, copies, .. }: &ServiceStatus) -> String {
+    let [mut snapshots, mut set_aside] = [&copies.earlier_snapshots, &copies.earlier_set_aside]
+        .map(|tally| Vec::from_iter(tally.iter().map(|it| escape(it))));
+    for copy @ DataCopy { of, release, .. } in &copies.current {
+        let (taken, size) = (minute(copy.taken), bytes(copy.bytes));
         let Some(until) = copy.set_aside_at().map(minute) else {
             let text = format!("{of} has a snapshot of {taken}, for release {release} ({size})");
             snapshots.push(escape(&text));
@@ -300,8 +298,8 @@ fn copies(
         let mut text = format!(
             "{of} went back to {taken}. The data with the writes until {until} is set aside ({size})"
         );
-        if restorable.contains(&id) {
-            text += &format!(": `renew restore {name} --copy {id}` brings it back");
+        if copies.offered.as_ref() == Some(copy) {
+            text += &format!(": {}", copy.offer(name));
         }
         set_aside.push(with_commands(config, &text));
     }

@@ -1,11 +1,9 @@
 //! The stored status of one service, and its part of the status document.
 
-use std::collections::BTreeSet;
-
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
-use super::data::{DataPart, OrderPart, restorable};
+use super::data::{DataPart, OrderPart, ShownCopies};
 use crate::config::Service;
 use crate::config::value::name::ServiceName;
 use crate::decide::outcome::{Gate, Outcome};
@@ -48,8 +46,8 @@ pub struct ServiceStatus {
     pub(crate) building: Option<RunningBuild>,
     /// What became of it, if it has left the configuration.
     pub(crate) removal: Option<String>,
-    /// The ids of the set-aside copies that `renew restore` would take.
-    pub(crate) restorable: BTreeSet<String>,
+    /// Its snapshots, and the data that was set aside.
+    pub(crate) copies: ShownCopies,
 }
 
 /// A service in the document.
@@ -220,9 +218,10 @@ impl ServiceStatus {
         let last_runs = last_run::load(state.root(), &name);
         let record = state.record(&name)?;
         let windows = service.with_settings(&record.settings.latest).windows;
+        let history = History::read(state, &name)?;
         Ok(ServiceStatus {
-            history: History::read(state, &name)?,
-            restorable: restorable(state, &name, &record),
+            copies: ShownCopies::of(state, &name, &record, &history),
+            history,
             record,
             is_unattended: pass_problems::is_halted(state),
             building: RunningBuild::of(state, &name),

@@ -67,6 +67,15 @@ mod daemon {
     pub mod routes;
     pub mod splay;
 }
+mod data {
+    mod callers;
+    mod offers;
+    mod outside;
+    #[allow(dead_code, reason = "as above")]
+    mod shop;
+    #[allow(dead_code, reason = "as above")]
+    mod store;
+}
 mod data_guards {
     pub mod accept;
     pub mod mounts;

@@ -303,13 +303,19 @@ fn inactive(status: &HostStatus) -> Vec<String> {
     lines
 }
 
-/// Lists the data that was set aside, and the snapshots of the services that have `rows`.
+/// Lists the data that was set aside, and the snapshots of the services that have `rows`. Those from
+/// before the present release are only counted.
 fn copies(status: &HostStatus, rows: &[&ServiceStatus], detail: Detail) -> Vec<String> {
     let mut lines = Vec::new();
-    for ServiceStatus { name, record, restorable, .. } in &status.services {
+    for ServiceStatus { name, copies, .. } in &status.services {
         let has_row = rows.iter().any(|it| it.name == *name);
+        let snapshots = copies.earlier_snapshots.iter().filter(|_| has_row);
+        let earlier = Vec::from_iter(snapshots.chain(&copies.earlier_set_aside).cloned());
+        if !earlier.is_empty() {
+            lines.push(format!("{name}: {}", earlier.join(", ")));
+        }
         let all: Vec<&DataCopy> =
-            record.data.listed().filter(|it| has_row || it.set_aside_at().is_some()).collect();
+            copies.current.iter().filter(|it| has_row || it.set_aside_at().is_some()).collect();
         for parts in all.chunk_by(|one, other| one.is_beside(other)) {
             let (first, id, size) =
                 (parts[0], parts[0].id(), bytes(parts.iter().map(|it| it.bytes).sum()));
@@ -329,9 +335,7 @@ fn copies(status: &HostStatus, rows: &[&ServiceStatus], detail: Detail) -> Vec<S
             );
         }
         if let Some(id) = all.iter().rfind(|it| it.set_aside_at().is_some()).map(|it| it.id()) {
-            if restorable.contains(&id) {
-                lines.push(format!("  -> `renew restore {name} --copy {id}` brings it back"));
-            }
+            lines.extend(copies.offered.iter().map(|copy| format!("  -> {}", copy.offer(name))));
             lines.push(format!("  -> `renew discard {name} --copy {id}` deletes it"));
         }
     }

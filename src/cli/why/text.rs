@@ -12,6 +12,7 @@ use crate::decide::plan::Reason;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::Release;
 use crate::state::StoredKey::Known;
+use crate::state::data::REPLACES;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
 use crate::status::ServiceStatus;
 use crate::status::time::{ago, minute, took};
@@ -43,16 +44,19 @@ pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>) -> Vec<Passage
     for (name, how) in service.record.unlike() {
         lines.push(format!("  {name} was made {how}: not as git declares"));
     }
-    lines.extend(
-        service.record.data.listed().map(|copy| format!("  {}", copy.describe(&service.name))),
-    );
-    let ServiceStatus { name, record, .. } = service;
+    let ServiceStatus { name, record, copies, .. } = service;
+    lines.extend(record.data.listed().map(|copy| match &copies.offered {
+        Some(offered) if offered.is_beside(copy) => {
+            format!("  {}", copy.describe_with_commands(name))
+        }
+        _ => format!("  {}", copy.describe()),
+    }));
     if let Some(copy) =
         record.data.going_back(record, &Release::of(record)).first().filter(|_| record.is_release())
     {
         let (release, taken) = (record.release, minute(copy.taken));
         lines.push(format!(
-            "  -> `renew rollback {name} --to {release} --with-data` restores the data of {taken}"
+            "  -> `renew rollback {name} --to {release} --with-data` {REPLACES} that of {taken}"
         ));
     }
     lines.extend(explanation.incidents.iter().map(|found| incident(found, now)));

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use super::writers::{Contact, Neighbour, Ran, SinceCopy};
+use super::writers::{Contact, Neighbour, Outsider, Ran, SinceCopy};
 use super::{CopyFor, DataTies, Keys, Member, Parts, Reach, Role, ServiceKey, is_proxy};
 
 fn key(name: &str) -> ServiceKey {
@@ -94,10 +94,10 @@ fn an_owner_that_keeps_its_image_holds_its_clients_unless_they_are_in_demand() {
     assert_eq!(names(&ties.held(&circle, &parts)), "");
 }
 
-/// Reads who has run: unchanged, in the old version, as a new server, as a new worker, and badly. The compose
-/// services outside the circle all run, in one network with its members.
+/// Reads who has run: unchanged, in the old version, as a new server, as a new worker, badly, and with a failed
+/// check. The compose services outside the circle all run, in one network with its members.
 fn since_copy(ties: &DataTies, ran: &str, contact: impl Fn(&str, &str) -> Contact) -> SinceCopy {
-    let kinds = [Ran::Unchanged, Ran::Old, Ran::Server, Ran::Worker, Ran::Failed];
+    let kinds = [Ran::Unchanged, Ran::Old, Ran::Server, Ran::Worker, Ran::Failed, Ran::Listening];
     let mut since = SinceCopy::default();
     for (names, how) in ran.split('|').zip(kinds) {
         since.ran.extend(keys(names).into_iter().map(|key| (key, how)));
@@ -182,6 +182,37 @@ fn sight_clears_a_stranger_and_overrules_a_tie() {
         let found = ties.rule_out_writers(&since).map(|silences| silences.len());
         let expected = expected.map_err(str::to_owned);
         assert_eq!(found.map_err(|it| it.key.service), expected, "{text}: {ran}");
+    }
+}
+
+#[test]
+fn only_sight_clears_what_has_failed_a_check_and_an_outsider_counts() {
+    use Contact::{Never, Seen, Unknown};
+    let gateway = &Outsider::Gateway([10, 0, 0, 1].into());
+    let (nobody, blind) = (&Outsider::Never, &Outsider::Unknown);
+    // The stack; who has run; all contacts; the outsider of each member; the writer.
+    for (text, ran, contact, outsider, expected) in [
+        ("app /d port", "||||| app", Never, nobody, ""),
+        ("app /d port", "||||| app", Never, gateway, "app"),
+        ("app /d", "||||| app", Never, blind, "app"),
+        ("app /d port", "|||| app", Never, gateway, ""),
+        ("app /d, tunnel >app", "||||| app", Never, nobody, ""),
+        ("app /d, tunnel >app", "||||| app", Unknown, nobody, "app"),
+        ("app /d >tunnel, tunnel", "||||| app", Seen, nobody, "app"),
+        ("db /d, app >db port", "db ||||| app", Seen, nobody, ""),
+        ("db /d, app >db port", "app ||||| db", Seen, nobody, "db"),
+        ("db /d, worker >db", "||| worker || db", Seen, nobody, "db"),
+        ("db /d, migrate >db job", "||| migrate || db", Unknown, nobody, ""),
+        ("db /d, app >db", "db |||| app", Unknown, blind, ""),
+        ("db /d, app >db", "db |||| app", Unknown, gateway, "db"),
+        ("db /d, api >db, x >db", "db || api || x", Seen, nobody, ""),
+        ("db /d, api >db, x >db", "db || api || x", Seen, gateway, "api"),
+    ] {
+        let ties = stack(text);
+        let mut since = since_copy(&ties, ran, |_, _| contact);
+        since.outsiders = since.ran.keys().map(|key| (key.clone(), outsider.clone())).collect();
+        let writer = ties.rule_out_writers(&since).err();
+        assert_eq!(writer.map(|it| it.key.service).unwrap_or_default(), expected, "{text}: {ran}");
     }
 }
 

@@ -5,9 +5,11 @@
 //! to have served, and each container beside it to have called it, until there is a reason to think
 //! otherwise. There are two such reasons. The better one is sight: the kernel lists those with whom a
 //! container has exchanged packets. Where that list has a gap, the ties in the compose file are left.
+//! A container that has only failed a check may work well, and nothing but sight clears it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 
 use super::{DataTies, Keys, Reach, Role, closure};
 use crate::decide::plan::ServiceKey;
@@ -21,6 +23,8 @@ pub(crate) struct SinceCopy {
     pub down: Keys,
     /// The containers that could reach each member that has not failed.
     pub neighbours: BTreeMap<ServiceKey, Vec<Neighbour>>,
+    /// What is known of their other callers.
+    pub outsiders: BTreeMap<ServiceKey, Outsider>,
     /// The other compose services of the service that have run.
     pub beside: Keys,
 }
@@ -36,7 +40,9 @@ pub(crate) enum Ran {
     Server,
     /// Its new image has not failed, and listens on no port.
     Worker,
-    /// Its new version ran and failed.
+    /// Its new version has only failed a check, and still runs and listens.
+    Listening,
+    /// Its new version ran and failed in any other way.
     Failed,
 }
 
@@ -62,7 +68,48 @@ pub(crate) enum Contact {
     Direct,
 }
 
-/// Owners, each with the name of a container that is no writer only as long as the two do not talk.
+/// What is known of the callers of a container that are no neighbours, from the least harmful on.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Outsider {
+    /// There was none.
+    Never,
+    /// There is neither sight nor a sign of one.
+    Unknown,
+    /// There is no sight, and a container of this name has run in the host's network.
+    OnHost(String),
+    /// A container of this name has come and gone between two looks.
+    Visitor(String),
+    /// It has exchanged packets with this address, which no known container has had.
+    Address(IpAddr),
+    /// The same, and the address is that of the host.
+    Gateway(IpAddr),
+}
+
+/// The evidence that rules an [`Outsider`] out.
+#[derive(Clone, Copy)]
+pub(crate) enum Proof {
+    NoSign,
+    Sight,
+}
+
+impl Proof {
+    pub const ALL: [Proof; 2] = [Proof::NoSign, Proof::Sight];
+
+    /// Its name among [`Silences`], which no container can have.
+    pub fn name(self) -> &'static str {
+        match self {
+            Proof::NoSign => "(no sign of others)",
+            Proof::Sight => "(no others)",
+        }
+    }
+
+    pub fn rules_out(self, outsider: &Outsider) -> bool {
+        matches!((self, outsider), (_, Outsider::Never) | (Proof::NoSign, Outsider::Unknown))
+    }
+}
+
+/// Members, each with the name of a container that is no writer only as long as the two do not talk, or
+/// with that of a [`Proof`] which has to last.
 pub(crate) type Silences = BTreeSet<(ServiceKey, String)>;
 
 /// A compose service through which others could write since a copy.
@@ -82,6 +129,7 @@ pub(crate) enum Way {
     Caller(String),
     /// A container of this name ran beside it.
     Neighbour(String, Contact),
+    Outsider(Outsider),
 }
 
 impl fmt::Display for Writer {
@@ -108,6 +156,21 @@ impl fmt::Display for Writer {
             Way::Neighbour(other, Contact::Unknown | Contact::Never) => {
                 write!(f, "{other} runs in a network of {name}, and may have called it")
             }
+            Way::Outsider(Outsider::Never | Outsider::Unknown) => {
+                write!(f, "{name} has listened, and renew cannot see who has called it")
+            }
+            Way::Outsider(Outsider::OnHost(other)) => {
+                write!(f, "{other} runs in the host's network, and may have called {name}")
+            }
+            Way::Outsider(Outsider::Visitor(other)) => {
+                write!(f, "{other} ran in a network of {name}, and may have called it")
+            }
+            Way::Outsider(Outsider::Address(address)) => {
+                write!(f, "an unknown caller at {address} has talked to {name}")
+            }
+            Way::Outsider(Outsider::Gateway(address)) => {
+                write!(f, "somebody has talked to {name} through the gateway {address}")
+            }
         }
     }
 }
@@ -117,6 +180,8 @@ impl fmt::Display for Writer {
 pub(crate) enum Stays {
     /// `snapshot: true` has left out a part of it.
     Partial,
+    /// `snapshot: true` has copied all of it, but it belongs with something else.
+    Tied(OutsideTie),
     /// A person may have repaired it.
     Paused,
     /// This compose service has failed only by a port.
@@ -124,10 +189,31 @@ pub(crate) enum Stays {
     Writer(Writer),
 }
 
+/// Something that would be out of step with some data if that went back.
+#[derive(Debug, Clone)]
+pub(crate) enum OutsideTie {
+    /// A variable of a compose service names a database. Its value may be secret.
+    Database { key: ServiceKey, variable: String },
+    /// A container of another service mounts the data.
+    Mount { container: String, data: String },
+}
+
+impl fmt::Display for OutsideTie {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            OutsideTie::Database { key, variable } => {
+                write!(f, "{variable} of {} names a database outside the snapshot", key.service)
+            }
+            OutsideTie::Mount { container, data } => write!(f, "{container} mounts {data} too"),
+        }
+    }
+}
+
 impl fmt::Display for Stays {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Stays::Partial => f.write_str("the snapshot has only a part of it"),
+            Stays::Tied(tie) => tie.fmt(f),
             Stays::Paused => f.write_str("the service was paused during the change"),
             Stays::Served(key) => {
                 write!(f, "{} lacks only a port, and may have served on another", key.service)
@@ -156,18 +242,38 @@ impl DataTies {
                 if !self.must_be_cleared(key, *how, neighbour, since) {
                     continue;
                 }
-                let is_excused =
-                    neighbour.key.as_ref().is_some_and(|it| self.is_excused(it, since));
+                let other = neighbour.key.as_ref().filter(|_| *how != Ran::Listening);
+                let is_excused = other.is_some_and(|it| self.is_excused(it, since));
+                let is_called = other.is_some_and(|it| self.needs(key).contains(it));
                 match neighbour.contact {
                     Contact::Never | Contact::Unknown if is_excused => {}
-                    Contact::Never if self.is_owner(key) => {
+                    Contact::Seen if is_excused && is_called && !self.is_owner(key) => {}
+                    Contact::Never if self.is_owner(key) || *how == Ran::Listening => {
                         silences.insert((key.clone(), neighbour.name.clone()));
                     }
                     contact => return Err(writer(Way::Neighbour(neighbour.name.clone(), contact))),
                 }
             }
+            if let Some((proof, outsider)) =
+                self.owed_proof(key, *how).zip(since.outsiders.get(key))
+            {
+                if !proof.rules_out(outsider) {
+                    return Err(writer(Way::Outsider(outsider.clone())));
+                }
+                silences.insert((key.clone(), proof.name().to_owned()));
+            }
         }
         Ok(silences)
+    }
+
+    /// The proof that no outsider has called a member; `None` if such a call could write nothing.
+    fn owed_proof(&self, key: &ServiceKey, how: Ran) -> Option<Proof> {
+        match how {
+            Ran::Listening => Some(Proof::Sight),
+            Ran::Server => Some(Proof::NoSign),
+            Ran::Unchanged | Ran::Old => self.is_owner(key).then_some(Proof::NoSign),
+            Ran::Worker | Ran::Failed => None,
+        }
     }
 
     /// Finds a way for writes through a member that the compose file shows.
@@ -175,7 +281,7 @@ impl DataTies {
         let way_in = || self.reach(key).map(Way::Reach).or_else(|| self.caller(key, how, since));
         let works = |other: &ServiceKey| since.works(other);
         let writes_by_itself = match how {
-            Ran::Failed => return None,
+            Ran::Failed | Ran::Listening => return None,
             Ran::Worker => return self.reach(key).map(Way::Reach),
             Ran::Server => return way_in(),
             _ if self.owners_of(key).iter().any(works) => true,
@@ -208,16 +314,29 @@ impl DataTies {
         since: &SinceCopy,
     ) -> bool {
         let of_neighbour = neighbour.key.as_ref().and_then(|other| since.ran.get(other));
-        if matches!(of_neighbour, Some(Ran::Failed | Ran::Server | Ran::Worker)) {
+        let is_new = matches!(of_neighbour, Some(Ran::Server | Ran::Worker));
+        if matches!(of_neighbour, Some(Ran::Failed | Ran::Listening)) {
             return false;
         }
         match how {
             Ran::Failed => false,
+            Ran::Listening => neighbour.key.as_ref().is_none_or(|other| {
+                let is_migration = is_new && self.has_role(other, Role::Job);
+                !is_migration && !self.only_answers(other, key)
+            }),
+            _ if is_new => false,
             Ran::Server => true,
             // It may listen on the loopback address or on a socket.
             Ran::Worker => neighbour.contact == Contact::Direct && of_neighbour.is_none(),
             Ran::Unchanged | Ran::Old => self.is_owner(key),
         }
+    }
+
+    /// Returns true if packets between an `owner` and a `client` are no calls of that client.
+    fn only_answers(&self, owner: &ServiceKey, client: &ServiceKey) -> bool {
+        self.owners_of(client).contains(owner)
+            && !self.calls(owner).contains(client)
+            && !self.has_role(owner, Role::Proxy)
     }
 
     /// Returns true if the ties of a compose service say that it brings no writes: it calls no member that
@@ -240,6 +359,6 @@ impl DataTies {
 impl SinceCopy {
     /// Returns true if a member has run, and has not failed.
     fn works(&self, key: &ServiceKey) -> bool {
-        self.ran.get(key).is_some_and(|how| *how != Ran::Failed)
+        self.ran.get(key).is_some_and(|how| !matches!(how, Ran::Failed | Ran::Listening))
     }
 }

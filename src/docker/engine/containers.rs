@@ -252,6 +252,6 @@ impl Container {
     }
 }
 
-fn is_one_off(labels: &BTreeMap<String, String>) -> bool {
+pub(super) fn is_one_off(labels: &BTreeMap<String, String>) -> bool {
     labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"))
 }

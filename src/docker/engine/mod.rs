@@ -24,6 +24,7 @@ mod stats;
 mod subscription;
 mod types;
 mod view;
+mod visits;
 mod wire;
 
 pub(crate) use archive::ContainerFile;
@@ -51,6 +52,7 @@ pub use types::{
 pub(crate) use types::{BUILD_MARKS, SECOND_TAGS, WAITING_TAGS};
 pub use view::EngineView;
 pub(crate) use view::ViewRules;
+pub(crate) use visits::{Visit, visits};
 
 #[cfg(test)]
 mod tests;

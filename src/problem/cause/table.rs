@@ -352,7 +352,7 @@ causes! {
         /// The data cannot go back: a foreign container can write it, a copy is gone, or the disk fails. Once a restore has begun, no container is created.
         RestoreFailed = "restore_failed" in Rollback: "Remove that cause. `renew discard NAME` gives up a copy that is gone.";
         /// The release has no [snapshot](snapshots.md), or its copy was deleted.
-        NoSnapshot = "no_snapshot" in Rollback: "`renew status NAME` lists the others. Without `--with-data` the data stays.";
+        NoSnapshot = "no_snapshot" in Rollback: "`renew why NAME` lists the others. Without `--with-data` the data stays.";
         /// A container or an unfinished restore uses the copy that `renew discard` was to delete.
         CopyInUse = "copy_in_use" in Rollback: "Restart the named container, or let the restore finish.";
         /// A build by hand would take copies of data into its image.

@@ -59,6 +59,14 @@ pub fn find(cx: &Context<'_>, stacks: &[Stack]) -> Result<Places, Problem> {
             }
         }
     }
+    only_data(cx, places)
+}
+
+/// Drops the system paths, the opened secrets and the files in git from some `places`.
+///
+/// # Errors
+/// Fails if git does not answer.
+pub fn only_data(cx: &Context<'_>, mut places: Places) -> Result<Places, Problem> {
     let (top, opened) = (real(cx.git.top()), real(&cx.state.opened()));
     let may_be_tracked =
         places.keys().any(|it| matches!(it, Data::Path(it) if it.starts_with(&top)));

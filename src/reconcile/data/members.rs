@@ -112,7 +112,7 @@ impl Members<'_> {
     }
 
     /// The declared and the recorded definition of a compose service.
-    fn definitions(&self, key: &ServiceKey) -> impl Iterator<Item = &Value> + use<'_> {
+    pub(super) fn definitions(&self, key: &ServiceKey) -> impl Iterator<Item = &Value> + use<'_> {
         let recorded = self.observation.record.service(key).map(|it| &it.definition["service"]);
         declared(&self.stacks.list, key).map(|(_, it)| it).into_iter().chain(recorded)
     }

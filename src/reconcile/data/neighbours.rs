@@ -1,5 +1,7 @@
 //! Finds the containers of the host that could reach an owner or a client since a copy. Changes nothing.
 
+mod outsiders;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -7,14 +9,17 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use super::members::has_run;
-use super::traffic::{Traffic, keep_networks};
+use super::outside::without_var;
+use super::traffic::{Traffic, keep_networks, may_listen};
 use crate::decide::data::Keys;
 use crate::decide::data::writers::{Contact, Neighbour};
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, ContainerId, Engine, Inspected};
 use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::{Data, mounted_by, written};
-use crate::reconcile::observe::listeners::provider_of;
+use crate::reconcile::observe::listeners::{provider_of, siblings};
+use crate::sys::ports::inside::listens_on_loopback;
 use crate::sys::ports::peers::socket_paths;
 
 /// The containers of the host, as far as a run knows of them.
@@ -129,6 +134,22 @@ impl<'a> Neighbourhood<'a> {
     }
 }
 
+/// Returns true if a container runs and others could call it: on a port, on a socket in a mount, or on
+/// the loopback address of a network that it shares.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn takes_calls(clients: &Clients<'_>, container: &Inspected) -> Result<bool, Problem> {
+    if !container.has_process() {
+        return Ok(false);
+    }
+    if may_listen(container) || !folders_with_sockets(container).is_empty() {
+        return Ok(true);
+    }
+    Ok(listens_on_loopback(container.id.as_str(), container.pid)
+        && (container.network_mode == "host" || !siblings(clients, container)?.is_empty()))
+}
+
 /// The addresses of a container in the networks that it shares with an `other`; `None` if there are no such.
 fn addresses_beside(container: &Container, other: &Container) -> Option<Vec<IpAddr>> {
     let mut shared = container.networks.clone();
@@ -140,11 +161,11 @@ fn addresses_beside(container: &Container, other: &Container) -> Option<Vec<IpAd
 
 /// The mounts in which a container has a Unix socket.
 fn folders_with_sockets(container: &Inspected) -> Vec<Data> {
-    // `/var/run` is a link to `/run` in nearly every image.
-    let plain = |path: &Path| Path::new("/").join(path.strip_prefix("/var").unwrap_or(path));
     let paths = socket_paths(container.id.as_str(), container.pid).unwrap_or_default();
     let mounts = container.mounts.iter().filter(|mount| {
-        paths.iter().any(|path| plain(path).starts_with(plain(Path::new(&mount.destination))))
+        paths
+            .iter()
+            .any(|path| without_var(path).starts_with(without_var(Path::new(&mount.destination))))
     });
     mounts.filter_map(written).collect()
 }

@@ -1,4 +1,4 @@
-//! Sees who talks to the owners of copied data. Makes no connection and changes nothing.
+//! Sees who talks to the owners and clients of copied data. Makes no connection and changes nothing.
 //!
 //! An owner starts again after its copy, in a new network namespace. From then on the kernel lists each
 //! address with which it has exchanged a packet. The kernel also forgets, so a run reads that table
@@ -12,7 +12,7 @@ use chrono::{DateTime, Utc};
 
 use crate::decide::data::Keys;
 use crate::decide::data::writers::Contact;
-use crate::docker::engine::{Container, ContainerId, Inspected};
+use crate::docker::engine::{Container, ContainerId, Inspected, Visit, visits};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::sys::ports::inside::listening;
@@ -36,6 +36,12 @@ pub struct Traffic {
     looked_at: Option<Duration>,
     /// The containers of the host that were seen running. Some may be gone again.
     pub running: BTreeMap<ContainerId, Container>,
+    /// All addresses that each of them was seen to have.
+    pub addresses: BTreeMap<ContainerId, BTreeSet<IpAddr>>,
+    /// The starts that the engine has told of, also between two looks.
+    pub visits: BTreeSet<Visit>,
+    /// True if another run has taken the copy, and so has seen what the neighbours did.
+    is_late: bool,
     tables: BTreeMap<ContainerId, Table>,
 }
 
@@ -51,6 +57,11 @@ impl Traffic {
     /// Begins to watch some compose services, without a look yet.
     pub fn of(watched: Keys, since: DateTime<Utc>) -> Traffic {
         Traffic { since, watched, ..Traffic::default() }
+    }
+
+    /// The same for a run that has not been there from the copy on.
+    pub fn late(watched: Keys, since: DateTime<Utc>) -> Traffic {
+        Traffic { is_late: true, ..Traffic::of(watched, since) }
     }
 
     /// Looks if that is due. A look that fails leaves a gap.
@@ -78,8 +89,10 @@ impl Traffic {
                 self.read_table(clients, &seen);
             }
             keep_networks(self.running.get(&container.id), &mut container);
+            self.addresses.entry(container.id.clone()).or_default().extend(container.addresses());
             self.running.insert(container.id.clone(), container);
         }
+        self.visits.extend(visits(engine, self.since, clients.clock.now())?);
         Ok(())
     }
 
@@ -96,24 +109,38 @@ impl Traffic {
         let takes_datagrams = open.iter().any(|(_, protocol)| *protocol == Protocol::Udp);
         table.has_gap |= takes_datagrams || now - table.read_at > GAP_MAX;
         table.addresses.extend(addresses);
+        table.addresses.extend(peers::connected_by_ipv6(seen.id.as_str(), seen.pid));
         table.read_at = now;
     }
 
     /// The contact, up to the last look, between a `watched` container and an `other` one that has these
     /// `addresses` in their common networks.
     pub fn contact(&self, watched: &Inspected, other: &Inspected, addresses: &[IpAddr]) -> Contact {
-        // A restart empties the table of the one, and may give the other a new address.
-        let has_one_life = |it: &Inspected| it.has_process() && it.finished_at <= Some(self.since);
-        let Some(table) = self.tables.get(&watched.id).filter(|_| has_one_life(other)) else {
+        if !self.has_one_life(other) {
             return Contact::Unknown;
-        };
-        if addresses.iter().any(|address| table.addresses.contains(address)) {
+        }
+        if self.peers(&watched.id).any(|peer| addresses.contains(&peer)) {
             return Contact::Seen;
         }
-        let is_current = Some(table.read_at) >= self.looked_at;
-        let is_whole = is_current && !table.has_gap && has_one_life(watched);
+        let is_whole = !self.is_late && self.has_all_peers(watched);
         let has_only_ipv4 = !addresses.is_empty() && addresses.iter().all(IpAddr::is_ipv4);
         if is_whole && has_only_ipv4 { Contact::Never } else { Contact::Unknown }
+    }
+
+    /// The addresses with which a watched container was seen to talk.
+    pub fn peers(&self, id: &ContainerId) -> impl Iterator<Item = IpAddr> {
+        self.tables.get(id).into_iter().flat_map(|table| table.addresses.iter().copied())
+    }
+
+    /// Returns true if no IPv4 address can be missing from those, up to the last look.
+    pub fn has_all_peers(&self, watched: &Inspected) -> bool {
+        let is_whole = |table: &Table| Some(table.read_at) >= self.looked_at && !table.has_gap;
+        self.tables.get(&watched.id).is_some_and(is_whole) && self.has_one_life(watched)
+    }
+
+    /// A restart empties the table of a container, and may give it a new address.
+    fn has_one_life(&self, container: &Inspected) -> bool {
+        container.has_process() && container.finished_at <= Some(self.since)
     }
 }
 

@@ -66,8 +66,20 @@ impl Users {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn running_in(engine: &Engine, places: &[&Path]) -> Result<Vec<Container>, Problem> {
+        Users::mounting(engine, engine.running_containers()?, places)
+    }
+
+    /// Selects the `containers` that mount one of `places`, or a part of it.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn mounting(
+        engine: &Engine,
+        containers: Vec<Container>,
+        places: &[&Path],
+    ) -> Result<Vec<Container>, Problem> {
         let mut found = Vec::new();
-        for container in engine.running_containers()? {
+        for container in containers {
             let mounts = reaching(engine, &container, places)?;
             let is_above = |mount: &&ContainerMount| {
                 places

@@ -16,7 +16,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::data::obstacles::check_users;
 use crate::reconcile::data::users::Users;
-use crate::state::data::ChosenCopies;
+use crate::state::data::{ChosenCopies, REPLACES};
 use crate::state::restore_target::release_for;
 use crate::state::{
     CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services, releases,
@@ -52,9 +52,11 @@ pub(crate) fn rollback_with_data(
             releases::load(&state, name).into_iter().rev().filter(|it| it.id != release.id);
         let advice = match others.find(|it| !record.data.going_back(&record, it).is_empty()) {
             Some(Release { id, .. }) => {
-                format!("release {id} has one: `renew rollback {name} --to {id} --with-data`")
+                format!(
+                    "release {id} has one: `renew rollback {name} --to {id} --with-data` {REPLACES} it"
+                )
             }
-            None => format!("`renew status {name}` lists the copies"),
+            None => format!("`renew why {name}` lists the copies"),
         };
         let message = format!("release {} of {name} has no snapshot of its data", release.id);
         let resolution = format!("{advice}; without --with-data the data stays as it is");
@@ -127,7 +129,7 @@ fn choices(parts: &[DataCopy]) -> Option<ChosenCopies> {
 fn no_copy(name: &str, wanted: Option<&str>) -> Problem {
     let what = wanted.map_or("set-aside data".to_owned(), |wanted| format!("copy {wanted:?}"));
     let message = format!("{name} has no {what} that is usable");
-    Problem::setup(Cause::NoSnapshot, message, "`renew status` lists the copies")
+    Problem::setup(Cause::NoSnapshot, message, format!("`renew why {name}` lists the copies"))
 }
 
 fn not_mounted(name: &str, copy: &DataCopy) -> Problem {

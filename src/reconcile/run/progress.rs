@@ -116,6 +116,9 @@ impl Stage {
         record: &mut LockedRecord<'_>,
         (applied, report): (&mut Applied, &mut ServiceReport),
     ) -> Result<Stage, Problem> {
+        if matches!(course, Course::Ahead | Course::Restore(_)) {
+            restore::note_new_data(scope, plan, record, &mut report.notes);
+        }
         match course {
             Course::Ahead => {
                 restore::without_data(scope, plan, record, &mut report.notes)?;

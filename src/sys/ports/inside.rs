@@ -1,6 +1,7 @@
 //! The listening sockets in the network of a container, and the containers that hold them.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 use std::{fs, io};
 
 use super::{Entry, InnerPorts, Protocol, entries, is_in, processes, sockets_of};
@@ -45,6 +46,16 @@ pub(crate) fn listening(container: &str, pid: i32) -> Option<InnerPorts> {
 /// Returns true if a container is seen to listen on any TCP port.
 pub(crate) fn listens(container: &str, pid: i32) -> bool {
     listening(container, pid).is_some_and(|open| open.iter().any(|(_, it)| *it == Protocol::Tcp))
+}
+
+/// Returns true if anything but the engine's name server listens on a loopback address of a container.
+pub(crate) fn listens_on_loopback(container: &str, pid: i32) -> bool {
+    const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
+    let tables = Protocol::Tcp.tables().map(|name| table(container, pid, name).unwrap_or_default());
+    let open = entries(&tables.concat(), Protocol::Tcp);
+    open.iter()
+        .filter_map(|it| it.port.address)
+        .any(|it| it.to_canonical().is_loopback() && it != NAME_SERVER)
 }
 
 /// Whether a container holds a socket.

@@ -47,7 +47,7 @@ fn data_out_of_sight_is_unknown_and_its_change_waits_for_the_printed_line() {
     nas.sync().expect(0);
     nas.edit(r"/tank/d; /\/volumes:/d; /pid: host/d");
     nas.renew("doctor").shows(&[&nas.fill("ROOT/tank/db"), "`pid: host`", "volumes/*/_data"]);
-    nas.renew("status").shows(&["a snapshot for release"]);
+    nas.renew("status").shows(&["1 snapshot ("]);
     nas.renew("rollback shop --with-data").expect(1).shows(&["cannot see"]);
 
     // Healing needs no sight.

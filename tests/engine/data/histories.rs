@@ -6,7 +6,7 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::shop::{Rows, Shop, advice, db, migration, till, with, worker};
+use super::shop::{Rows, Shop, advice, db, migration, sick, till, with, worker};
 use crate::chaos::{Call, Moment, Point, Route, Source, Traps, Victim};
 use crate::support::{Output, Random, label, text};
 
@@ -43,13 +43,15 @@ struct Opening {
     tags: &'static [(&'static str, &'static str)],
 }
 
-const OPENINGS: [Opening; 3] = [
+const OPENINGS: [Opening; 4] = [
     Opening {
         needs: &[Part::FrontEnd, Part::Database, Part::Exporter],
         tags: &[("web", "2"), ("exporter", "2-bad")],
     },
     Opening { needs: &[Part::Tunnel, Part::Exporter], tags: &[("exporter", "2-bad")] },
     Opening { needs: &[Part::Variable, Part::Database, Part::Worker], tags: &[("web", "2-bad")] },
+    // It works on the same schema, and only fails its check.
+    Opening { needs: &[], tags: &[("web", "1-sick")] },
 ];
 
 #[derive(Debug, Clone, Copy)]
@@ -184,6 +186,9 @@ impl History {
             let steps = stack["web"]["command"].as_array_mut().expect("its steps");
             steps.retain(|step| step != "check");
         }
+        if tags["web"].ends_with("-sick") {
+            stack["web"] = sick(stack["web"].take());
+        }
         if !stack["entrance"].is_null() {
             stack["web"]["ports"] = json!([]);
         }
@@ -239,7 +244,7 @@ impl History {
                 let (version, names) =
                     (self.commits.len(), Vec::from_iter(tags.keys().copied().chain(["web"])));
                 for tag in tags.values_mut() {
-                    if self.random.below(4) < if tag.ends_with("-bad") { 3 } else { 1 } {
+                    if self.random.below(4) < if tag.contains('-') { 3 } else { 1 } {
                         *tag = version.to_string();
                     }
                 }

@@ -20,7 +20,7 @@ pub type Rows = BTreeSet<String>;
 
 pub struct Shop {
     pub sandbox: Sandbox,
-    address: SocketAddrV4,
+    pub address: SocketAddrV4,
     published: RefCell<BTreeSet<String>>,
     ledger: RefCell<Rows>,
 }
@@ -42,6 +42,11 @@ pub fn till(image: &str, steps: &[&str]) -> Value {
         "dns": ["127.0.0.1"],
         "healthcheck": { "test": "[ -e /ready ]", "interval": "1s", "start_period": "10m" },
     })
+}
+
+/// Gives a compose service a health check that fails after some seconds, however well it works.
+pub fn sick(service: Value) -> Value {
+    with(service, json!({ "healthcheck": { "test": "false", "interval": "1s", "retries": 5 } }))
 }
 
 /// The owner of `./data`.
@@ -227,6 +232,16 @@ impl Shop {
     #[track_caller]
     pub fn assert_data_stayed(&self) {
         assert_eq!((self.missing(), copies(&self.sandbox, "set_aside")), Default::default());
+    }
+
+    /// Fails unless an `image` has taken orders, and all of them are in the data.
+    #[track_caller]
+    pub fn assert_orders_stayed(&self, image: &str) {
+        self.assert_data_stayed();
+        assert!(
+            self.ledger.borrow().iter().any(|row| row.contains(image)),
+            "{image} took no order"
+        );
     }
 
     /// The time of the last start of a compose service, in a form that sorts.

@@ -6,7 +6,7 @@ use std::sync::Once;
 
 use serde_json::{Value, json};
 
-use super::shop::{Shop, client, db, till, with, worker};
+use super::shop::{Shop, client, db, sick, till, with, worker};
 use super::store::{copies, sync};
 use crate::fixtures::shell;
 use crate::support::{Front, Running, Turn, needs, run, wait_for};
@@ -153,6 +153,19 @@ fn a_version_that_serves_and_lacks_a_second_port_keeps_its_data() {
     shop.assert_data_stayed();
     shop.deploy(&stack("3", &[]), "rolled_back");
     shop.assert_set_aside_only("web:3");
+}
+
+#[test]
+fn a_version_that_only_fails_its_check_keeps_its_data_unless_nobody_has_called() {
+    let verify = json!({ "verify": { "timeout": "10s", "soak": "0s" } });
+    let Some(shop) = Shop::open(verify).filter(|_| needs::root()) else { return };
+    shop.deploy(&json!({ "web": shop.web_with_data("1") }), "changed");
+    let stack = |tag| json!({ "web": sick(shop.web_with_data(tag)) });
+    shop.deploy(&stack("1-called"), "rolled_back").shows(&["talked to web through the gateway"]);
+    shop.assert_orders_stayed("web:1-called");
+    shop.push(&stack("2"));
+    sync(&shop.sandbox, 2, "rolled_back");
+    shop.assert_set_aside_only("web:2");
 }
 
 #[test]

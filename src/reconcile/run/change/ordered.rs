@@ -15,6 +15,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::stack::upgrade::{PresentService, complete};
+use crate::state::data::REPLACES;
 use crate::state::{
     DataCopy, DelayKey, Delays, History, OrderStage, Projects, Quarantine, Record, Release,
     RollbackOrder, ServiceRecord, Standing, releases,
@@ -161,13 +162,13 @@ pub fn report(
     let way_out = match replaced.map(DataCopy::id) {
         Some(id) => format!(
             "the restored data stays, since it may have taken writes; \
-             `renew restore {name} --copy {id}` brings back the data that it replaced"
+             `renew restore {name} --copy {id}` {REPLACES} that from before the command"
         ),
         None if !copies.is_empty() => {
-            format!("that copy needs another version, and `renew status {name}` still lists it")
+            format!("that copy needs another version, and `renew why {name}` still lists it")
         }
         None if has_snapshot => format!(
-            "if it refuses the newer data, `renew rollback {name} --to {release} --with-data` restores its snapshot too"
+            "if it refuses the newer data, `renew rollback {name} --to {release} --with-data` {REPLACES} its snapshot"
         ),
         None => "push a fix".to_owned(),
     };

@@ -7,8 +7,10 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::apply::vacate;
 use crate::reconcile::data::members::{Members, is_of_release};
-use crate::reconcile::data::moves;
+use crate::reconcile::data::places::Places;
 use crate::reconcile::data::users::Users;
+use crate::reconcile::data::{candidates, moves};
+use crate::reconcile::model::data::{mounted_by, written_at, written_by};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::admit::way_back::Clearing;
 use crate::reconcile::run::applied::Applied;
@@ -30,6 +32,38 @@ pub fn without_data(
     }
     notes.extend(set_out(scope, record)?);
     ordered::begin(scope, plan, record, Record::clone(record))
+}
+
+/// Names the volumes and folders that a rollback leaves, since only the version that goes mounts them.
+/// The next version would take up a half finished import there.
+pub fn note_new_data(scope: RunScope<'_>, plan: &Plan, record: &Record, notes: &mut Vec<String>) {
+    if !scope.is_rollback() && !record.awaits_way_back() {
+        return;
+    }
+    let (staying, going): (Vec<_>, Vec<_>) = plan.observation.containers.iter().partition(|it| {
+        let is_undone = record.order.is_some() || record.last_quarantine(&it.key()).is_some();
+        is_of_release(record, it) || !is_undone
+    });
+    let mut old = Vec::from_iter(staying.into_iter().flat_map(mounted_by));
+    old.extend(record.services().flat_map(|(_, it)| written_at(&it.definition)).map(|(_, it)| it));
+    let mut new = Places::new();
+    for container in going {
+        for data in written_by(container) {
+            new.entry(data).or_default().insert(container.key());
+        }
+    }
+    new.retain(|data, keys| {
+        candidates::unfit(data, keys).is_none() && !old.iter().any(|it| it.contains(data))
+    });
+    // No rollback fails for the sake of a note.
+    for data in candidates::only_data(scope.cx, new.clone()).unwrap_or(new).keys() {
+        let note = format!(
+            "{data} is new and is not taken back: the next version that mounts it finds what is there"
+        );
+        if !notes.contains(&note) {
+            notes.push(note);
+        }
+    }
 }
 
 /// Leaves an order open, or gives up the restore of a rollback that renew has begun by itself.

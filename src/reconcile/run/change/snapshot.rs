@@ -111,7 +111,7 @@ impl Snapshotting {
         snapshot.enter(plan);
         if let Some(traffic) = scope.traffic.filter(|_| !plan.snapshot.is_first_start) {
             let mut traffic = traffic.borrow_mut();
-            *traffic = Traffic::of(snapshot.ties.owners(&snapshot.circle.places), *since);
+            *traffic = Traffic::of(snapshot.circle.members.clone(), *since);
             traffic.keep_up(scope.cx.clients);
         }
         Ok(())

@@ -6,12 +6,14 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use super::since_copy::{self, with_neighbourhood};
-use crate::decide::data::writers::{Contact, Ran, Silences, Stays, Way, Writer};
+use super::snapshot_need::outside_tie;
+use crate::decide::data::writers::{Contact, Proof, Ran, Silences, Stays, Way, Writer};
 use crate::decide::data::{Circle, Keys};
 use crate::decide::plan::ServiceKey;
 use crate::events;
 use crate::problem::Problem;
 use crate::reconcile::data::members::is_of_release;
+use crate::reconcile::data::neighbours::takes_calls;
 use crate::reconcile::data::traffic::may_listen;
 use crate::reconcile::data::users::Users;
 use crate::reconcile::run::plan::Plan;
@@ -37,8 +39,16 @@ pub struct DataBack {
 pub struct Change<'a> {
     pub changed: &'a Keys,
     pub failed: &'a Keys,
-    /// Those of the failed that have worked, but for a port.
-    pub served: &'a Keys,
+    pub served: &'a Served,
+}
+
+/// The failed compose services that may have worked all the same.
+#[derive(Default)]
+pub struct Served {
+    /// Those that have, but for a port.
+    pub surely: Keys,
+    /// Those that are not known to have failed by more than a check.
+    pub if_called: Keys,
 }
 
 /// Finds the snapshot of this change whose data is connected to the compose services `tied` to its
@@ -65,11 +75,13 @@ pub fn find(
     let copies: Option<ChosenCopies> = fresh.iter().map(|copy| copy.choice()).collect();
     let Some(copies) = copies.filter(|_| is_possible) else { return Ok(None) };
 
-    let verdict = if fresh.iter().any(|copy| copy.is_partial) {
+    let verdict = if let Some(tie) = outside_tie(scope, plan, &circle)? {
+        Err(Stays::Tied(tie))
+    } else if fresh.iter().any(|copy| copy.is_partial) {
         Err(Stays::Partial)
     } else if was_paused(scope, taken)? {
         Err(Stays::Paused)
-    } else if let Some(key) = change.served.intersection(&circle.members).next() {
+    } else if let Some(key) = change.served.surely.intersection(&circle.members).next() {
         Err(Stays::Served(key.clone()))
     } else {
         let since = since_copy::observe(scope, plan, &circle, ran, taken)?;
@@ -108,6 +120,12 @@ pub fn late_reason(
                     return Ok(Some(Stays::Writer(Writer { key: pair.0, way })));
                 }
             }
+            let (key, outsider) = (container.key(), host.outsider(container)?);
+            let is_owed =
+                |proof: &Proof| silences.contains(&(key.clone(), proof.name().to_owned()));
+            if Proof::ALL.iter().any(|proof| is_owed(proof) && !proof.rules_out(&outsider)) {
+                return Ok(Some(Stays::Writer(Writer { key, way: Way::Outsider(outsider) })));
+            }
         }
         Ok(None)
     })
@@ -125,7 +143,7 @@ fn ran(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
-    Change { changed, failed, .. }: &Change<'_>,
+    Change { changed, failed, served }: &Change<'_>,
     (circle, taken): (&Circle, DateTime<Utc>),
 ) -> Result<BTreeMap<ServiceKey, Ran>, Problem> {
     let (members, mut ran) = (plan.members(scope)?, BTreeMap::new());
@@ -133,10 +151,18 @@ fn ran(
         let key = container.key();
         let has_same_image =
             record.service(&key).is_some_and(|past| past.image_id == container.image_id.0);
+        let listens = || {
+            let seen = members.engine.inspect(&container.id)?;
+            seen.map_or(Ok(true), |seen| takes_calls(scope.cx.clients, &seen))
+        };
         let how = if !changed.contains(&key) {
             Ran::Unchanged
         } else if is_of_release(record, container) || ran.get(&key) == Some(&Ran::Old) {
             Ran::Old
+        } else if ran.get(&key) == Some(&Ran::Listening)
+            || served.if_called.contains(&key) && listens()?
+        {
+            Ran::Listening
         } else if failed.contains(&key) {
             Ran::Failed
         } else if has_same_image {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::data_back::{self, Change};
+use super::data_back::{self, Change, Served};
 use super::snapshot_need::names;
 use crate::decide::data::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
@@ -19,7 +19,8 @@ use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::state::{CopyStage, DataCopy, DataRecord, Record, Release, releases};
+use crate::state::data::REPLACES;
+use crate::state::{CopyStage, DataCopy, DataRecord, OrderStage, Record, Release, releases};
 use crate::sys::fs::free_bytes;
 use crate::sys::{container, folders};
 
@@ -60,17 +61,18 @@ pub fn review(
     // After a reboot the old containers may have run again and taken writes. Only they show that, so it
     // is checked before they are replaced.
     let others_wrote = || {
-        let changed = plan
+        let changed: Keys = plan
             .actions
             .iter()
             .map(Action::key)
             .filter(|key| record.attempt(key).is_some())
             .collect();
+        let served = Served { if_called: changed.clone(), ..Served::default() };
         let back = data_back::find(
             scope,
             plan,
             record,
-            &Change { changed: &changed, failed: &changed, served: &Keys::new() },
+            &Change { changed: &changed, failed: &changed, served: &served },
             &changed,
         )?;
         Ok::<_, Problem>(back.is_some_and(|back| back.stays.is_some()))
@@ -211,8 +213,14 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
     }
     let newest = data.copies.iter().filter_map(DataCopy::set_aside_at).max();
     if let Some(until) = newest.filter(|_| !data.removed.is_empty()) {
-        report.set_aside =
-            data.at(CopyStage::SetAside(until)).map(|copy| copy.describe(name)).collect();
+        // Then the data that is set aside is the copy on which the ordered release has just failed.
+        let is_undone =
+            record.order.as_ref().is_some_and(|it| matches!(it.stage, OrderStage::Undoing { .. }));
+        let describe = |copy: &DataCopy| match is_undone {
+            true => copy.describe(),
+            false => copy.describe_with_commands(name),
+        };
+        report.set_aside = data.at(CopyStage::SetAside(until)).map(describe).collect();
         report.notes.extend(report.set_aside.clone());
         let left_out = DataCopy::left_out_of(data.at(CopyStage::SetAside(until)));
         report
@@ -225,11 +233,11 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
         let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
         let offer = match record.is_release() {
             true => format!(
-                "`renew rollback {name} --to {} --with-data` restores the snapshot of {taken}",
+                "`renew rollback {name} --to {} --with-data` {REPLACES} the snapshot of {taken}",
                 copy.release
             ),
             false => format!(
-                "`renew restore {name} --copy {}` restores the snapshot of {taken}",
+                "`renew restore {name} --copy {}` {REPLACES} the snapshot of {taken}",
                 copy.id()
             ),
         };

@@ -7,7 +7,7 @@ use super::since_copy;
 use super::snapshot_need::{
     SnapshotPlan, data, due, names, new_images, surveyor, without_snapshot,
 };
-use crate::decide::data::writers::{Contact, Ran, Silences, Writer};
+use crate::decide::data::writers::{Contact, Ran, Silences, Stays, Writer};
 use crate::decide::data::{Circle, Keys, Role};
 use crate::problem::Problem;
 use crate::reconcile::data::survey::Origin;
@@ -81,9 +81,8 @@ fn describe(
         return Ok(notes);
     }
     if snapshot.is_partial(circle) {
-        notes.push(
-            "if the change fails, the data stays: the snapshot has only a part of it".to_owned(),
-        );
+        let why = snapshot.outside.values().next().cloned().map_or(Stays::Partial, Stays::Tied);
+        notes.push(format!("if the change fails, the data stays: {why}"));
         return Ok(notes);
     }
     let mut uncopied = surveyor(scope, plan).uncopied(&snapshot.survey.parts)?;
@@ -118,7 +117,7 @@ fn describe(
     Ok(notes)
 }
 
-/// Judges the case that some compose services have `failed`, and no neighbour has talked to an owner.
+/// Judges the case that some compose services have `failed`, and nobody has talked to an owner.
 fn if_failing(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -144,6 +143,7 @@ fn if_failing(
         ran.insert(key.clone(), how);
     }
     let mut since = since_copy::observe(scope, plan, &snapshot.circle, ran, scope.now())?;
+    since.outsiders.clear();
     for neighbours in since.neighbours.values_mut() {
         // The held clients still run now.
         neighbours.retain(|it| it.key.as_ref().is_none_or(|key| !since.down.contains(key)));

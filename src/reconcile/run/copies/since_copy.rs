@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::data::writers::{Contact, Ran, SinceCopy};
+use crate::decide::data::writers::{Contact, Outsider, Ran, SinceCopy};
 use crate::decide::data::{Circle, DataTies, Keys};
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
@@ -27,24 +27,26 @@ pub fn observe(
         for (key, _) in ran.iter().filter(|(_, how)| **how != Ran::Failed) {
             for container in plan.observation.containers_of(key) {
                 since.neighbours.entry(key.clone()).or_default().extend(host.around(container)?);
+                let worst = since.outsiders.entry(key.clone()).or_insert(Outsider::Never);
+                *worst = host.outsider(container)?.max(worst.clone());
             }
         }
         Ok(SinceCopy { ran, ..since })
     })
 }
 
-/// Calls `work` after a last look. Only the run that has `taken` the snapshot has seen any traffic.
+/// Calls `work` after a last look. Only the run that has `taken` the snapshot has seen all traffic.
 pub fn with_neighbourhood<T>(
     scope: RunScope<'_>,
     plan: &Plan,
     taken: DateTime<Utc>,
     work: impl FnOnce(&Neighbourhood<'_>) -> Result<T, Problem>,
 ) -> Result<T, Problem> {
-    let mut unseen = Traffic::of(Keys::new(), taken);
+    let members = plan.members(scope)?;
+    let mut unseen = Traffic::late(members.keys.clone(), taken);
     let mut seen = scope.traffic.map(|it| it.borrow_mut()).filter(|it| it.since == taken);
     let traffic = seen.as_deref_mut().unwrap_or(&mut unseen);
     traffic.look(scope.cx.clients)?;
-    let members = plan.members(scope)?;
     work(&Neighbourhood::of(members.engine, traffic, &members.keys)?)
 }
 

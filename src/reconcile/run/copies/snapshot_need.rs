@@ -1,18 +1,20 @@
 //! Plans the snapshot of a change: which new images need one, who stops for it, and what keeps it from
 //! being taken. Changes no container.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use chrono::TimeDelta;
 
 use super::since_copy::in_demand;
+use crate::decide::data::writers::OutsideTie;
 use crate::decide::data::{Circle, CopyFor, DataTies, Keys, Parts, Role};
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::data::impossible;
 use crate::reconcile::data::obstacles::Trial;
+use crate::reconcile::data::outside::Outside;
 use crate::reconcile::data::survey::{Listed, Origin, Survey, Surveyor};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -37,6 +39,8 @@ pub struct SnapshotPlan {
     pub stopping: Vec<Container>,
     /// The compose services that stay down until the change is judged.
     pub held: Keys,
+    /// The ties to what is outside the snapshot, each under one place of its circle.
+    pub outside: BTreeMap<PathBuf, OutsideTie>,
 }
 
 pub fn surveyor<'a>(scope: RunScope<'a>, plan: &'a Plan) -> Surveyor<'a> {
@@ -134,6 +138,25 @@ fn copied_circle(ties: &DataTies, survey: &Survey) -> Circle {
     ties.circle(&ties.owners(&places))
 }
 
+/// Finds what would not go back with a circle under `snapshot: true`. Listed data may go back alone.
+pub fn outside_tie(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    circle: &Circle,
+) -> Result<Option<OutsideTie>, Problem> {
+    if !scope.service.copies_all_data() {
+        return Ok(None);
+    }
+    let (listed, ties) = data(scope, plan)?;
+    let is_named = |place| listed.get(place).is_some_and(|it| it.origin == Origin::Named);
+    if circle.places.iter().all(is_named) {
+        return Ok(None);
+    }
+    // The record knows only the data that was copied.
+    let circle = &ties.circle(&circle.members);
+    Outside { members: &plan.members(scope)?, listed, ties, circle }.tie()
+}
+
 impl SnapshotPlan {
     /// Plans the snapshot for `actions`; `None` if they need none, or there is no data yet.
     ///
@@ -170,8 +193,14 @@ impl SnapshotPlan {
             action.step == Step::Remove || action.makes() && changes_image(plan, action)
         });
         let changed = changing.map(Action::key).collect();
+        let (mut outside, mut open) = (BTreeMap::new(), circle.places.clone());
+        while let Some(place) = open.pop_first() {
+            let tied = ties.circle(&ties.owners(&[place.clone()].into()));
+            outside.extend(outside_tie(scope, plan, &tied)?.map(|tie| (place, tie)));
+            open = &open - &tied.places;
+        }
         let (ties, held) = (ties.clone(), Keys::new());
-        let mut snapshot = SnapshotPlan { survey, ties, circle, changed, stopping, held };
+        let mut snapshot = SnapshotPlan { survey, ties, circle, changed, stopping, held, outside };
         snapshot.held = snapshot.to_hold(scope, plan, actions)?;
         Ok(Some(snapshot))
     }
@@ -197,9 +226,11 @@ impl SnapshotPlan {
         Ok(held)
     }
 
-    /// Returns true if `snapshot: true` leaves out some data of a circle, so that none goes back by itself.
+    /// Returns true if `snapshot: true` lacks something of a circle, so that no data of it goes back by itself.
     pub fn is_partial(&self, circle: &Circle) -> bool {
-        circle.places.iter().any(|place| self.survey.left_out.contains_key(place))
+        circle.places.iter().any(|place| {
+            self.survey.left_out.contains_key(place) || self.outside.contains_key(place)
+        })
     }
 
     /// Makes the stops and starts of settled compose services actions of the plan.

@@ -15,7 +15,7 @@ use crate::reconcile::preflight::handover_sequence::bound_to;
 use crate::reconcile::run::admit::succession;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::copies::data_back::{self, Change, DataBack};
+use crate::reconcile::run::copies::data_back::{self, Change, DataBack, Served};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::{self, Versions};
@@ -83,14 +83,17 @@ pub fn find(
     Ok(Consequences { failure, withheld, open, data_stays })
 }
 
-/// Selects the `failed` compose services that lack a port, and have shown in another way that they work.
+/// Selects the `failed` compose services that only a check speaks against.
 fn served(
     scope: RunScope<'_>,
     plan: &Plan,
     applied: &Applied,
     failed: &BTreeMap<ServiceKey, Problem>,
-) -> Result<Keys, Problem> {
-    let mut served = Keys::new();
+) -> Result<Served, Problem> {
+    const CHECKS: [Cause; 3] = [Cause::Unhealthy, Cause::NotListening, Cause::LocalUrl];
+    let by_check = failed.iter().filter(|(_, problem)| CHECKS.contains(&problem.cause));
+    let mut served = Served::default();
+    served.if_called.extend(by_check.map(|(key, _)| key.clone()));
     for (key, _) in failed.iter().filter(|(_, problem)| problem.cause == Cause::NotListening) {
         for container in plan.observation.containers_of(key) {
             let seen = scope.cx.clients.engine()?.inspect(&container.id)?;
@@ -99,7 +102,7 @@ fn served(
                     || seen.has_passed_probe
                     || applied.outset.ports_of(key).has_any(&seen)
             });
-            served.extend((works || applied.verified.contains(key)).then(|| key.clone()));
+            served.surely.extend((works || applied.verified.contains(key)).then(|| key.clone()));
         }
     }
     Ok(served)

@@ -1,0 +1,58 @@
+//! Reads which containers have started in which networks, also those that are gone again. The engine
+//! keeps only its last 256 events, so a missing visit proves nothing.
+
+use chrono::{DateTime, Utc};
+
+use super::client::{Engine, refusal};
+use super::containers::{PROJECT, is_one_off};
+use super::error::EngineError;
+use super::events::{SERVICE, parse_events};
+use super::types::ContainerId;
+use crate::decide::plan::ServiceKey;
+use crate::sys::http::escape;
+
+/// One stay of a container in a network, for which it got an address.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Visit {
+    pub container: ContainerId,
+    /// The name of the container.
+    pub name: String,
+    /// The compose service whose container or hook it is.
+    pub key: Option<ServiceKey>,
+    /// The name of the network.
+    pub network: String,
+    at: DateTime<Utc>,
+}
+
+/// Lists the visits that began between two instants.
+///
+/// # Errors
+/// See [`EngineError`].
+pub(crate) fn visits(
+    engine: &Engine,
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Result<Vec<Visit>, EngineError> {
+    let filters = escape(r#"{"type":["container","network"],"event":["start","connect"]}"#);
+    let [since, until] = [since.min(until), until].map(|at| at.format("%s%.9f"));
+    let path = format!("/events?since={since}&until={until}&filters={filters}");
+    let answer = engine.get(&path)?;
+    if answer.head.status != 200 {
+        return Err(refusal(&path, &answer));
+    }
+    let (starts, connects): (Vec<_>, Vec<_>) =
+        parse_events(&answer.body).partition(|event| event.action == "start");
+    let all = connects.iter().filter_map(|connect| {
+        let id = connect.actor.attributes.get("container")?;
+        let labels = &starts.iter().find(|start| start.actor.id == *id)?.actor.attributes;
+        let key = labels.get(PROJECT).zip(labels.get(SERVICE)).filter(|_| !is_one_off(labels));
+        Some(Visit {
+            container: ContainerId(id.clone()),
+            name: labels.get("name")?.clone(),
+            key: key.map(|(project, service)| ServiceKey::new(project, service)),
+            network: connect.actor.attributes.get("name")?.clone(),
+            at: DateTime::from_timestamp_nanos(connect.time_nano),
+        })
+    });
+    Ok(all.collect())
+}

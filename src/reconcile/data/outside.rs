@@ -1,0 +1,169 @@
+//! Finds what belongs with the data of a circle and would not go back with it: a database elsewhere, or
+//! another service that mounts the data. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::members::Members;
+use super::survey::Listed;
+use super::users::Users;
+use crate::decide::data::databases::{self, Host, is_database};
+use crate::decide::data::writers::OutsideTie;
+use crate::decide::data::{Circle, DataTies, Keys};
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, State};
+use crate::problem::Problem;
+use crate::reconcile::model::data::written_by;
+use crate::reconcile::model::hosts;
+use crate::sys::fs::real;
+
+/// The surroundings of one circle.
+pub struct Outside<'a> {
+    pub members: &'a Members<'a>,
+    pub listed: &'a Listed,
+    pub ties: &'a DataTies,
+    pub circle: &'a Circle,
+}
+
+impl Outside<'_> {
+    /// Finds the first such tie.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn tie(&self) -> Result<Option<OutsideTie>, Problem> {
+        let Members { engine, keys, .. } = self.members;
+        let mut others = engine.lasting_containers()?;
+        others.retain(|it| !keys.contains(&it.key()) && !it.is_renew());
+        // What an inactive profile or an earlier commit has left is no other service.
+        others.retain(|it| {
+            it.state != State::Exited || keys.iter().all(|key| key.project != it.project)
+        });
+        for (place, wanted) in self.listed.iter().filter(|(it, _)| self.circle.places.contains(*it))
+        {
+            if let Some(other) = Users::mounting(engine, others.clone(), &[place])?.pop() {
+                return Ok(Some(OutsideTie::Mount {
+                    container: other.name,
+                    data: wanted.data.to_string(),
+                }));
+            }
+        }
+        // A member may reach its database through a pool or a back end without data.
+        let callers: Keys =
+            self.circle.members.iter().flat_map(|key| self.ties.needs(key)).collect();
+        for key in callers {
+            let known = self.databases_beside(&key, &others)?;
+            for (variable, value) in self.variables(&key)? {
+                let hosts = databases::hosts(&variable, &value, |host| known.contains(host));
+                if hosts.iter().any(|host| self.is_outside(&key, host)) {
+                    return Ok(Some(OutsideTie::Database { key, variable }));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// The variables of both versions of a compose service. Only a container shows those of its image.
+    fn variables(&self, key: &ServiceKey) -> Result<BTreeSet<(String, String)>, Problem> {
+        let declared = self.members.definitions(key).filter_map(|it| it["environment"].as_object());
+        let mut all = BTreeSet::new();
+        for (name, value) in declared.flatten() {
+            all.extend(value.as_str().map(|value| (name.clone(), value.to_owned())));
+        }
+        for container in self.members.observation.containers_of(key) {
+            let seen = self.members.engine.inspect(&container.id)?;
+            let pairs = seen.iter().flat_map(|it| &it.env.0).filter_map(|it| it.split_once('='));
+            all.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        }
+        Ok(all)
+    }
+
+    /// The names of those `others` in the networks of a compose service that look like databases.
+    fn databases_beside(
+        &self,
+        key: &ServiceKey,
+        others: &[Container],
+    ) -> Result<BTreeSet<String>, Problem> {
+        let own = || self.members.observation.containers_of(key).flat_map(|it| &it.networks);
+        let mut names = Vec::new();
+        for other in others {
+            let image =
+                other.image_ref.rsplit('/').next().and_then(|it| it.split([':', '@']).next());
+            if (image.is_some_and(is_database) || is_database(&other.compose_service))
+                && other.networks.iter().any(|network| own().any(|it| it.name == network.name))
+                && let Some(seen) = self.members.engine.inspect(&other.id)?
+            {
+                names.extend(seen.aliases.into_iter().chain([seen.name]));
+                names.extend(other.addresses().map(|it| it.to_string()));
+            }
+        }
+        Ok(names.iter().map(|it| it.to_lowercase()).collect())
+    }
+
+    /// Returns true if a database that a compose service names does not go back with the circle.
+    fn is_outside(&self, key: &ServiceKey, host: &Host) -> bool {
+        let mut own = self.members.keys.iter();
+        match host {
+            Host::Local => {
+                let mut modes =
+                    self.members.definitions(key).filter_map(|it| it["network_mode"].as_str());
+                modes.any(|mode| match mode.strip_prefix("container:") {
+                    Some(name) => self.is_outside(key, &Host::Named(name.to_lowercase())),
+                    None => mode == "host",
+                })
+            }
+            Host::Socket(path) => self.is_foreign_socket(key, Path::new(path)),
+            Host::Named(name) => !own.any(|it| self.is_called(it, name) && self.keeps_in_step(it)),
+        }
+    }
+
+    /// Returns true for a member, and for a compose service without data.
+    fn keeps_in_step(&self, key: &ServiceKey) -> bool {
+        let mut containers = self.members.observation.containers_of(key);
+        self.circle.members.contains(key) || containers.all(|it| written_by(it).is_empty())
+    }
+
+    fn is_called(&self, key: &ServiceKey, host: &str) -> bool {
+        let mut names = vec![key.service.clone()];
+        for definition in self.members.definitions(key) {
+            let given = hosts::aliases(definition).chain(definition["container_name"].as_str());
+            names.extend(given.map(str::to_owned));
+        }
+        let definitions = self.members.keys.iter().flat_map(|it| self.members.definitions(it));
+        let links = definitions.filter_map(|it| it["links"].as_array()).flatten();
+        let links = links.filter_map(|link| link.as_str()?.split_once(':'));
+        names.extend(links.filter(|(to, _)| *to == key.service).map(|(_, alias)| alias.to_owned()));
+        let mut domains = vec![String::new()];
+        for container in self.members.observation.containers_of(key) {
+            names.push(container.name.clone());
+            for network in &container.networks {
+                names.extend(
+                    network.addresses.iter().chain(&network.chosen).map(ToString::to_string),
+                );
+                domains.push(format!(".{}", network.name.to_lowercase()));
+            }
+        }
+        let mut rests = names.iter().filter_map(|name| host.strip_prefix(&name.to_lowercase()));
+        rests.any(|rest| domains.iter().any(|domain| domain == rest))
+    }
+
+    /// Returns true if a path leads into a mount that is not copied, and that no database of the circle has.
+    fn is_foreign_socket(&self, key: &ServiceKey, path: &Path) -> bool {
+        let mounts_of = |key| self.members.observation.containers_of(key).flat_map(|it| &it.mounts);
+        let mut mounts = mounts_of(key).filter(|it| {
+            let (target, path) = (without_var(Path::new(&it.destination)), without_var(path));
+            !it.source.is_empty() && (path.starts_with(&target) || target.parent() == Some(&path))
+        });
+        mounts.any(|mount| {
+            let source = real(Path::new(&mount.source));
+            let owners = self.circle.members.iter().filter(|it| self.ties.is_owner(it));
+            let servers = owners.filter(|it| is_database(&it.service));
+            self.circle.places.iter().all(|place| !source.starts_with(place))
+                && servers.flat_map(mounts_of).all(|it| it.source != mount.source)
+        })
+    }
+}
+
+/// `/var/run` is a link to `/run` in nearly every image.
+pub(super) fn without_var(path: &Path) -> PathBuf {
+    Path::new("/").join(path.strip_prefix("/var").unwrap_or(path))
+}
