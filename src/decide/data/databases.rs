@@ -1,6 +1,6 @@
 //! Finds the hosts of databases in the variables of a container.
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 
 /// The beginnings of words that stand for a database, in the name of a variable, a scheme or an image.
 const KINDS: [&str; 24] = [
@@ -88,8 +88,8 @@ pub(crate) fn is_database(name: &str) -> bool {
 /// Lists the databases that a variable names. A host that `is_known` as one needs no other sign.
 pub(crate) fn hosts(name: &str, value: &str, is_known: impl Fn(&str) -> bool) -> Vec<Host> {
     let name = name.to_lowercase();
-    let is_file = FILES.iter().any(|end| value.ends_with(end)) && !value.contains("://");
-    if is_file || words(&name).any(|word| OF_SERVER.contains(&word)) {
+    let names_file = is_file(value) && !value.contains("://") && !name.contains("host");
+    if names_file || words(&name).any(|word| OF_SERVER.contains(&word)) {
         return Vec::new();
     }
     let last = words(&name).last().unwrap_or_default();
@@ -117,6 +117,10 @@ pub(crate) fn hosts(name: &str, value: &str, is_known: impl Fn(&str) -> bool) ->
     all
 }
 
+fn is_file(text: &str) -> bool {
+    FILES.iter().any(|end| text.ends_with(end))
+}
+
 /// The words of a name, without the numbers at their ends.
 fn words(name: &str) -> impl Iterator<Item = &str> {
     let all = name.split(|c: char| !c.is_ascii_alphanumeric());
@@ -139,7 +143,7 @@ fn in_pairs(value: &str, is_of_database: bool) -> Vec<(&str, bool)> {
             ["dbname", "database", "catalog"].contains(&key.as_str()) || PORTS.contains(it)
         });
     let is_host = |key: &str| key.rsplit(':').next().is_some_and(|it| HOST_KEYS.contains(&it));
-    let hosts = pairs.iter().filter(|(key, _)| is_host(key));
+    let hosts = pairs.iter().filter(|(key, it)| is_host(key) && !(key == "source" && is_file(it)));
     hosts.map(|(_, it)| (it.trim_start_matches("tcp:"), is_sure)).collect()
 }
 
@@ -164,7 +168,7 @@ fn parse(address: &str) -> Option<(Host, &str)> {
         None if address.parse::<IpAddr>().is_ok() => (address, ""),
         None => address.split_once(':').unwrap_or((address, "")),
     };
-    if FILES.iter().any(|end| address.ends_with(end)) || port.starts_with("//") {
+    if port.starts_with("//") {
         return None;
     }
     let mut paths = [host, port].into_iter().map(|it| it.replace("%2F", "/"));
@@ -222,7 +226,8 @@ mod tests {
             ("DATABASE_URL=sqlite:///data/shop", ""),
             ("DATABASE_URL=file:./dev.db", ""),
             ("DATABASE_URL=data/db.sqlite3", ""),
-            ("DB=Data Source=shop.db", ""),
+            ("DB=Data Source=shop.db;Cache=Shared", ""),
+            ("DB_HOST=far.db", "far.db"),
             ("SMTP_HOST=mail.example", ""),
             ("SENTRY_DSN=https://key@sentry.example/1", ""),
             ("TMDB_URL=https://api.example", ""),

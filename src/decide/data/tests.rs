@@ -94,8 +94,8 @@ fn an_owner_that_keeps_its_image_holds_its_clients_unless_they_are_in_demand() {
     assert_eq!(names(&ties.held(&circle, &parts)), "");
 }
 
-/// Reads who has run: unchanged, in the old version, as a new server, as a new worker, badly, and with a failed
-/// check. The compose services outside the circle all run, in one network with its members.
+/// Reads who has run: unchanged, in the old version, as a new server, as a new worker, badly, and with
+/// a failed check. The compose services outside the circle all run, in one network with its members.
 fn since_copy(ties: &DataTies, ran: &str, contact: impl Fn(&str, &str) -> Contact) -> SinceCopy {
     let kinds = [Ran::Unchanged, Ran::Old, Ran::Server, Ran::Worker, Ran::Failed, Ran::Listening];
     let mut since = SinceCopy::default();

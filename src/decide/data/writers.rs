@@ -7,9 +7,9 @@
 //! container has exchanged packets. Where that list has a gap, the ties in the compose file are left.
 //! A container that has only failed a check may work well, and nothing but sight clears it.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::IpAddr;
 
 use super::{DataTies, Keys, Reach, Role, closure};
 use crate::decide::plan::ServiceKey;

@@ -226,7 +226,7 @@ impl SnapshotPlan {
         Ok(held)
     }
 
-    /// Returns true if `snapshot: true` lacks something of a circle, so that no data of it goes back by itself.
+    /// Returns true if `snapshot: true` lacks something of a circle, so that none of it goes back by itself.
     pub fn is_partial(&self, circle: &Circle) -> bool {
         circle.places.iter().any(|place| {
             self.survey.left_out.contains_key(place) || self.outside.contains_key(place)
