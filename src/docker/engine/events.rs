@@ -189,7 +189,7 @@ pub(crate) fn signal_times(
         .collect())
 }
 
-fn filtered_path(
+pub(super) fn filtered_path(
     filters: &serde_json::Value,
     since: DateTime<Utc>,
     until: DateTime<Utc>,
@@ -199,7 +199,7 @@ fn filtered_path(
 }
 
 /// Reads the body of an events request: one JSON object for each event.
-fn fetch(engine: &Engine, path: &str) -> Result<Vec<u8>, EngineError> {
+pub(super) fn fetch(engine: &Engine, path: &str) -> Result<Vec<u8>, EngineError> {
     let answer = engine.get(path)?;
     match answer.head.status {
         200 => Ok(answer.body),

@@ -3,13 +3,12 @@
 
 use chrono::{DateTime, Utc};
 
-use super::client::{Engine, refusal};
+use super::client::Engine;
 use super::containers::{PROJECT, is_one_off};
 use super::error::EngineError;
-use super::events::{SERVICE, parse_events};
+use super::events::{SERVICE, fetch, filtered_path, parse_events};
 use super::types::ContainerId;
 use crate::decide::plan::ServiceKey;
-use crate::sys::http::escape;
 
 /// One stay of a container in a network, for which it got an address.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -33,15 +32,11 @@ pub(crate) fn visits(
     since: DateTime<Utc>,
     until: DateTime<Utc>,
 ) -> Result<Vec<Visit>, EngineError> {
-    let filters = escape(r#"{"type":["container","network"],"event":["start","connect"]}"#);
-    let [since, until] = [since.min(until), until].map(|at| at.format("%s%.9f"));
-    let path = format!("/events?since={since}&until={until}&filters={filters}");
-    let answer = engine.get(&path)?;
-    if answer.head.status != 200 {
-        return Err(refusal(&path, &answer));
-    }
+    let filters =
+        serde_json::json!({"type": ["container", "network"], "event": ["start", "connect"]});
+    let body = fetch(engine, &filtered_path(&filters, since.min(until), until))?;
     let (starts, connects): (Vec<_>, Vec<_>) =
-        parse_events(&answer.body).partition(|event| event.action == "start");
+        parse_events(&body).partition(|event| event.action == "start");
     let all = connects.iter().filter_map(|connect| {
         let id = connect.actor.attributes.get("container")?;
         let labels = &starts.iter().find(|start| start.actor.id == *id)?.actor.attributes;

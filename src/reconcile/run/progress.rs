@@ -192,6 +192,6 @@ impl Stage {
         failure: Failure,
     ) -> Stage {
         **record = rollback::quarantine(scope, plan, record, applied, &failure);
-        Stage::RollBack(Reversal::Back(failure), Box::default())
+        Stage::RollBack(Reversal::Back(Box::new(failure)), Box::default())
     }
 }

@@ -119,7 +119,7 @@ fn order_data(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
 /// The reason why a run calls another.
 pub enum Reversal {
     /// A change has failed.
-    Back(Failure),
+    Back(Box<Failure>),
     /// The old versions of these compose services have failed in a rollback.
     Forward(Returning),
     /// An old version has failed. Its data goes back after all, or the order for it is undone.

@@ -25,6 +25,8 @@ fn a_broken_check_is_waived_and_a_supervised_crash_needs_a_human() {
     await_health(&nas.sandbox, "unhealthy");
     nas.sync().expect(0);
     push(": 2");
+    // The container was started in another folder.
+    nas.renew("accept site").expect(0);
     nas.sync().expect(0);
     nas.renew("doctor --json").shows(&["has never passed"]);
     push(SHORT_COMMANDS);
