@@ -41,6 +41,8 @@ impl ShownCopies {
                 .is_ok()
         };
         let last = all.last().filter(|copy| copy.set_aside_at().is_some() && !was_undone);
+        // A later snapshot is that of another change, which this copy would not undo.
+        let last = last.filter(|copy| all.iter().all(|it| Some(it.taken) <= copy.set_aside_at()));
         let offered = last.filter(|copy| is_current(record, copy) && is_mounted(copy)).cloned();
         let (current, earlier): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|it| is_current(record, it));

@@ -108,7 +108,8 @@ impl Neighbours {
             let mut readiness = Readiness::Unknown;
             match &mut state {
                 NeighbourState::Running { .. } | NeighbourState::Crashed(_)
-                    if is_stranger && is_restless(&inspected, &log, relation) =>
+                    if is_recycled(&inspected, &log) && (is_stranger || log.restarts > 1)
+                        || is_stranger && shares_fault(&log, relation) =>
                 {
                     continue;
                 }
@@ -196,11 +197,14 @@ fn names(container: &Inspected, other: &Inspected) -> bool {
     hosts.any(|host| texts.iter().any(|text| mentions(text, &host)))
 }
 
-/// Returns true if the last start of a neighbour that nobody needs or names says nothing: it is a worker
-/// that exits by design, or it keeps crashing of the same change.
-fn is_restless(seen: &Inspected, log: &ExitLog, relation: Relation) -> bool {
+/// Returns true for a worker that exits by design. It has always just started, and nobody can call it.
+fn is_recycled(seen: &Inspected, log: &ExitLog) -> bool {
     log.last_ending().is_clean() && !listens(seen.id.as_str(), seen.pid)
-        || relation == Relation::ChangedToo && log.restarts >= RESTARTS_MAX
+}
+
+/// Returns true if a neighbour keeps restarting since the same change. Two such would excuse each other.
+fn shares_fault(log: &ExitLog, relation: Relation) -> bool {
+    relation == Relation::ChangedToo && log.restarts >= RESTARTS_MAX
 }
 
 /// The state of a neighbour that was last `signalled` at that time; `None` if it tells nothing.

@@ -77,3 +77,14 @@ fn a_copy_on_which_the_release_has_failed_is_not_offered_again() {
         assert_eq!(offer(&output), None, "{output}");
     }
 }
+
+#[test]
+fn the_copy_of_one_failure_is_not_offered_during_the_next() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    deploy(&shop, "1", "changed");
+    deploy(&shop, "2-bad", "rolled_back");
+    assert!(offer(&shop.renew("status")).is_some());
+    shop.configure(json!({ "on_failure": "keep" }));
+    deploy(&shop, "3-bad", "failed");
+    assert_eq!(offer(&shop.renew("status")), None);
+}

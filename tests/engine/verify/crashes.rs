@@ -116,6 +116,17 @@ fn neither_a_planned_exit_nor_the_same_fault_of_a_neighbour_excuses_crashes() {
 }
 
 #[test]
+fn a_dependency_that_exits_by_design_excuses_no_crashes() {
+    let Some(host) = Host::open() else { return };
+    let needy = worker("worker", 2) + "    depends_on: [twin]\n";
+    push(&host.0, &[&needy, &worker("twin", 1)]);
+    sync(&host.0, 0, "changed");
+    host.exit("twin", 0, 2);
+    host.exit("worker", 1, 3);
+    sync(&host.0, 2, "rolled_back");
+}
+
+#[test]
 fn restarts_by_hand_and_crashes_without_the_database_do_not_count() {
     let Some(host) = Host::on_probation() else { return };
     for _ in 0..3 {

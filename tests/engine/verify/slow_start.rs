@@ -276,7 +276,7 @@ fn a_manual_stop_during_the_soak_does_not_fail_the_change() {
 }
 
 #[test]
-fn an_application_that_has_recovered_is_not_rolled_back_in_probation() {
+fn crashes_fail_the_probation_although_the_application_is_up_again() {
     let web = |version| {
         let script = format!(": {version}; until [ -e /data/down ]; do sleep 0.2; done; exit 1");
         service("web", &script, &[DATA])
@@ -294,6 +294,5 @@ fn an_application_that_has_recovered_is_not_rolled_back_in_probation() {
         let seconds = status.strip_prefix("Up ")?.strip_suffix(" seconds")?.parse::<u32>().ok()?;
         (seconds >= 10).then_some(())
     });
-    sync(&sandbox, 0, "ok");
-    sandbox.only_changed(&before, &[]);
+    sync(&sandbox, 2, "rolled_back");
 }
