@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::decide::data::databases;
 use crate::decide::plan::Policy;
 use crate::decide::waves::waves;
 use crate::fuzz::{Parser, seen, text};
@@ -41,6 +42,13 @@ pub(crate) const PARSERS: &[Parser] = &[
         ],
         pace_us: 60,
         read: model,
+    },
+    Parser {
+        name: "database-variable",
+        sources: &["decide/data/databases.rs"],
+        words: &["postgres://", "host=", "@tcp(", ":5432", "[::1]", "%2F"],
+        pace_us: 60,
+        read: database_variable,
     },
     Parser {
         name: "compose-file",
@@ -156,4 +164,10 @@ fn links(input: &[u8]) -> Option<u64> {
         found.push((real, links.trace(Path::new(path))));
     }
     if found.iter().any(|(real, _)| real.is_ok()) { seen(&found) } else { None }
+}
+
+fn database_variable(input: &[u8]) -> Option<u64> {
+    let text = text(input);
+    let (name, value) = text.split_once('=')?;
+    seen(&databases::hosts(name, value, |host| host == "db"))
 }
