@@ -319,11 +319,14 @@ impl ServiceStatus {
                 });
             }
         }
+        let mut previous = None;
         for seen in self.history.seen.iter().flat_map(|seen| &seen.images) {
             let ServiceKey { project, service: name } = &seen.service;
             let at =
                 images.iter().position(|it| it.project == project && it.compose_service == name);
-            let released = at.map(|at| images.remove(at));
+            let is_second = previous.replace(&seen.service) == Some(&seen.service);
+            let released = at.filter(|_| !is_second).map(|at| images.remove(at));
+            let at = at.map(|at| at + usize::from(is_second));
             let made = self.history.actions_on(project, name).into_iter();
             let made = made.take_while(|(_, done)| done.image.now.as_ref() == Some(&seen.id));
             let part = released.filter(|part| part.running == seen.id).unwrap_or(ImagePart {

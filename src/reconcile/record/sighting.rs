@@ -38,6 +38,10 @@ pub(super) fn look(
         if let Some(new) = own.iter().find(is_new) {
             seen.release_runs = false;
             seen.images.push(image_of(new, &record));
+            // After a failure in an overlap, two versions may run side by side.
+            let is_other =
+                |it: &&&Container| it.state == State::Running && it.image_id != new.image_id;
+            seen.images.extend(own.iter().find(is_other).map(|other| image_of(other, &record)));
         }
         if known.is_some_and(|known| known.completed || known.replicas == 0) {
             continue;
