@@ -4,6 +4,7 @@ The bad version lacks a module: at its start, or with FAULT=request in each requ
 """
 import os
 import socket
+import time
 
 with open("/VERSION", "rb") as file:
     VERSION = file.read()
@@ -14,6 +15,11 @@ def load_plugins():
         import a_module_that_the_image_lacks
 
 
+# The imports of a framework take the processor for a while. Without them, a loop of starts is
+# too close to the share from which a container is at work.
+imported = time.monotonic() + float(os.environ.get("IMPORT_SECONDS", 0))
+while time.monotonic() < imported:
+    pass
 for address in os.environ.get("NEEDS", "").split():
     socket.create_connection(tuple(address.split(":"))).close()
 if os.environ.get("FAULT") != "request":

@@ -89,7 +89,7 @@ pub const GUNICORN_WITH_SNAPSHOT: Shape = Shape {
 /// A supervisor and a writable folder, as in the images of linuxserver.
 pub const S6: Shape = Shape {
     program: Program::Python,
-    app: &[PORT, CONFIG, UNDER_S6, "environment: [GUNICORN_CMD_ARGS=--preload]"],
+    app: &[PORT, CONFIG, UNDER_S6, "environment: [GUNICORN_CMD_ARGS=--preload, IMPORT_SECONDS=2]"],
     rest: &[],
     usage: Usage::Requests,
     fate: (Fate::NeedsHuman, "port 8080"),
