@@ -14,6 +14,9 @@ pub struct Approvals {
     pub(crate) request: Option<ApprovalRequest>,
     /// At most one for each compose service. It lasts while git and the registry keep that target.
     pub(crate) given: Vec<Approved>,
+    /// The compose services whose shown reason to wait is the request.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) waiting: BTreeSet<ServiceKey>,
 }
 
 /// The changes of a service that need approval.
@@ -59,6 +62,11 @@ impl Approvals {
         }
     }
 
+    /// Returns true if a compose service waits for the request.
+    pub(crate) fn is_awaited_by(&self, project: &str, compose_service: &str) -> bool {
+        self.request.is_some() && self.waiting.contains(&ServiceKey::new(project, compose_service))
+    }
+
     pub(crate) fn of(&self, key: &ServiceKey) -> Option<&Approved> {
         self.given.iter().find(|it| it.target.key == *key)
     }
@@ -79,11 +87,6 @@ impl ApprovalRequest {
             )
         });
         format!("{} lets it go ahead{}", self.command(service), by_commit.unwrap_or_default())
-    }
-
-    /// Returns true if the `detail` of an action says that it waits for this request.
-    pub(crate) fn is_awaited_in(&self, detail: &str) -> bool {
-        detail.contains(&format!(" {}`", self.id))
     }
 }
 

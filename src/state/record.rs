@@ -406,6 +406,7 @@ mod tests {
             include_str!("../../tests/golden/service-record-v1-conduct.json"),
             include_str!("../../tests/golden/service-record-v1-seen.json"),
             include_str!("../../tests/golden/service-record-v1-partial.json"),
+            include_str!("../../tests/golden/service-record-v1-waiting.json"),
         ] {
             let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
             let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();

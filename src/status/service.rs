@@ -372,9 +372,9 @@ impl ServiceStatus {
 
     /// The pending changes, without those that wait for the request for approval.
     pub(crate) fn waits_beside_approval(&self) -> impl Iterator<Item = &PendingService> {
-        let request = self.record.approvals.request.as_ref();
+        let approvals = &self.record.approvals;
         let waits = self.history.last.iter().flat_map(|last| &last.waits);
-        waits.filter(move |wait| request.is_none_or(|it| !it.is_awaited_in(&wait.detail)))
+        waits.filter(move |wait| !approvals.is_awaited_by(&wait.project, &wait.compose_service))
     }
 
     /// Returns the JSON form, with the time of the `next` tick.

@@ -229,7 +229,9 @@ fn pending(status: &HostStatus) -> Vec<String> {
             let is_asked = |member: &str| {
                 request.changes.iter().any(|it| it.starts_with(&format!("{member}:")))
             };
-            let waiting = waits.iter().filter(|wait| request.is_awaited_in(&wait.detail));
+            let waiting = waits
+                .iter()
+                .filter(|it| record.approvals.is_awaited_by(&it.project, &it.compose_service));
             let tied =
                 Vec::from_iter(waiting.map(|it| &*it.compose_service).filter(|it| !is_asked(it)));
             lines.extend(

@@ -89,7 +89,7 @@ impl Versions<'_> {
             approved.target.sha256 == now.sha256
                 && self.image(&now.key).is_some_and(|(_, fact)| is_unsure(fact))
         });
-        Approvals { request: None, given }
+        Approvals { given, ..Approvals::default() }
     }
 
     /// The actions that would do more than heal, with those that follow from them, whatever the time.
