@@ -13,8 +13,8 @@ use crate::decide::repeat::is_due;
 use crate::events::{EventName, Lasting};
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::{Outcome, Report, ServiceReport};
-use crate::state::reported::{ReportedProblem, ReportedProblems};
-use crate::state::{StateDir, reported};
+use crate::state::StateDir;
+use crate::state::reported::{ReportedProblem, ReportedProblems, Said};
 use crate::status::time::ago;
 
 /// The reader of a sync's output.
@@ -31,7 +31,7 @@ pub enum Audience {
 pub enum SyncOutput {
     /// Nothing, because nothing has changed since the last report.
     Nothing,
-    /// The full report, followed by these lines about resolved problems.
+    /// The full report, followed by these lines about resolved problems and further failures.
     All(Vec<String>),
 }
 
@@ -46,10 +46,10 @@ pub fn choose_output(
 ) -> SyncOutput {
     let state =
         state.map(StateDir::at).filter(|state| state.root().exists() && state.check().is_ok());
-    let before = state.as_ref().map(reported::load).unwrap_or_default();
+    let before = state.as_ref().map(Said::read).unwrap_or_default();
     let (output, after) = compare(report, names, &before, audience, now);
     if let Some(state) = state.filter(|_| after != before)
-        && let Err(problem) = reported::save(&state, after)
+        && let Err(problem) = after.store(&state)
     {
         log::debug!("{problem}");
     }
@@ -59,32 +59,40 @@ pub fn choose_output(
 fn compare(
     report: &Report,
     names: &[String],
-    before: &ReportedProblems,
+    before: &Said,
     audience: Audience,
     now: DateTime<Utc>,
-) -> (SyncOutput, ReportedProblems) {
+) -> (SyncOutput, Said) {
     let has_begun = report.commit.is_some() || report.problems.is_empty();
     // A pass may not begin because of a wrong name. Only the same command line can resolve that.
     let asked = names.join(" ");
-    let found = current_problems(report, if has_begun { "" } else { &asked }, before, now);
+    let (found, further) =
+        current_problems(report, if has_begun { "" } else { &asked }, before, now);
     let mut after = before.clone();
     let mut resolved = Vec::new();
-    for (key, entry) in before {
+    for (key, entry) in &before.problems {
         let is_own = key.split_once(' ').is_none_or(|(_, names)| names == asked);
         let checked = has_begun && key.starts_with('~') && is_own
             || report.services.iter().any(|service| service.name == *key);
-        if checked && !found.contains_key(key) {
-            after.remove(key);
+        if checked && !found.problems.contains_key(key) {
+            after.problems.remove(key);
+            after.faults.remove(key);
             if Cause::from_key(&entry.reason) != Cause::Busy {
                 resolved.push(resolved_line(key, entry, now));
             }
         }
     }
-    let remarks = new_remarks(report, &mut after, now);
+    // A problem that goes on may have lost a fault, whose return is news.
+    for (key, faults) in &found.faults {
+        if found.problems.get(key) == before.problems.get(key) {
+            after.faults.insert(key.clone(), faults.clone());
+        }
+    }
+    let remarks = new_remarks(report, &mut after.problems, now);
     if audience == Audience::Attended {
         return (SyncOutput::All(Vec::new()), after);
     }
-    let any_due = found.iter().any(|(key, entry)| match before.get(key) {
+    let any_due = found.problems.iter().any(|(key, entry)| match before.problems.get(key) {
         Some(known) => is_due(known.since, known.reported_at, now) || known.since != entry.since,
         None => true,
     });
@@ -96,11 +104,12 @@ fn compare(
     if !prints {
         return (SyncOutput::Nothing, after);
     }
-    after.extend(
-        found.into_iter().map(|(key, entry)| (key, ReportedProblem { reported_at: now, ..entry })),
-    );
-    after.extend(remarks);
-    (SyncOutput::All(resolved), after)
+    for (key, entry) in found.problems {
+        after.problems.insert(key, ReportedProblem { reported_at: now, ..entry });
+    }
+    after.problems.extend(remarks);
+    after.faults.extend(found.faults);
+    (SyncOutput::All([resolved, further].concat()), after)
 }
 
 /// Returns the images that are not followed, the requests for approval and the warnings about compose by
@@ -139,13 +148,14 @@ fn new_remarks(
 }
 
 /// All current problems, keyed by service or, for problems of the pass, by `~`, the reason and
-/// any `names`. A continuing problem keeps its start time and its first message.
+/// any `names`. A continuing problem keeps its start time and its first message. Also returns a line
+/// for each new failure that the error of its run does not name.
 fn current_problems(
     report: &Report,
     names: &str,
-    before: &ReportedProblems,
+    before: &Said,
     now: DateTime<Utc>,
-) -> ReportedProblems {
+) -> (Said, Vec<String>) {
     let mut found = Vec::new();
     for problem in report.problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted)
     {
@@ -155,14 +165,26 @@ fn current_problems(
     for service in &report.services {
         found.extend(service.lasting().map(|lasting| (service.name.clone(), lasting)));
     }
-    let mut current = ReportedProblems::new();
+    let mut current = Said::default();
+    let mut further = Vec::new();
     for (key, lasting) in found {
+        let known = before.problems.get(&key);
         // A locked service was not examined, so its known problem remains.
-        let is_busy = Cause::from_key(&lasting.reason) == Cause::Busy;
-        let known = before.get(&key).filter(|known| is_busy || lasting.continues(known));
-        current.insert(key, known.cloned().unwrap_or_else(|| lasting.reported(now)));
+        if let Some(known) = known.filter(|_| Cause::from_key(&lasting.reason) == Cause::Busy) {
+            current.problems.insert(key, known.clone());
+            continue;
+        }
+        let comparison = lasting.compare(known, before.faults.get(&key));
+        for finding in &comparison.beside {
+            further.push(format!("{key}: {}", one_line(&finding.describe())));
+        }
+        let continued = known.filter(|_| comparison.is_known()).cloned();
+        if !key.starts_with('~') {
+            current.faults.insert(key.clone(), comparison.faults);
+        }
+        current.problems.insert(key, continued.unwrap_or_else(|| lasting.reported(now)));
     }
-    current
+    (current, further)
 }
 
 /// Returns true if a run changed or adopted something successfully.
@@ -196,9 +218,10 @@ mod tests {
 
     use super::Audience::{Attended, Unattended};
     use super::{SyncOutput, compare};
+    use crate::events::Findings;
     use crate::problem::{Cause, Problem};
     use crate::reconcile::{Outcome, Report, ServiceReport};
-    use crate::state::reported::ReportedProblems;
+    use crate::state::reported::Said;
 
     fn at(minutes: i64) -> DateTime<Utc> {
         DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes)
@@ -220,7 +243,7 @@ mod tests {
         };
         let busy =
             || Some(Problem::new(crate::problem::Trouble::Busy, Cause::Busy, "busy", "wait"));
-        let mut reported = ReportedProblems::new();
+        let mut reported = Said::default();
         for (minute, report, audience, prints) in [
             (0, report(Outcome::Ok, None, "a"), Unattended, false),
             (3, report(Outcome::RolledBack, bad("web exited"), "b"), Unattended, true),
@@ -242,13 +265,35 @@ mod tests {
             assert_eq!(output != SyncOutput::Nothing, prints, "minute {minute}: {reported:?}");
             reported = after;
         }
-        assert!(reported.is_empty());
+        assert_eq!(reported, Said::default());
+    }
+
+    #[test]
+    fn a_second_failure_is_printed_once_each_time_it_begins() {
+        let second = || SyncOutput::All(vec!["app: web fails too: web exited".to_owned()]);
+        let mut reported = Said::default();
+        for (minute, failing, audience, expected) in [
+            (0, &["db"][..], Unattended, SyncOutput::All(Vec::new())),
+            (1, &["db", "web"], Attended, SyncOutput::All(Vec::new())),
+            (2, &["db", "web"], Unattended, second()),
+            (3, &["db", "web"], Unattended, SyncOutput::Nothing),
+            (4, &["db"], Unattended, SyncOutput::Nothing),
+            (5, &["db", "web"], Unattended, second()),
+            (6, &["web"], Unattended, SyncOutput::Nothing),
+        ] {
+            let failures = Findings::exited(failing);
+            let mut report = report(Outcome::Failed, Some(failures.all[0].problem.clone()), "a");
+            report.services[0].remarks.get_or_insert_default().failures = failures;
+            let (output, after) = compare(&report, &[], &reported, audience, at(minute));
+            assert_eq!(output, expected, "minute {minute}");
+            reported = after;
+        }
     }
 
     #[test]
     fn a_recovery_seen_in_an_attended_run_is_not_reported_again() {
         let bad = report(Outcome::Failed, Some(Problem::engine(Cause::Exited, "web", "look")), "a");
-        let (_, reported) = compare(&bad, &[], &ReportedProblems::new(), Unattended, at(0));
+        let (_, reported) = compare(&bad, &[], &Said::default(), Unattended, at(0));
         let well = report(Outcome::Ok, None, "a");
         let (output, _) = compare(&well, &[], &reported, Unattended, at(3));
         assert_eq!(
@@ -263,7 +308,7 @@ mod tests {
     fn a_mistyped_name_is_not_resolved_by_another_command_line() {
         let unknown = Problem::setup(Cause::Config, "there is no service `ap`", "");
         let (bad, names) = (Report { problems: vec![unknown], ..Report::default() }, ["ap".into()]);
-        let (_, reported) = compare(&bad, &names, &ReportedProblems::new(), Unattended, at(0));
+        let (_, reported) = compare(&bad, &names, &Said::default(), Unattended, at(0));
         let well = report(Outcome::Ok, None, "a");
         for (report, names, prints) in
             [(&bad, &names[..], false), (&well, &[], false), (&well, &names, true)]

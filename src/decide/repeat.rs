@@ -16,8 +16,8 @@ pub fn is_due(since: DateTime<Utc>, reported: DateTime<Utc>, now: DateTime<Utc>)
     (now - reported).abs() >= pause
 }
 
-/// Returns true if the message `now` is about the same problem as `before`. The message of a
-/// back-off quotes the original failure, so it counts as the same.
+/// Returns true if the message `now` quotes `before` in whole words. It remains for users of the
+/// library: renew itself does not recognise a problem this way.
 pub fn goes_on(before: &str, now: &str) -> bool {
     let is_whole_words = |(start, _): (usize, &str)| {
         !now[..start].ends_with(is_in_name) && !now[start + before.len()..].starts_with(is_in_name)

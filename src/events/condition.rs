@@ -1,15 +1,20 @@
 //! A state that lasts over runs, and the rule for recognising it again. The stream and the output
 //! of an unattended sync share both.
+//!
+//! The failure of a compose service is known by its cause and its target. Any other problem is known
+//! by the gist of its message, which is only ever compared as a whole.
 
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 
+use super::findings::{Finding, Findings, Role};
 use super::line::EventName;
 use crate::decide::outcome::Outcome;
-use crate::decide::repeat::{gist, goes_on};
+use crate::decide::repeat::gist;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::secrets::hide;
+use crate::state::faults::KnownFaults;
 use crate::state::reported::ReportedProblem;
 
 /// A problem or a pending change, as one run found it. Free of secrets.
@@ -27,6 +32,25 @@ pub struct Lasting {
     pub undone: Option<String>,
     /// The compose services that have it, if it is theirs.
     pub(crate) compose_services: BTreeSet<String>,
+    /// The failures of all compose services; `None` unless a run has looked at them.
+    pub(crate) findings: Option<Findings>,
+}
+
+/// A [`Lasting`] compared with what was reported before.
+pub(crate) struct Comparison<'a> {
+    /// True if the error of the run is no news.
+    pub is_error_known: bool,
+    /// The new failures of which that error says nothing.
+    pub beside: Vec<&'a Finding>,
+    /// The faults that are known once this is reported.
+    pub faults: KnownFaults,
+}
+
+impl Comparison<'_> {
+    /// Returns true if there is nothing to report.
+    pub fn is_known(&self) -> bool {
+        self.is_error_known && self.beside.is_empty()
+    }
 }
 
 impl Lasting {
@@ -40,6 +64,7 @@ impl Lasting {
             resolution,
             undone: None,
             compose_services: BTreeSet::new(),
+            findings: None,
         }
     }
 
@@ -65,16 +90,91 @@ impl Lasting {
         matches!(Cause::from_key(&self.reason), Cause::Busy | Cause::Interrupted)
     }
 
-    /// Returns true if this is still the state that was reported as `known`.
+    /// Returns true if this is still the state that was reported as `known`, as far as that can be
+    /// told without the compose services.
     pub fn continues(&self, known: &ReportedProblem) -> bool {
-        let other_target = self.undone.is_some() && self.undone != known.undone;
-        // Its message quotes that of the old version, which may be the known one.
-        let is_worse = self.has_failed_rollback() && self.reason != known.reason;
-        !other_target && !is_worse && goes_on(&known.gist, &gist(&self.message))
+        let had_failed_rollback = matches!(
+            Cause::from_key(&known.reason),
+            Cause::RollbackFailed | Cause::RollbackImpossible
+        );
+        let follows = self.is_aftermath() && !had_failed_rollback;
+        !self.has_other_target(known) && (follows || gist(&self.message) == known.gist)
     }
 
-    fn has_failed_rollback(&self) -> bool {
-        matches!(Cause::from_key(&self.reason), Cause::RollbackFailed | Cause::RollbackImpossible)
+    /// Compares it with the `known` problem, and with the faults that were stored with that.
+    pub(crate) fn compare(
+        &self,
+        known: Option<&ReportedProblem>,
+        known_faults: Option<&KnownFaults>,
+    ) -> Comparison<'_> {
+        let faults = self.faults_after(known_faults);
+        let mut new = Vec::from_iter(self.found().iter().filter(|it| it.role != Role::Dormant));
+        let is_error_known = match (known, known_faults) {
+            (None, _) => false,
+            (Some(known), _) if self.findings.is_none() => self.continues(known),
+            // An earlier release has stored it, so it stands for all that fails now.
+            (Some(known), None) => {
+                new.clear();
+                let has_same_cause = faults.include_error && self.reason == known.reason;
+                self.continues(known) || has_same_cause && !self.has_other_target(known)
+            }
+            (Some(known), Some(before)) => {
+                new.retain(|it| !before.all.contains(&it.fault));
+                if !before.include_error {
+                    // A back-off hands a problem of the whole run, such as a failed snapshot, to
+                    // the compose services.
+                    new.retain(|it| gist(&it.problem.message) != known.gist);
+                }
+                let is_same = if faults.include_error && before.include_error {
+                    new.iter().all(|it| it.role != Role::Error)
+                } else {
+                    gist(&self.message) == known.gist
+                };
+                is_same && !self.has_other_target(known)
+            }
+        };
+        new.retain(|it| it.role == Role::Beside);
+        Comparison { is_error_known, beside: new, faults }
+    }
+
+    /// Adds the new failures beside the error to its words. They come first if the error is known.
+    pub(super) fn with_news(&self, comparison: &Comparison<'_>) -> Lasting {
+        let mut told = self.clone();
+        let Some(first) = comparison.beside.first() else { return told };
+        let news = Vec::from_iter(comparison.beside.iter().map(|it| it.describe())).join("; ");
+        if comparison.is_error_known {
+            told.name = Lasting::of(&first.problem, Outcome::Failed).name;
+            told.message = format!("{news}; as before: {}", self.message);
+            told.resolution = hide(&first.problem.resolution);
+        } else {
+            told.message = format!("{}; {news}", self.message);
+        }
+        told
+    }
+
+    /// The faults of this run, and those from `before` that it has not seen end.
+    fn faults_after(&self, before: Option<&KnownFaults>) -> KnownFaults {
+        let mut all = before.map(|it| it.all.clone()).unwrap_or_default();
+        if let Some(findings) = &self.findings {
+            all.retain(|fault| findings.unjudged.contains(&fault.key));
+        }
+        all.extend(self.found().iter().map(|it| it.fault.clone()));
+        let has_error = self.found().iter().any(|it| it.role == Role::Error);
+        let include_error = has_error || self.findings.is_some() && self.is_aftermath();
+        KnownFaults { all, include_error }
+    }
+
+    fn found(&self) -> &[Finding] {
+        self.findings.as_ref().map_or(&[], |findings| &findings.all)
+    }
+
+    fn has_other_target(&self, known: &ReportedProblem) -> bool {
+        self.undone.is_some() && self.undone != known.undone
+    }
+
+    /// Returns true if it only says that a target which failed earlier is not tried now.
+    fn is_aftermath(&self) -> bool {
+        matches!(Cause::from_key(&self.reason), Cause::Quarantined | Cause::RetriedLater)
     }
 
     /// The record of its first report.
@@ -90,11 +190,59 @@ impl Lasting {
     }
 }
 
+/// Describes the first of the `errors` for which a configuration is not used.
+pub(super) fn rejection(errors: &[Problem]) -> Option<Lasting> {
+    let name = EventName::ConfigRejected;
+    let advice = "the last good configuration stays in use; `renew validate` lists all errors";
+    Some(Lasting::new(name, name.name(), &without_values(&errors.first()?.message), advice))
+}
+
+/// Removes the values that an error of the configuration quotes: one may be a misplaced token.
+fn without_values(error: &str) -> String {
+    match (error.split_once('"'), error.rsplit_once('"')) {
+        (Some((before, _)), Some((_, after))) => format!("{before}\"…\"{after}"),
+        _ => error.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use chrono::DateTime;
 
-    use super::{EventName, Lasting};
+    use super::{EventName, Findings, KnownFaults, Lasting, Outcome};
+
+    fn exited(names: &[&str]) -> Lasting {
+        let findings = Findings::exited(names);
+        let error = Lasting::of(&findings.all[0].problem, Outcome::Failed);
+        Lasting { findings: Some(findings), ..error }
+    }
+
+    #[test]
+    fn a_problem_of_an_earlier_release_stands_for_all_that_fails() {
+        let known = exited(&["db"]).reported(DateTime::UNIX_EPOCH);
+        let both = exited(&["db", "web"]);
+        let upgraded = both.compare(Some(&known), None);
+        assert!(upgraded.is_known());
+        let more = exited(&["db", "web", "worker"]);
+        assert_eq!(more.compare(Some(&known), Some(&upgraded.faults)).beside.len(), 1);
+    }
+
+    #[test]
+    fn a_failure_stays_known_while_it_is_not_judged() {
+        let both = exited(&["db", "web"]);
+        let before = both.faults_after(None);
+        let mut one = exited(&["db"]);
+        assert_ne!(one.faults_after(Some(&before)), before);
+        one.findings.as_mut().unwrap().unjudged.insert(both.found()[1].fault.key.clone());
+        assert_eq!(one.faults_after(Some(&before)), before);
+    }
+
+    #[test]
+    fn the_back_off_after_a_problem_of_the_whole_run_is_no_news() {
+        let delayed = exited(&["db"]);
+        let known = delayed.reported(DateTime::UNIX_EPOCH);
+        assert!(delayed.compare(Some(&known), Some(&KnownFaults::default())).is_known());
+    }
 
     #[test]
     fn a_failed_rollback_is_news_even_if_it_quotes_the_known_problem() {

@@ -8,6 +8,7 @@
 
 mod condition;
 mod event;
+mod findings;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod history;
@@ -20,6 +21,7 @@ pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Total
 pub use condition::Lasting;
 pub(crate) use event::PAUSE;
 pub use event::{Event, RunDetails, RunEvent};
+pub(crate) use findings::{Finding, Findings, Role};
 pub use line::{Audience, EventLevel, EventLine, EventName};
 pub(crate) use stream::{has_pause, own_problems};
 pub use stream::{open_problems, publish, read_after, subscribe, totals};

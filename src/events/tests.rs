@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::{Event, EventLine, RunEvent, publish, read_after, totals};
+use super::{Event, EventLine, Findings, Lasting, RunEvent, publish, read_after, totals};
 use crate::config::{self, Config};
 use crate::decide::outcome::Outcome;
 use crate::problem::{Cause, Problem, Trouble};
@@ -88,14 +88,37 @@ fn a_problem_gets_a_line_when_it_begins_changes_or_ends() {
         (Outcome::Deferred, None, "recovered deferred"),
         (Outcome::Deferred, None, ""),
     ] {
-        let problem = error
-            .map(|(cause, text)| super::Lasting::of(&Problem::engine(cause, text, ""), result));
+        let problem =
+            error.map(|(cause, text)| Lasting::of(&Problem::engine(cause, text, ""), result));
         let run = RunEvent { result, problem, ..SETTLED };
         let before = stamps();
         assert_eq!(host.publish(Event::Run(&run)), expected, "{run:?}");
         assert_eq!(stamps() == before, expected.is_empty(), "no news, no write: {run:?}");
     }
     assert_eq!(totals(&host.state).services["shop"].failures, 3);
+}
+
+#[test]
+fn a_second_failure_gets_one_line_and_the_end_of_one_gets_none() {
+    let host = Host::new(json!({}));
+    for (failing, expected) in [
+        (&["db"][..], Some("db exited")),
+        (&["db", "web"], Some("web fails too: web exited; as before: db exited")),
+        (&["db", "web"], None),
+        (&["web"], None),
+        (&["db", "web"], Some("db exited")),
+        (&["db:2", "web", "job"], Some("db exited; job fails too: job exited")),
+        (&["web"], None),
+    ] {
+        let findings = Findings::exited(failing);
+        let error = Lasting::of(&findings.all[0].problem, Outcome::Failed);
+        let problem = Some(Lasting { findings: Some(findings), ..error });
+        let run = RunEvent { result: Outcome::Failed, problem, ..SETTLED };
+        let is_told = !host.publish(Event::Run(&run)).is_empty();
+        let last = read_after(&host.state, None, 1).unwrap().remove(0);
+        assert_eq!(is_told.then_some(&*last.msg), expected, "{failing:?}");
+    }
+    assert_eq!(super::open_problems(&host.state)[0].problem.message, "web exited");
 }
 
 #[test]
@@ -218,6 +241,14 @@ fn retention_spares_the_live_file_and_files_of_others() {
 fn the_formats_are_pinned() {
     let line: Value = include_str!("../../tests/golden/event-v1.json").parse().unwrap();
     assert_eq!(json!(serde_json::from_value::<EventLine>(line.clone()).unwrap()), line);
-    let summary: Value = include_str!("../../tests/golden/events-summary-v1.json").parse().unwrap();
-    assert_eq!(json!(serde_json::from_value::<EventSummary>(summary.clone()).unwrap()), summary);
+    for golden in [
+        include_str!("../../tests/golden/events-summary-v1.json"),
+        include_str!("../../tests/golden/events-summary-v1-faults.json"),
+    ] {
+        let summary: Value = golden.parse().unwrap();
+        assert_eq!(
+            json!(serde_json::from_value::<EventSummary>(summary.clone()).unwrap()),
+            summary
+        );
+    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::condition::Lasting;
+use super::condition::{Lasting, rejection};
 use super::event::{Event, RunEvent};
 use super::line::{Audience, EventLine, EventName};
 use super::title::{self, Deed, Ending};
@@ -310,24 +310,38 @@ impl<'a> News<'a> {
         if found.is_inconclusive() {
             return;
         }
-        let mut line = self.line(found.name, concern.service(), &found.message);
-        (line.reason, line.resolution) = (found.reason.clone(), found.resolution.clone());
-        let mut problem = found.reported(self.at.now);
+        let index = self.open.iter().position(|open| open.concern == concern);
+        let known = index.map(|index| &self.open[index]);
+        let comparison =
+            found.compare(known.map(|it| &it.problem), known.and_then(|it| it.faults.as_ref()));
+        let faults = matches!(concern, Concern::Service(_)).then(|| comparison.faults.clone());
+        let told = found.with_news(&comparison);
+        let mut line = self.line(told.name, concern.service(), &told.message);
+        line.reason = told.reason;
+        line.resolution = told.resolution;
+        let mut problem = ReportedProblem { message: told.message, ..found.reported(self.at.now) };
         let mut topics: Vec<String> = line.topics().iter().map(|on| on.word().to_owned()).collect();
-        if let Some(index) = self.open.iter().position(|open| open.concern == concern) {
-            let known = &self.open[index];
+        if let Some(index) = index {
+            let known = &mut self.open[index];
             problem.since = known.problem.since;
             topics.retain(|topic| !known.topics.contains(topic));
-            // The same fault is news if no rollback follows it this time.
+            // The same words are news if no rollback follows this time. Faults show that themselves.
             let was_undone = [EventName::RolledBack, EventName::Quarantined]
                 .iter()
                 .any(|it| known.event.as_deref() == Some(it.name()));
-            let is_worse = was_undone && found.name == EventName::Failed;
-            if topics.is_empty() && !is_worse && found.continues(&known.problem) {
+            let has_faults = known.faults.is_some() && comparison.faults.include_error;
+            let is_worse = was_undone && found.name == EventName::Failed && !has_faults;
+            if topics.is_empty() && !is_worse && comparison.is_known() {
+                // The words must not stay with a compose service that has recovered.
+                if known.faults.as_ref().is_some_and(|it| !it.all.is_subset(&comparison.faults.all))
+                {
+                    known.problem.message = problem.message;
+                    known.compose_services.clone_from(&found.compose_services);
+                }
+                known.faults = faults;
                 return self.repeated.push(EventLine { since: Some(problem.since), ..line });
             }
-            line.same_failure =
-                found.name == EventName::Quarantined && found.continues(&known.problem);
+            line.same_failure = found.name == EventName::Quarantined && comparison.is_known();
             let known = self.open.remove(index);
             topics.extend_from_slice(&known.topics);
             if found.name != EventName::Deferred {
@@ -338,6 +352,7 @@ impl<'a> News<'a> {
         line.since = Some(problem.since);
         let open = self.keep_open(concern, topics, problem, &line);
         open.compose_services.clone_from(&found.compose_services);
+        open.faults = faults;
         self.lines.push(line);
     }
 
@@ -360,6 +375,7 @@ impl<'a> News<'a> {
             event,
             quiet: false,
             compose_services: BTreeSet::new(),
+            faults: None,
         });
         &mut self.open[index]
     }
@@ -441,20 +457,6 @@ fn blocks_repository(open: &OpenProblem) -> bool {
     matches!(Cause::from_key(reason).owner(), Owner::Repository | Owner::Commit)
 }
 
-fn rejection(errors: &[Problem]) -> Option<Lasting> {
-    let name = EventName::ConfigRejected;
-    let advice = "the last good configuration stays in use; `renew validate` lists all errors";
-    Some(Lasting::new(name, name.name(), &without_values(&errors.first()?.message), advice))
-}
-
-/// Removes the values that an error of the configuration quotes: one may be a misplaced token.
-fn without_values(error: &str) -> String {
-    match (error.split_once('"'), error.rsplit_once('"')) {
-        (Some((before, _)), Some((_, after))) => format!("{before}\"…\"{after}"),
-        _ => error.to_owned(),
-    }
-}
-
 /// The changes that a run left pending on purpose. A hold is left out: its operator knows of it.
 fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
     if !matches!(run.result, Outcome::Deferred | Outcome::Observed) {
@@ -466,7 +468,6 @@ fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
         Known(Reason::Refused) => format!("{}: other hosts have their turn", wait.compose_service),
         _ => format!("{}: {}", wait.compose_service, wait.detail),
     });
-    // The count comes first, so that a longer list does not pass for the same message.
     let message = format!("{} pending: {}", waits.len(), waits.collect::<Vec<_>>().join("; "));
     let advice = format!("see `renew plan {}`", run.service);
     Some(Lasting::new(EventName::Deferred, run.result.name(), &message, &advice))

@@ -6,7 +6,7 @@ pub use crate::decide::outcome::{Gate, Outcome};
 use chrono::{DateTime, Utc};
 
 use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
-use crate::events::{EventName, Lasting};
+use crate::events::{EventName, Findings, Lasting};
 use crate::lease::SlotOutlook;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
@@ -160,6 +160,8 @@ pub struct Remarks {
     pub exposures: Vec<String>,
     /// The ID of the change that waits for approval.
     pub(crate) approval_id: Option<String>,
+    /// The compose services that fail, also those that the error does not name.
+    pub(crate) failures: Findings,
 }
 
 impl ServiceReport {
@@ -197,6 +199,11 @@ impl ServiceReport {
     /// The problem that an operator should hear of: the error, the refused changes, or a tag that
     /// moves too often to age.
     pub fn lasting(&self) -> Option<Lasting> {
+        let findings = self.remarks.as_ref().map(|remarks| remarks.failures.clone());
+        Some(Lasting { findings, ..self.first_problem()? })
+    }
+
+    fn first_problem(&self) -> Option<Lasting> {
         let result = self.result.unwrap_or(Outcome::Failed);
         if let Some(problem) = self.error.as_ref().filter(|_| !self.awaits_turn()) {
             let undone = (result == Outcome::RolledBack).then(|| self.baseline.commit.clone());
@@ -258,13 +265,15 @@ impl ServiceReport {
         } = self.baseline;
         let [images, left_by_order] = [images, left_by_order]
             .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).collect());
-        let remarks = self.remarks.map(|Remarks { unasked, inactive, exposures, approval_id }| {
+        let remarks = self.remarks.map(|remarks| {
+            let Remarks { unasked, inactive, exposures, approval_id, failures } = remarks;
             let unasked = unasked.into_iter().map(|(image, failure)| {
                 let LookupFailure { why, resolution, kind } = failure;
                 (hide(&image), LookupFailure { why: hide(&why), resolution, kind })
             });
             let exposures = exposures.iter().map(|warning| hide(warning)).collect();
-            Remarks { unasked: unasked.collect(), inactive, exposures, approval_id }
+            let failures = failures.without_secrets();
+            Remarks { unasked: unasked.collect(), inactive, exposures, approval_id, failures }
         });
         ServiceReport {
             name: self.name,

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
+use super::faults::KnownFaults;
 use super::file::{self, FileFormat, StateFile};
 use super::reported::ReportedProblem;
 use crate::sys::fs::Stamp;
@@ -58,6 +59,9 @@ pub struct OpenProblem {
     /// The compose services that have it, if that was noted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) compose_services: BTreeSet<String>,
+    /// The failures of a service's compose services. Earlier releases did not note them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) faults: Option<KnownFaults>,
 }
 
 /// A thing that has at most one open problem.

@@ -20,6 +20,7 @@ pub mod event_log;
 pub mod event_summary;
 pub(crate) mod extra_network;
 pub(crate) mod failed_download;
+pub(crate) mod faults;
 mod file;
 pub(crate) mod folder_files;
 pub(crate) mod footprint;

@@ -7,6 +7,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
+use super::faults::KnownFaults;
 use super::file::StateFile;
 use crate::problem::Problem;
 
@@ -35,14 +36,30 @@ pub struct ReportedProblem {
 /// not followed by `SERVICE/IMAGE`.
 pub type ReportedProblems = BTreeMap<String, ReportedProblem>;
 
-#[derive(Debug, Default, Serialize, Deserialize)]
-struct File {
+/// The content of the file.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Said {
     format: u32,
     #[serde(default, rename = "said")]
-    problems: ReportedProblems,
+    pub problems: ReportedProblems,
+    /// The failures of compose services, by service. Earlier releases did not note them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub faults: BTreeMap<String, KnownFaults>,
 }
 
-impl StateFile for File {
+impl Said {
+    /// Reads the file. One that cannot be read counts as empty.
+    pub fn read(state: &StateDir) -> Said {
+        Said::load_or_default(&state.root().join(NAME))
+    }
+
+    /// Writes the file, or removes it if there is no problem.
+    pub fn store(self, state: &StateDir) -> Result<(), Problem> {
+        Said { format: Said::FORMAT, ..self }.save(&state.root().join(NAME))
+    }
+}
+
+impl StateFile for Said {
     const FORMAT_MAX: u32 = u32::MAX;
 
     fn is_needed(&self) -> bool {
@@ -52,7 +69,7 @@ impl StateFile for File {
 
 /// Loads the reported problems. If the file cannot be read, they are reported again.
 pub fn load(state: &StateDir) -> ReportedProblems {
-    File::load_or_default(&state.root().join(NAME)).problems
+    Said::read(state).problems
 }
 
 /// Stores the reported problems.
@@ -60,7 +77,7 @@ pub fn load(state: &StateDir) -> ReportedProblems {
 /// # Errors
 /// Fails if the file cannot be written.
 pub fn save(state: &StateDir, problems: ReportedProblems) -> Result<(), Problem> {
-    File { format: File::FORMAT, problems }.save(&state.root().join(NAME))
+    Said { problems, ..Said::default() }.store(state)
 }
 
 #[cfg(test)]
@@ -69,10 +86,17 @@ mod tests {
 
     use chrono::DateTime;
 
-    use super::{ReportedProblem, ReportedProblems};
+    use super::{ReportedProblem, ReportedProblems, Said};
     use crate::state::{StateDir, reported};
 
     const GOLDEN: &str = include_str!("../../tests/golden/said-v1.json");
+
+    #[test]
+    fn faults_are_part_of_the_first_format() {
+        let golden = include_str!("../../tests/golden/said-v1-faults.json");
+        let said: Said = serde_json::from_str(golden).unwrap();
+        assert_eq!(serde_json::to_string_pretty(&said).unwrap(), golden.trim_end());
+    }
 
     #[test]
     fn reported_problems_are_stored_in_the_first_format() {

@@ -138,6 +138,7 @@ mod push {
 }
 mod reporting {
     pub mod many_stacks;
+    mod second_failure;
     pub mod status_after_failure;
 }
 mod rollback {

@@ -2,6 +2,7 @@
 
 mod conduct;
 mod dependents;
+mod failures;
 pub mod outcome;
 mod pending;
 pub mod release;

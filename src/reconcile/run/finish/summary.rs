@@ -3,7 +3,7 @@
 
 use chrono::{DateTime, Utc};
 
-use super::{dependents, slot_return};
+use super::{dependents, failures, slot_return};
 use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
@@ -114,6 +114,9 @@ pub fn finish(
             return Err(problem);
         }
         report.error = Some(problem);
+    }
+    if let Some(remarks) = &mut report.remarks {
+        remarks.failures = failures::find(scope, plan, record, applied, report.error.as_ref());
     }
     report.result = Some(outcome);
     report.gate = plan.gate(scope).decision();
