@@ -298,12 +298,36 @@ fn compares_text(line: &str) -> bool {
         && ["match ", "matches!", "==", "!=", "contains("].iter().any(|test| line.contains(test))
 }
 
-/// Returns true if a line compares a message or a detail with anything, or parses a detail.
+/// The files that may read renew's own sentences, each with the reason.
+const READS_PROSE: &[(&str, &str)] = &[
+    ("decide/plan/detail.rs", "reads the histories of earlier releases"),
+    ("state/history.rs", "reads the histories of earlier releases"),
+    ("decide/repeat.rs", "makes the fingerprint of a message"),
+    ("state/data.rs", "shortens a line that the history has only as text"),
+    ("cli/push/results.rs", "shortens a message for a table"),
+    ("cli/why/text.rs", "leaves out the advice to run `renew why`"),
+    ("notices/text.rs", "leaves out the advice to look at output that it quotes"),
+    ("init/settle.rs", "leaves out a note, and notes have no cause"),
+    ("cli/group.rs", "prints equal words once"),
+    ("cli/render.rs", "prints equal words once"),
+    ("cli/render/brief.rs", "prints equal words once"),
+    ("cli/diagnostics.rs", "prints equal words once"),
+    ("config/diagnostic.rs", "prints equal words once"),
+    ("reconcile/apply/batch.rs", "quotes a complaint of compose once"),
+];
+
+/// Returns true if a line compares a message or a detail with anything, or searches a sentence.
 fn reads_prose(line: &str) -> bool {
-    let tests = [" ==", " !=", ".contains(", ".starts_with(", ".split"];
-    tests.iter().any(|test| {
-        [".message", ".detail"].iter().any(|text| line.contains(&format!("{text}{test}")))
-    }) || line.contains("DetailKind::")
+    let has_any = |texts: &[&str], tests: &[&str]| {
+        texts.iter().any(|text| tests.iter().any(|test| line.contains(&format!("{text}{test}"))))
+    };
+    let sentences = ["message", "detail", "description", "resolution", "note", ".msg"];
+    let searches = [".contains(", ".starts_with(", ".ends_with(", ".strip_", ".split", ".rsplit"];
+    // `Detail` is the verbosity of the output.
+    has_any(&[".message", ".detail"], &[" ==", " !="]) && !line.contains("Detail::")
+        || has_any(&sentences, &searches)
+        || line.contains("goes_on(")
+        || line.contains("DetailKind::")
         || line.contains("changed_keys_in(")
 }
 
@@ -316,10 +340,14 @@ fn no_decision_compares_the_text_of_a_reason_or_message() {
         if is_test || module_of(&path) == "problem" || path.ends_with("text/normalize.rs") {
             continue;
         }
-        let is_of_run = path.to_string_lossy().contains("reconcile/run")
-            || path.to_string_lossy().contains("reconcile/record");
+        let exception = READS_PROSE.iter().find(|(file, _)| path.ends_with(file));
+        if let Some((file, why)) = exception
+            && !product(&text).lines().any(reads_prose)
+        {
+            problems.push(format!("{file} no longer {why}: take it out of READS_PROSE"));
+        }
         for (number, line) in (1..).zip(product(&text).lines()) {
-            if compares_text(line) || is_of_run && reads_prose(line) {
+            if compares_text(line) || exception.is_none() && reads_prose(line) {
                 problems.push(format!(
                     "{}:{number}: match on a Cause, or translate the text in problem::foreign",
                     path.display()
