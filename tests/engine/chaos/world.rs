@@ -183,6 +183,7 @@ impl World {
             _ => self.traps.sync_with_fault(&self.sandbox, point),
         };
         self.cut_power(point);
+        self.edit_again_after(&faulted.output)?;
         let mut transcript = format!("the run with the fault:\n{}", faulted.output);
         for runs in 1..=2 {
             let is_safe = self.is_served().and_then(|()| self.data_is_whole());

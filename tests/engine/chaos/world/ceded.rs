@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{Push, World};
-use crate::support::Sandbox;
+use crate::support::{Output, Sandbox};
 
 const OF_GIT: &str = "git's";
 
@@ -41,6 +41,24 @@ impl Ceded {
 }
 
 impl World {
+    /// A run that could not fetch the commit has treated the file as the tracked one that it still was.
+    /// Checks that it has saved the edit, and makes that again.
+    pub(super) fn edit_again_after(&self, run: &Output) -> Result<(), String> {
+        let Some(Ceded { ignored, .. }) = self.ceded else { return Ok(()) };
+        let file = self.sandbox.host.join(ignored);
+        if !run.stdout.starts_with("at commit")
+            || !fs::read_to_string(&file).is_ok_and(|it| it == OF_GIT)
+        {
+            return Ok(());
+        }
+        let git = |args: &[&str]| self.sandbox.git(&self.sandbox.host, args);
+        let of_host = of_host(self.pushes);
+        let mut saved = own_references(&self.sandbox).into_iter();
+        let saved = saved.find(|it| git(&["show", &format!("{it}:{ignored}")]) == of_host);
+        git(&["update-ref", "-d", &saved.ok_or(format!("the edit of {ignored} is lost\n{run}"))?]);
+        fs::write(file, of_host).map_err(|cause| cause.to_string())
+    }
+
     /// Checks that the host's content is in place, or saved where git's has replaced it, and that nothing
     /// else is saved.
     pub(super) fn host_keeps_its_content(&self) -> Result<(), String> {
