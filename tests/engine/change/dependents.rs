@@ -1,11 +1,9 @@
 //! Dependents: containers that share a namespace or volumes with a parent, or have `restart: true` in
 //! `depends_on`. They are recreated with their parent, and never without it.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 
-use crate::support::{Sandbox, run, wait_for};
+use crate::support::{Sandbox, wait_for};
 
 /// The parent `x`, and one dependent for each way of sharing with it. `other` shares nothing.
 const FAMILY: &str = "\
@@ -323,12 +321,8 @@ fn dependents_are_recreated_after_their_parent_was_recreated_by_hand() {
 fn a_parent_and_dependents_recreated_together_by_hand_are_left_alone() {
     let Some(sandbox) = running(FAMILY) else { return };
     // Compose can fail when a container exits with its parent's PID namespace while compose is stopping it.
-    // Retry, as an operator would.
-    wait_for("compose to recreate the family", 300, || {
-        let mut up = Command::new(sandbox.real_compose());
-        up.current_dir(&sandbox.host).args(["up", "-d", "--force-recreate"]);
-        (run(up).code == 0).then_some(())
-    });
+    sandbox.docker(["stop", &sandbox.ids()["pid"][0]]);
+    sandbox.compose(["up", "-d", "--force-recreate"]);
     let before = sandbox.ids();
     sandbox.plan_then_sync(0).result("app", "ok");
     sandbox.only_changed(&before, &[]);

@@ -136,7 +136,8 @@ fn a_hotfix_of_what_waits_stays_while_it_runs_and_is_rolled_back_if_it_crashes()
         // renew excuses a crash loop in the first two minutes of an engine.
         let synced = wait_for("a sync to see its crashes", 300, || {
             sleep(Duration::from_secs(2));
-            Some(sandbox.renew(["sync"])).filter(|synced| synced.code != 0)
+            // A run during which the loop first shows only reports it.
+            Some(sandbox.renew(["sync"])).filter(|synced| synced.stdout.contains("rolled_back"))
         });
         synced.expect(2).shows(&["rolled_back", "started by hand"]);
         sandbox.runs(&["web"]);
