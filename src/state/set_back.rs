@@ -4,30 +4,67 @@ use super::{OrderStage, Quarantine, Record, Release, ServiceRecord, Standing};
 use crate::decide::plan::ServiceKey;
 
 impl Standing {
-    /// The present standing of a record.
+    /// Saves the fields that a manual rollback overwrites, so that a failed one can be undone.
     pub fn of(record: &Record) -> Box<Standing> {
         let mut standing = Box::<Standing>::default();
         standing.swap(&mut record.clone());
         standing
     }
 
-    /// Exchanges it with that of a record.
+    /// Exchanges them with those of a record. Every field is named, so that a new one does not compile
+    /// until somebody has decided whether it belongs to a rollback.
     pub fn swap(&mut self, record: &mut Record) {
         use std::mem::swap;
-        swap(&mut self.release, &mut record.release);
-        swap(&mut self.commit, &mut record.commit);
-        swap(&mut self.at, &mut record.at);
-        swap(&mut self.behind, &mut record.behind);
-        swap(&mut self.projects, &mut record.projects);
-        swap(&mut self.attempts, &mut record.attempts);
-        swap(&mut self.quarantine, &mut record.quarantine);
-        swap(&mut self.delays, &mut record.delays);
-        swap(&mut self.probation, &mut record.probation);
-        swap(&mut self.went_back, &mut record.went_back);
-        swap(&mut self.hold, &mut record.hold);
-        swap(&mut self.settings, &mut record.settings);
-        swap(&mut self.previous_images, &mut record.images.previous);
-        swap(&mut self.due, &mut record.data.due);
+        let Record {
+            release,
+            commit,
+            at,
+            behind,
+            projects,
+            attempts,
+            quarantine,
+            delays,
+            probation,
+            went_back,
+            hold,
+            settings,
+            images,
+            data,
+            // These are true of the host, whichever release runs.
+            format: _,
+            left: _,
+            stopped: _,
+            left_down: _,
+            local_url_answered: _,
+            former_folders: _,
+            opened: _,
+            own_volumes: _,
+            secrets: _,
+            succession: _,
+            // The end of each run finds these anew.
+            paths: _,
+            accepted: _,
+            approvals: _,
+            pending: _,
+            provisional: _,
+            // No number is used twice, and the order holds the saved fields itself.
+            newest_release: _,
+            order: _,
+        } = record;
+        swap(&mut self.release, release);
+        swap(&mut self.commit, commit);
+        swap(&mut self.at, at);
+        swap(&mut self.behind, behind);
+        swap(&mut self.projects, projects);
+        swap(&mut self.attempts, attempts);
+        swap(&mut self.quarantine, quarantine);
+        swap(&mut self.delays, delays);
+        swap(&mut self.probation, probation);
+        swap(&mut self.went_back, went_back);
+        swap(&mut self.hold, hold);
+        swap(&mut self.settings, settings);
+        swap(&mut self.previous_images, &mut images.previous);
+        swap(&mut self.due, &mut data.due);
     }
 }
 
@@ -94,6 +131,7 @@ impl Record {
             self.newest_release = self.newest_release.max(self.release) + 1;
             self.release = self.newest_release;
         }
-        (self.probation, self.went_back) = (None, is_whole);
+        self.probation = None;
+        self.went_back = is_whole;
     }
 }
