@@ -377,7 +377,10 @@ impl History {
     pub(crate) fn awaits_nothing(state: &StateDir, service: &str) -> bool {
         let last = History::read_status(state, service).ok().and_then(|history| history.last);
         let awaits = |wait: &PendingService| {
-            matches!(wait.reason, StoredKey::Known(Reason::Refused | Reason::Deferred))
+            matches!(
+                wait.reason,
+                StoredKey::Known(Reason::Refused | Reason::Deferred | Reason::Held)
+            )
         };
         last.is_some_and(|last| !last.waits.iter().any(awaits))
     }
