@@ -244,7 +244,11 @@ impl Host {
             [self.folder, "shop"].map(|name| self.sandbox.host.join("apps").join(name));
         folders.sort_by_key(|folder| !folder.join("compose.yaml").exists());
         compose.current_dir(&folders[0]).args(line.split(' '));
-        self.typed(&format!("docker compose {line}"), compose);
+        let output = self.typed(&format!("docker compose {line}"), compose);
+        // That commit fails at a clean checkout too.
+        let lacks_volume =
+            self.cell.state == State::Preflight && output.stderr.contains("external volume");
+        self.check(output.code == 0 || lacks_volume, "compose by hand must succeed");
     }
 
     fn typed(&self, line: &str, command: Command) -> Output {
@@ -319,7 +323,7 @@ fn stack(sandbox: &Sandbox, Cell { state, change, .. }: Cell) -> Value {
     json!({ "name": "SANDBOX", "services": services, "volumes": { "data": {}, "cache": {} } })
 }
 
-fn compose_service(script: &str) -> Value {
+pub fn compose_service(script: &str) -> Value {
     json!({
         "image": "IMAGES/side:1",
         "network_mode": "none",

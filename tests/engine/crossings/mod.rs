@@ -1,36 +1,41 @@
-//! A generated table of states, changes and events, which searches for breaks of two promises.
+//! Searches for breaks of the promises: with a table of states, changes and events that meet once, and with
+//! random histories in which they overlap.
 //!
 //! - renew never starts a version that waits or has failed. Neither does `docker compose up -d`, or else
 //!   renew has said that it would.
 //! - When renew says `ok` or `changed`, git's version runs.
+//! - No confirmed write is lost.
 //!
 //! docs/internals/testing.md says how to select cells.
 
+mod histories;
 mod host;
 mod ledger;
+pub mod search;
 mod steps;
 mod table;
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 
 use crate::support::{needs, prerequisites};
 use table::{Cell, State, WITHOUT_ROW};
 
 /// The cells of `make test-rest`. They have every state, every change and every event.
-const SAMPLE: &str = "Settled:Secret:BesideDaemon Window:MovedTag:Pull Approval:MovedTag:Up \
-    Approval:GitTag:RenewUp Approval:StatelessBuild:Nothing Approval:GitTag:RenamedService TooNew:MovedTag:Pull \
-    Job:MovedTag:Removed Lease:Build:Removed Gate:GitTag:LostState Script:MovedTag:Pruned \
-    Backup:Variable:Up Paused:File:RenewUp Unresolved:Sealed:RenewUp Preflight:Secret:RenewUp \
-    NoSnapshot:GitTag:Removed Refused:Variable:RenamedFolder SharedFile:File:Removed \
-    Quarantined:GitTag:Neighbour Held:MovedTag:Up FailedRollback:Variable:Up \
-    Window:Sealed:LostState Window:Build:Left Gate:File:LostState Backup:Variable:RenamedService \
-    SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder \
-    Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
-    Window:MovedTag:RenamedService Refused:GitTag:Removed Job:AllData:Removed \
-    Script:StatelessBuild:RenamedService Download:MovedTag:Removed Window:File:TornFile \
-    Approval:GitTag:OtherUp ApprovalInGit:MovedTag:LostState Quarantined:Overridden:Removed \
+const SAMPLE: &str = "Settled:Secret:BesideDaemon Approval:GitTag:OtherUp TooNew:MovedTag:Pull \
+    Lease:Build:Removed Script:MovedTag:Pruned Paused:File:RenewUp Unresolved:Sealed:RenewUp \
+    Preflight:Secret:RenewUp NoSnapshot:GitTag:Removed Refused:Variable:RenamedFolder \
+    SharedFile:File:Removed Quarantined:GitTag:Neighbour Held:MovedTag:Up \
+    FailedRollback:Variable:Up Window:Build:Left Gate:File:LostState Backup:Variable:RenamedService \
+    Job:AllData:Removed Download:MovedTag:Removed Window:File:TornFile \
+    Approval:StatelessBuild:Nothing ApprovalInGit:MovedTag:LostState Quarantined:Overridden:Removed \
     Window:Reclaimed:Removed";
+
+/// Further cells at known seams, which `make crossings` runs with every seed.
+const SEAMS: &str = "Window:MovedTag:Pull Approval:MovedTag:Up Approval:GitTag:RenewUp \
+    Approval:GitTag:RenamedService Job:MovedTag:Removed Gate:GitTag:LostState Backup:Variable:Up \
+    Window:Sealed:LostState SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder \
+    Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
+    Window:MovedTag:RenamedService Refused:GitTag:Removed Script:StatelessBuild:RenamedService";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;
@@ -40,24 +45,7 @@ fn what_waits_does_not_run_and_ok_is_true() {
     if !prerequisites::are_met() || !needs::programs(&["age", "age-keygen"]) {
         return;
     }
-    let cells = selection();
-    let queue = Mutex::new(cells.iter());
-    let failed = Mutex::new(Vec::new());
-    std::thread::scope(|threads| {
-        for _ in 0..LANES {
-            threads.spawn(|| {
-                for &cell in std::iter::from_fn(|| queue.lock().expect("the queue").next()) {
-                    let thread = std::thread::Builder::new().name(cell.to_string());
-                    match thread.spawn(move || steps::run(cell)).expect("a thread").join() {
-                        Ok(()) => eprintln!("{cell} holds"),
-                        Err(_) => failed.lock().expect("the list").push(cell.to_string()),
-                    }
-                }
-            });
-        }
-    });
-    let failed = failed.into_inner().expect("the list");
-    eprintln!("{} cells, of which {} failed", cells.len(), failed.len());
+    let failed = search::failures(&selection(), LANES, steps::run);
     assert!(failed.is_empty(), "make crossings CELLS={}", failed.join(","));
 }
 
@@ -65,8 +53,12 @@ fn selection() -> Vec<Cell> {
     let wanted = std::env::var("CELLS").unwrap_or(SAMPLE.to_owned());
     if wanted == "pairs" {
         let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number in SEED"));
-        return Cell::covering_every_pair(seed);
+        return [Cell::covering_every_pair(seed), matching(SEAMS)].concat();
     }
+    matching(&wanted)
+}
+
+fn matching(wanted: &str) -> Vec<Cell> {
     let mut cells = Vec::new();
     for pattern in wanted.split([',', ' ']) {
         let n_before = cells.len();
@@ -85,14 +77,12 @@ fn the_selection_of_pairs_misses_none() {
 #[test]
 fn every_reason_to_wait_has_a_row() {
     let mut in_product = BTreeSet::new();
-    for (file, name) in [
-        ("reconcile/run/targets/wait_list.rs", "WaitFor"),
-        ("decide/plan/waits.rs", "Wait"),
-        ("reconcile/preflight/vetoes.rs", "Source"),
-    ] {
+    for (file, name) in
+        [("decide/in_force/why.rs", "Why"), ("reconcile/preflight/vetoes.rs", "Source")]
+    {
         let path = format!("{}/src/{file}", env!("CARGO_MANIFEST_DIR"));
         let source = std::fs::read_to_string(path).expect("the source");
-        let (_, body) = source.split_once(&format!("pub enum {name} {{")).expect("the enum");
+        let (_, body) = source.split_once(&format!(" enum {name} {{")).expect("the enum");
         for line in body.lines().take_while(|line| *line != "}").map(str::trim) {
             let variant: String = line.chars().take_while(char::is_ascii_alphanumeric).collect();
             in_product.extend(line.starts_with(char::is_uppercase).then_some(variant));

@@ -18,6 +18,8 @@ macro_rules! axis {
     };
 }
 
+pub(super) use axis;
+
 axis! {
     /// The reason why the change does not run.
     State {
@@ -100,11 +102,12 @@ axis! {
 }
 
 impl State {
-    /// The variants of `WaitFor`, `Wait` and `Source` in the product that this row brings about.
+    /// The variants of `Why` and `Source` in the product that this row brings about.
     pub fn reasons(self) -> &'static [&'static str] {
         match self {
-            State::Settled | State::TooNew => &[],
-            State::Window => &["Window", "Deferred", "Deferral"],
+            State::Settled => &[],
+            State::TooNew => &["Age"],
+            State::Window => &["Window", "Deferral"],
             State::Approval | State::ApprovalInGit => &["Approval"],
             State::Job => &["Job"],
             State::Download => &["Download"],
@@ -112,10 +115,10 @@ impl State {
             State::Gate | State::Refused => &["Refusal"],
             State::Script => &["Script"],
             State::Backup => &["Tool"],
-            State::Paused => &["Resume"],
-            State::Unresolved => &["UsableTarget", "Resolve"],
-            State::Preflight | State::NoSnapshot => &["Preflight", "Unblocked", "Down"],
-            State::SharedFile => &["SharedFile", "Companion"],
+            State::Paused => &["Pause"],
+            State::Unresolved => &["Unusable", "Resolve"],
+            State::Preflight | State::NoSnapshot => &["Preflight", "Obstacle", "Down"],
+            State::SharedFile => &["SharedFile", "FailedFile"],
             State::Quarantined => &["Quarantine"],
             State::Held => &["Hold"],
             State::FailedRollback => &["Failure", "Delay"],
@@ -130,9 +133,17 @@ impl State {
 
 /// The reasons that have no row, each group with the explanation.
 pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
-    (&["Build", "Rollback", "WayBack"], "they end with their run"),
+    (&["Build", "Rollback", "WayBack", "Order", "Restore"], "they end with their run"),
     (&["Move", "EarlyStart", "Snapshot", "Attempt", "Record"], "the kill matrix has these faults"),
-    (&["Image", "OldImage", "Update", "NotRequested"], "there is no image that could be started"),
+    (
+        &["Image", "OldImage", "Update", "NotRequested", "Pull"],
+        "there is no image that could be started",
+    ),
+    (
+        &["Companion", "Dependency", "MissingImage", "NeededBy"],
+        "they take a tie, as the histories have",
+    ),
+    (&["Frozen", "Rename"], "they block as a refusal does"),
     (&["Retry"], "it is a quarantine with an end"),
     (&["DeniedFile", "Privilege"], "they block as the preflight does, on hosts of another kind"),
 ];

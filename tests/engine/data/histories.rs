@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::shop::{Rows, Shop, advice, db, migration, sick, till, with, worker};
 use crate::chaos::{Call, Moment, Point, Route, Source, Traps, Victim};
+use crate::crossings::search;
 use crate::support::{Output, Random, label, text};
 
 const STEPS: usize = 8;
@@ -379,21 +380,6 @@ fn no_history_loses_a_confirmed_write() {
     if !crate::support::prerequisites::are_met() {
         return;
     }
-    let number = |name| std::env::var(name).ok()?.parse::<u64>().ok();
-    let first = number("SEED").unwrap_or(1);
-    let seeds = std::sync::Mutex::new(first..first + number("SEEDS").unwrap_or(3));
-    let failed = std::sync::Mutex::new(Vec::new());
-    std::thread::scope(|threads| {
-        for _ in 0..LANES {
-            threads.spawn(|| {
-                for seed in std::iter::from_fn(|| seeds.lock().expect("the seeds").next()) {
-                    match std::panic::catch_unwind(|| History::draw(seed).map(History::live)) {
-                        Ok(_) => eprintln!("history {seed} holds"),
-                        Err(_) => failed.lock().expect("the seeds").push(seed),
-                    }
-                }
-            });
-        }
-    });
-    assert_eq!(failed.into_inner().expect("the seeds"), [0; 0]);
+    let live = |seed| History::draw(seed).into_iter().for_each(History::live);
+    assert_eq!(search::failures(&search::seeds(&[1, 2, 3]), LANES, live), [""; 0]);
 }
