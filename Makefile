@@ -46,11 +46,12 @@ thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
 # States, changes and events that meet, so that every pair occurs. SEED=2 draws other cells,
 # CELLS='Approval:*:Removed' selects some, and RENEW=PATH tries another binary.
 crossings: setup-test
-	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' cargo test $(CARGO_FLAGS) --test engine -- crossings:: --nocapture
+	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' cargo test $(CARGO_FLAGS) --test engine -- crossings:: --skip histories:: --nocapture
 
-# Random histories of a stack with data, from SEED on.
+# Random histories from SEED on: of stacks whose waits overlap, and of a stack with a busy customer.
+# OF=stacks or OF=data selects one kind.
 histories: setup-rest
-	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- data::histories --nocapture
+	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 
 # A hundred thousand ticks of the daemon. Part of `thorough`.
 endless:
@@ -61,7 +62,7 @@ endless:
 chaos: setup $(if $(POINT)$(RESUME),,leases)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required cargo test $(CARGO_FLAGS) --test thorough -- self_update::kills --nocapture)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 cargo test $(CARGO_FLAGS) --test thorough -- rollback::random::random_ --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: builds::killed:: a_tag_comes_back_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: builds::killed:: a_tag_comes_back_after_any_kill a_failed_tag_arrives_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 
 # A hundred kills of the holder of a lease slot: between its requests to etcd, then in a change on three hosts. Part of `chaos`.

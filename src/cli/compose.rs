@@ -49,7 +49,8 @@ no effect. With several stacks it runs for each in turn, until one fails. The
 output is compose's own: `config` shows secrets.
 
 A compose service whose change waits or has failed keeps the version of its
-release, with your own edits.
+release, with your own edits. A reference that you have not edited gets the
+image of the release, also after a pull.
 
 The next run of renew starts what you stop: `renew pause NAME` first.
 

@@ -8,6 +8,7 @@ pub mod duration;
 pub(crate) mod failure;
 pub mod gate;
 pub mod handover;
+pub(crate) mod in_force;
 pub(crate) mod named;
 pub mod outcome;
 pub mod plan;

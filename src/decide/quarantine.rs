@@ -1,10 +1,15 @@
 //! Decides which targets are not tried again because they failed before. Targets are compared by
 //! content, never by commit.
+//!
+//! A tag that has moved to a broken image must not hold up the other changes of its compose service.
+//! New values of existing variables and secrets go straight to the image that works. Any other change
+//! may be the fix, so it gets one try with the new image, and then one with the old.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
+use super::in_force::{Waiter, Why};
 use super::plan::{Desired, DesiredService, EnvRestart, ImageFact, Registry, ServiceKey, Wait};
 
 /// The target of one compose service.
@@ -58,6 +63,11 @@ impl ServiceTarget {
         !self.absent && same && image.is_none_or(|image| self.has_image(declared, &image))
     }
 
+    /// Returns true if both have the same definition and files.
+    fn is_like(&self, other: &ServiceTarget) -> bool {
+        self.definition == other.definition && self.files == other.files
+    }
+
     /// Returns true if git declares this target, and the compose service keeps its image.
     fn is_kept(
         &self,
@@ -90,6 +100,160 @@ impl ServiceTarget {
     }
 }
 
+/// The difference between a release and what git declares, apart from the image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Difference {
+    Nothing,
+    /// Existing variables and secrets have new values.
+    Values,
+    Other,
+}
+
+/// The progress of the last rollback of a compose service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rollback {
+    /// Data is going back, so that nothing else may change.
+    Restoring,
+    Open,
+    Done,
+}
+
+/// The release of a compose service that still has its reference, and could keep its image.
+#[derive(Debug, Clone)]
+pub(crate) struct Released {
+    pub version: ServiceTarget,
+    pub difference: Difference,
+    pub rollback: Rollback,
+}
+
+/// The failures of a service, beside its target.
+pub(crate) struct Failures<'a> {
+    pub failed: &'a AllFailed,
+    pub desired: &'a Desired,
+    /// Without them, all that might be quarantined is.
+    pub images: Option<&'a BTreeMap<String, ImageFact>>,
+    pub released: &'a BTreeMap<ServiceKey, Released>,
+    pub now: DateTime<Utc>,
+}
+
+/// The part of each compose service that is quarantined, with the reason.
+pub(crate) type Quarantined = BTreeMap<ServiceKey, (Waiter, Why)>;
+
+impl Failures<'_> {
+    /// Finds what waits because it has failed.
+    pub fn quarantined(&self) -> Quarantined {
+        let mut found = Quarantined::new();
+        // Companions come in the second round, because they wait only while their culprit does.
+        for _ in 0..2 {
+            let culprits = found.clone();
+            for key in self.failed.keys() {
+                if !matches!(culprits.get(key), Some((Waiter::ComposeService(_), _)))
+                    && let Some((waiter, failure)) = self.judge(key, &culprits)
+                {
+                    found.insert(key.clone(), (waiter, failure.why()));
+                }
+            }
+        }
+        found
+    }
+
+    fn judge(
+        &self,
+        key: &ServiceKey,
+        culprits: &Quarantined,
+    ) -> Option<(Waiter, &QuarantinedTarget)> {
+        let declared = self.desired.service(key);
+        let whole = |failure| Some((Waiter::ComposeService(key.clone()), failure));
+        let holding = || self.failed[key].iter().rev().filter(|it| self.holds(key, it, culprits));
+        let exact = holding().find(|failure| {
+            failure.target.is(declared, self.images)
+                || failure.target.is_kept(key, self.desired, self.images)
+        });
+        let release = self.released.get(key).filter(|it| it.difference != Difference::Nothing);
+        let Some(release) = release else { return whole(exact?) };
+
+        let of_tag = || holding().filter(|failure| self.is_of_moved_tag(key, failure));
+        let is_rotation = release.difference == Difference::Values;
+        let by_image_alone = of_tag().find(|it| is_rotation && it.target.is_like(&release.version));
+        let with_change = of_tag().find(|failure| failure.target.is(declared, None));
+        let Some(failure) = by_image_alone.or(with_change) else { return whole(exact?) };
+
+        let on_old_image =
+            holding().find(|it| !self.has_new_image(key, it) && it.target.is(declared, None));
+        let may_try = match release.rollback {
+            Rollback::Restoring => false,
+            // The new value may be just what an old version lacks that does not come up.
+            _ if by_image_alone.is_some() => true,
+            Rollback::Open => false,
+            Rollback::Done => failure.with.iter().all(|with| self.lets_go(with, key, culprits)),
+        };
+        match on_old_image {
+            None if may_try => Some((Waiter::ImageOf(key.clone()), failure)),
+            _ => whole(on_old_image.unwrap_or(failure)),
+        }
+    }
+
+    fn holds(&self, key: &ServiceKey, failure: &QuarantinedTarget, culprits: &Quarantined) -> bool {
+        failure.until.is_none_or(|until| self.now < until)
+            && failure.with.as_ref().is_none_or(|with| {
+                culprits.contains_key(with)
+                    && (self.has_new_image(key, failure) || !self.lets_go(with, key, culprits))
+            })
+    }
+
+    /// Returns true if a `companion` may have its change on the image that works: because its `culprit`
+    /// does so too, or because it is a rotation beside a mere moved tag.
+    fn lets_go(
+        &self,
+        culprit: &ServiceKey,
+        companion: &ServiceKey,
+        culprits: &Quarantined,
+    ) -> bool {
+        match (culprits.get(culprit), self.released.get(culprit), self.released.get(companion)) {
+            (Some((Waiter::ImageOf(_), _)), ..) => true,
+            (Some((_, Why::Quarantine(_))), Some(culprit), Some(companion)) => {
+                culprit.difference == Difference::Nothing
+                    && companion.difference == Difference::Values
+                    && companion.rollback == Rollback::Done
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns true if a failure had the image of a moved tag: its own, or that of its culprit. A
+    /// reference that git has changed is a part of the commit instead.
+    fn has_new_image(&self, key: &ServiceKey, failure: &QuarantinedTarget) -> bool {
+        let id = &failure.target.image_id;
+        if let Some(release) = self.released.get(key) {
+            return release.version.image_id != *id;
+        }
+        let mut of_culprit = failure.with.iter().filter_map(|it| self.failed.get(it)).flatten();
+        id.is_some() && of_culprit.any(|it| it.target.image_id == *id)
+    }
+
+    /// Returns true if a failure is for good, and had the new image that the tag has now.
+    fn is_of_moved_tag(&self, key: &ServiceKey, failure: &QuarantinedTarget) -> bool {
+        let Some((declared, images)) = self.desired.service(key).zip(self.images) else {
+            return false;
+        };
+        failure.until.is_none()
+            && failure.target.image_id.is_some()
+            && self.has_new_image(key, failure)
+            && images.get(&declared.image).is_some_and(|it| failure.target.has_image(declared, it))
+    }
+}
+
+impl QuarantinedTarget {
+    fn why(&self) -> Why {
+        let why = match (&self.with, self.until) {
+            (Some(_), _) => Why::Companion,
+            (None, Some(_)) => Why::Retry,
+            (None, None) => Why::Quarantine,
+        };
+        why(self.description.clone())
+    }
+}
+
 /// The compose services that wait because their present target has failed.
 pub fn waits(
     failed: &AllFailed,
@@ -97,33 +261,8 @@ pub fn waits(
     images: Option<&BTreeMap<String, ImageFact>>,
     now: DateTime<Utc>,
 ) -> BTreeMap<ServiceKey, Wait> {
-    let mut waits = BTreeMap::new();
-    // Companions come second, because they wait only while the failed compose service does.
-    for companions in [false, true] {
-        let mut found = Vec::new();
-        for (key, all) in failed {
-            let newest = all.iter().rfind(|failure| {
-                failure.with.is_some() == companions
-                    && failure.until.is_none_or(|until| now < until)
-                    && (failure.target.is(desired.service(key), images)
-                        || failure.target.is_kept(key, desired, images))
-                    && failure.with.as_ref().is_none_or(|key| waits.contains_key(key))
-            });
-            if let Some(failure) = newest {
-                let description = failure.description.clone();
-                let wait = match (&failure.with, failure.until) {
-                    (Some(_), _) => Wait::Companion(description),
-                    (None, Some(_)) => Wait::Retry(description),
-                    (None, None) => Wait::Quarantine(description),
-                };
-                found.push((key.clone(), wait));
-            }
-        }
-        for (key, wait) in found {
-            waits.entry(key).or_insert(wait);
-        }
-    }
-    waits
+    let failures = Failures { failed, desired, images, released: &BTreeMap::new(), now };
+    failures.quarantined().into_iter().map(|(key, (_, why))| (key, why.for_planner())).collect()
 }
 
 #[cfg(test)]

@@ -86,7 +86,10 @@ impl<'a> News<'a> {
                 }
             }
             Event::Note { reason, service, message } => {
-                news.add(EventName::Note, service, message).reason = reason.to_owned();
+                // People hear of this warning with the changes that wait.
+                let is_warning = Cause::from_key(reason) == Cause::StartsByHand;
+                let name = if is_warning { EventName::Deferred } else { EventName::Note };
+                news.add(name, service, message).reason = reason.to_owned();
             }
             Event::Announcement { reason, message } => {
                 news.add(EventName::Changed, None, message).reason = reason.to_owned();

@@ -9,6 +9,7 @@ mod held_back;
 pub mod inspect;
 pub mod leave;
 pub mod push;
+mod typed_files;
 
 use std::collections::BTreeMap;
 

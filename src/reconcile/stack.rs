@@ -37,7 +37,7 @@ use crate::state::{Resolved, ServiceRecord, UnsetVariable};
 use crate::sys::container;
 use crate::sys::fs::Stamp;
 
-pub use stacks::{Stacks, Unusable};
+pub use stacks::Stacks;
 
 /// One resolved stack.
 #[derive(Clone)]

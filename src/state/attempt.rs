@@ -39,7 +39,7 @@ pub struct Attempt {
     /// The reason why the change was left in place without being good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_because: Option<String>,
-    /// True if somebody has started the version by hand while it waited.
+    /// True if somebody has started the version by hand.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub by_hand: bool,
     /// True if the current run began the change, so nobody else created its containers.

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::conduct::Conduct;
 use super::extra_network::ExtraNetwork;
 use super::file::is_zero;
-use crate::decide::plan::ServiceKey;
+use crate::decide::plan::{DesiredService, ServiceKey};
+use crate::sys::sha256::sha256;
 
 /// The part of a record that is about versions which do not run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -25,6 +27,48 @@ pub struct Pending {
     /// The measure for the versions to come.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) conduct: Conduct,
+    /// The `depends_on` of the release, which is no part of a definition, by project and compose service.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) depends_on: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
+    /// The first few paths that stay behind git for these changes.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) unmoved: BTreeSet<String>,
+    /// The tags that this service has moved away from the images of others.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) shared_tags: Vec<SharedTag>,
+}
+
+/// A tag that has left the image of another service's release.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SharedTag {
+    /// The reference as that service has it.
+    pub reference: String,
+    /// The id of its image.
+    pub from: String,
+    /// The id of the image that has the tag now.
+    pub to: String,
+}
+
+/// What git declares for a pending change.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PendingTarget {
+    /// The image reference; `None` for a removal.
+    pub image: Option<String>,
+    /// SHA-256 of that, the definition and the files.
+    pub sha256: String,
+    /// The time since which the compose service has a pending change.
+    pub since: DateTime<Utc>,
+    /// The time since which it has this one.
+    pub changed_at: DateTime<Utc>,
+}
+
+/// The change of a compose service whose profile is off.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum InactiveChange {
+    /// It only gets this reference.
+    Image(String),
+    Other,
 }
 
 /// One compose service whose target does not run.
@@ -38,6 +82,9 @@ pub(crate) struct PendingChange {
     /// The containers that were there after a rollback, which leaves that of a one-shot on the new version.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_by_rollback: BTreeSet<String>,
+    /// `None` if only a tag has moved, and in the record of an earlier renew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<PendingTarget>,
 }
 
 /// One compose service as the files of some commit declare it.
@@ -63,10 +110,44 @@ pub(crate) struct StackFiles {
     pub paths: BTreeSet<String>,
     /// What the files declare; `None` if compose cannot resolve them.
     pub declares: Option<Vec<Declaration>>,
+    /// What the target changes in inactive profiles.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub inactive: BTreeSet<InactiveChange>,
 }
 
 impl Pending {
+    /// The most paths in `unmoved`.
+    pub(crate) const UNMOVED_MAX: usize = 10;
+
+    /// The entry for what git has `declared`. As far as that is news, it dates from `now`.
+    pub(crate) fn target_of(
+        &self,
+        key: &ServiceKey,
+        declared: Option<&DesiredService>,
+        now: DateTime<Utc>,
+    ) -> PendingTarget {
+        let sha256 =
+            sha256(&json!(declared.map(|it| (&it.image, &it.definition, &it.files))).to_string());
+        let known = self.of(key).and_then(|change| change.target.as_ref());
+        PendingTarget {
+            image: declared.map(|it| it.image.clone()),
+            since: known.map_or(now, |known| known.since),
+            changed_at: known.filter(|it| it.sha256 == sha256).map_or(now, |it| it.changed_at),
+            sha256,
+        }
+    }
+
+    /// The direct dependencies of a compose service in the release, if it is known to have any.
+    pub(crate) fn dependencies_of(&self, key: &ServiceKey) -> Option<&BTreeSet<String>> {
+        self.depends_on.get(&key.project)?.get(&key.service)
+    }
+
     pub(crate) fn of(&self, key: &ServiceKey) -> Option<&PendingChange> {
         self.changes.iter().find(|change| change.key == *key)
     }
+}
+
+/// The advice for a service whose files or tags are ahead of its release.
+pub(crate) fn use_renew_compose(service: &str) -> String {
+    format!("use `renew compose {service} -- up -d` meanwhile, which keeps to the release")
 }

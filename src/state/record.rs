@@ -16,14 +16,14 @@ use super::file::{self, FileFormat, is_zero};
 use super::images::Images;
 use super::left_down::LeftDown;
 use super::order::RollbackOrder;
-use super::pending::Pending;
+use super::pending::{Pending, SharedTag, use_renew_compose};
 use super::projects::{Projects, ServiceRecord};
 use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
 use super::secrets::RecordSecrets;
 use super::settings::StackSettings;
 use super::succession::{Succession, Successor};
 use crate::decide::plan::ServiceKey;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::secrets;
 
 /// The format this renew writes. It reads this one and all before.
@@ -160,6 +160,27 @@ impl Record {
     /// Returns true if git adds a compose service to the release, and the last run has held it back.
     pub(crate) fn awaits_first_start(&self, key: &ServiceKey) -> bool {
         self.pending.of(key).is_some() && self.service(key).is_none() && self.is_release()
+    }
+
+    /// The warning for a `service` whose release has an image that one of these `tags` has left.
+    pub(crate) fn warning_of(&self, service: &str, tags: &[SharedTag]) -> Option<Problem> {
+        let mut versions = Vec::new();
+        for (key, past) in self.services().filter(|(_, past)| past.replicas > 0) {
+            if tags.iter().any(|tag| tag.reference == past.image && tag.from == past.image_id) {
+                versions.push(format!("{} with the new image of {}", key.service, past.image));
+            }
+        }
+        let message = format!(
+            "another service has moved a tag, so `docker compose up -d` by hand would start {}",
+            self.hide_secrets(&versions.join(", "))
+        );
+        (!versions.is_empty())
+            .then(|| Problem::setup(Cause::StartsByHand, message, use_renew_compose(service)))
+    }
+
+    /// Returns true if a change is pending, and the last one was not rolled back.
+    pub(crate) fn has_untried_change(&self) -> bool {
+        !self.pending.changes.is_empty() && !self.went_back
     }
 
     /// Returns true if a file does not parse or fails its checksum.
@@ -402,6 +423,7 @@ mod tests {
             include_str!("../../tests/golden/service-record-v1-successor.json"),
             include_str!("../../tests/golden/service-record-v1-settings.json"),
             include_str!("../../tests/golden/service-record-v1-pending.json"),
+            include_str!("../../tests/golden/service-record-v1-in-force.json"),
             include_str!("../../tests/golden/service-record-v1-networks.json"),
             include_str!("../../tests/golden/service-record-v1-conduct.json"),
             include_str!("../../tests/golden/service-record-v1-seen.json"),

@@ -167,6 +167,7 @@ impl HostStatus {
                 Err(problem) => status.problems.push(problem),
             }
         }
+        status.warnings.extend(shared_tag_warnings(&status.services));
         status.add_unmanaged(config, &state);
         if status.live.is_none() {
             status.add_runner(config);
@@ -302,6 +303,20 @@ fn delivery_warnings(config: &Config, state: &StateDir) -> Vec<Attention> {
         };
         let warning = Attention::new(None, &problem.reason, problem.message, advice);
         warnings.push(Attention { since: Some(problem.since), ..warning });
+    }
+    warnings
+}
+
+/// Warns the services whose tags another has moved, unless a run of their own has done so.
+fn shared_tag_warnings(services: &[ServiceStatus]) -> Vec<Attention> {
+    let tags = Vec::from_iter(services.iter().flat_map(|it| it.record.pending.shared_tags.clone()));
+    let mut warnings = Vec::new();
+    for ServiceStatus { name, record, history, .. } in services {
+        if let Some(warning) = record.warning_of(name, &tags)
+            && !history.warnings.iter().any(|it| Cause::from_key(&it.reason) == warning.cause)
+        {
+            warnings.push(Attention { service: Some(name.clone()), ..warning.into() });
+        }
     }
     warnings
 }

@@ -1,5 +1,7 @@
 //! The stored status of one service, and its part of the status document.
 
+use std::collections::BTreeSet;
+
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
@@ -65,6 +67,8 @@ pub struct ServicePart<'s> {
     gate: Option<&'s StoredKey<Gate>>,
     /// The compose services with a pending change.
     waits: &'s [PendingService],
+    /// Up to ten [files that stay at the release](rules/waiting.md#files) meanwhile.
+    unmoved: &'s BTreeSet<String>,
     /// The change that waits for [approval](updates.md#ask-before-an-update).
     approval: Option<&'s ApprovalRequest>,
     /// The images whose registry [could not be asked](rules/registries.md#asking-registries) in several passes.
@@ -390,6 +394,7 @@ impl ServiceStatus {
             gate: self.history.last.as_ref().map(|last| &last.gate),
             waits: self.history.last.as_ref().map_or(&[], |last| &last.waits),
             unasked: &self.history.unasked,
+            unmoved: &self.record.pending.unmoved,
             approval: self.record.approvals.request.as_ref(),
             inactive: inactive.collect(),
             left_down: &self.record.left_down,

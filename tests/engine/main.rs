@@ -27,6 +27,7 @@ mod change {
     pub mod asking;
     pub mod files;
     pub mod folders;
+    mod in_force;
     pub mod oneshot;
     pub mod order;
     mod waiting;

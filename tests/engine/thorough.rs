@@ -53,6 +53,7 @@ mod container {
     mod command;
     mod features;
     mod first_init;
+    mod in_force;
     mod lifecycle;
     mod nas;
     mod paths;

@@ -13,6 +13,7 @@ use crate::decide::plan::Reason;
 use crate::problem::Cause;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::StoredKey::Known;
+use crate::state::pending::Pending;
 use crate::state::running_build::RunningBuild;
 use crate::state::{DataCopy, SavedWorkEntry};
 use crate::status::time::{ago, ahead, day, minute};
@@ -213,6 +214,7 @@ fn pending(status: &HostStatus) -> Vec<String> {
         let ServiceStatus { name, record, history, .. } = service;
         if let Some(pause) = &service.paused {
             lines.push(format!("  {name}: paused {}", pause_in_words(pause)));
+            lines.extend(unmoved_files(service));
             continue;
         }
         if let Some(RunningBuild { compose_service, since }) = &service.building {
@@ -262,11 +264,22 @@ fn pending(status: &HostStatus) -> Vec<String> {
                 "    -> remove `\"mode\": \"observe\"` from renew.json to let renew act".to_owned(),
             );
         }
+        lines.extend(unmoved_files(service));
         for note in record.delays.notes(name, status.at) {
             lines.push(format!("  {name}: {}", record.hide_secrets(&note)));
         }
     }
     if lines.len() == 1 { Vec::new() } else { lines }
+}
+
+/// Names the files that stay at the release. A commit of them would take back what waits.
+fn unmoved_files(ServiceStatus { name, record, .. }: &ServiceStatus) -> Option<String> {
+    let paths = Vec::from_iter(record.pending.unmoved.iter().map(|path| one_line(path)));
+    let more = if paths.len() == Pending::UNMOVED_MAX { ", and perhaps more" } else { "" };
+    let advice = "git shows them as modified, but do not commit them";
+    (!paths.is_empty()).then(|| {
+        format!("  {name}: these files stay at the release: {}{more}; {advice}", paths.join(", "))
+    })
 }
 
 /// Names the causes of the change for which a compose service is quarantined.

@@ -87,6 +87,11 @@ impl Action {
         )
     }
 
+    /// Returns true if its compose service is as declared, as far as the planner sees.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.step == Step::Nothing && (self.reason.is_in_sync() || self.reason == Reason::Completed)
+    }
+
     /// Replaces the detail and its kind.
     pub(crate) fn explain(&mut self, gist: Gist, detail: String) {
         (self.gist, self.detail) = (gist, detail);

@@ -24,7 +24,7 @@ pub enum Gist {
     AfterCopy,
     /// The obstacle with this key is in the way.
     Obstacle(String),
-    /// Somebody has made the change while it waited.
+    /// Somebody has made the change by hand.
     StartedByHand,
 }
 

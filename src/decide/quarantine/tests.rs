@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::{AllFailed, QuarantinedTarget, ServiceTarget, waits};
+use super::{
+    AllFailed, Difference, Failures, QuarantinedTarget, Released, Rollback, ServiceTarget, waits,
+};
+use crate::decide::in_force::Waiter;
 use crate::decide::plan::{
     Desired, DesiredService, DesiredStack, EnvRestart, ImageFact, Lifetime, Mounts, Policy,
     Registry, ServiceKey, Wait,
@@ -206,4 +209,44 @@ fn any_failed_target_holds_a_service_and_a_removal_can_be_held() {
     assert!(found.contains_key(&key("old")), "it was taken away together with the bad web");
     world.desired.stacks[0].services.insert("old".to_owned(), service("d1"));
     assert!(!waits(&world.failed, &world.desired, None, now()).contains_key(&key("old")));
+}
+
+#[test]
+fn other_changes_go_on_beside_a_failed_tag() {
+    use Difference::{Nothing, Other, Values};
+    use Rollback::{Done, Open, Restoring};
+    let whole = || Some(Waiter::ComposeService(key("web")));
+    let image = || Some(Waiter::ImageOf(key("web")));
+    // The release has the definition d0 and the image i0. The tag has i1.
+    for (difference, failures, rollback, expected) in [
+        (Nothing, "d0+i1", Done, whole()),
+        (Values, "d0+i1", Done, image()),
+        (Values, "d0+i1", Open, image()),
+        (Values, "d0+i1", Restoring, whole()),
+        (Values, "d0+i1 d1+i0", Done, whole()),
+        (Values, "d0+i9", Done, None),
+        (Values, "d9+i1 d9+i0", Done, None),
+        (Other, "d0+i1", Done, None),
+        (Other, "d0+i1 d1+i1", Open, whole()),
+        (Other, "d0+i1 d1+i1", Done, image()),
+        (Other, "d0+i1 d1+i1 d1+i0", Done, whole()),
+    ] {
+        let failure = |text: &str| {
+            let mut failure = failed(&text[..2]);
+            failure.target.image_id = Some(text[3..].to_owned());
+            failure
+        };
+        let mut world = world();
+        world.web().definition = if difference == Nothing { "d0" } else { "d1" }.to_owned();
+        let version = failure("d0+i0").target;
+        let facts = Failures {
+            failed: &[(key("web"), failures.split(' ').map(failure).collect())].into(),
+            desired: &world.desired,
+            images: Some(&world.images),
+            released: &[(key("web"), Released { version, difference, rollback })].into(),
+            now: DateTime::UNIX_EPOCH,
+        };
+        let found = facts.quarantined().remove(&key("web")).map(|(waiter, _)| waiter);
+        assert_eq!(found, expected, "{difference:?} {failures} {rollback:?}");
+    }
 }

@@ -169,6 +169,12 @@ pub struct Container {
 }
 
 impl Container {
+    /// Returns true if compose has labelled it with a dependency on this compose service.
+    pub(crate) fn depends_on(&self, compose_service: &str) -> bool {
+        let label = self.labels.get("com.docker.compose.depends_on").map_or("", String::as_str);
+        label.split(',').any(|entry| entry.split(':').next() == Some(compose_service))
+    }
+
     /// The key of its compose service.
     pub fn key(&self) -> ServiceKey {
         ServiceKey::new(&self.project, &self.compose_service)

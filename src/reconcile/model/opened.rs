@@ -73,6 +73,18 @@ pub fn of_definition(definition: &Value) -> BTreeMap<String, String> {
         .collect()
 }
 
+/// Takes the paths of all plain texts out of a definition.
+pub fn forget(definition: &mut Value) {
+    match definition {
+        Value::Object(entry) => {
+            entry.remove(OPENED);
+            entry.values_mut().for_each(forget);
+        }
+        Value::Array(list) => list.iter_mut().for_each(forget),
+        _ => {}
+    }
+}
+
 /// The sealed files whose plain text differs between two definitions.
 pub fn rotated(old: &Value, new: &Value) -> Vec<String> {
     let (mut before, now) = (of_definition(old), of_definition(new));

@@ -1,11 +1,11 @@
 //! The options with which a person runs compose on a service's files in the working tree. Fetches
 //! nothing.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use super::held_back::keep_to_release;
+use super::held_back::HeldBack;
+use super::typed_files::{complete_older_files, copy_local_edits, shared_paths};
 use crate::config::{Config, Service};
 use crate::docker::compose::{Compose, Scope};
 use crate::problem::{Cause, Problem};
@@ -14,7 +14,7 @@ use crate::reconcile::images::tags::tag;
 use crate::reconcile::model::{Model, variables};
 use crate::reconcile::observe::local_image::local_id;
 use crate::reconcile::resolve::env_command::env_of;
-use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
+use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::spec::{DEADLINE, StackSpec, scope_in_tree};
 use crate::reconcile::resolve::{Resolver, Revision};
@@ -25,9 +25,7 @@ use crate::state::{Record, Resolved, STACKS_MAX, StateDir};
 use crate::sys;
 use crate::sys::container;
 use crate::sys::exec::attached::MemoryFile;
-use crate::sys::files::Files;
-use crate::sys::fs::{read_bounded, real};
-use crate::sys::path::is_yaml;
+use crate::sys::fs::real;
 
 /// The stacks of a service, ready for compose.
 pub struct ByHand {
@@ -37,6 +35,15 @@ pub struct ByHand {
     files: Vec<MemoryFile>,
     /// The compose services that keep the version of the release, although the working tree has another.
     pub(crate) held_back: Vec<String>,
+}
+
+/// The files and tags of a service, compared with its release.
+#[derive(Clone, Copy, PartialEq)]
+enum Tree {
+    Released,
+    MayBeAhead,
+    /// The files are of two commits.
+    Mixed,
 }
 
 impl ByHand {
@@ -63,11 +70,15 @@ impl ByHand {
         check_container(clients, config)?;
         let in_tree = scopes(config, service, service.env_file.as_deref());
         let mut by_hand = ByHand { scopes: in_tree, files: Vec::new(), held_back: Vec::new() };
-        let has_pending = !record.pending.changes.is_empty();
-        if !service.has_env_program() && !has_pending {
+        let state = StateDir::at(&config.state_dir);
+        let held_back = HeldBack::find(clients, service, record)?;
+        let shared = shared_paths(config, &state, service, record);
+        let may_differ = held_back.has_any()
+            || !shared.is_empty()
+            || record.is_release() && fetches(&state, service);
+        if !service.has_env_program() && !may_differ {
             return Ok(by_hand);
         }
-        let state = StateDir::at(&config.state_dir);
         state.check()?;
         let git = open(clients, config, service.timeouts.git)?;
         let position = target::position(config, &git)?;
@@ -86,9 +97,16 @@ impl ByHand {
             let output = by_hand.in_memory(&env.text(), Cause::EnvCommand)?;
             by_hand.scopes = scopes(config, service, Some(&output));
         }
-        if !service.decrypt_command.is_empty() || has_pending {
+        if !service.decrypt_command.is_empty() || may_differ {
             copy_local_edits(&resolver, &state, service)?;
-            by_hand.resolve(service, &env, &resolver, clients, record)?;
+            let is_mixed =
+                complete_older_files(&resolver, &choice.target.id, (record, &held_back), &shared)?;
+            let tree = match (is_mixed, may_differ) {
+                (true, _) => Tree::Mixed,
+                (false, true) => Tree::MayBeAhead,
+                (false, false) => Tree::Released,
+            };
+            by_hand.resolve(service, &env, &resolver, clients, (&held_back, tree))?;
         }
         Ok(by_hand)
     }
@@ -137,13 +155,13 @@ impl ByHand {
         env: &Env,
         resolver: &Resolver<'_>,
         clients: &Clients<'_>,
-        record: &Record,
+        (held_back, tree): (&HeldBack<'_>, Tree),
     ) -> Result<(), Problem> {
         for (index, files) in service.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, resolver.git().base());
             resolver.begin_stack(&spec)?;
             let plain = PlainFiles::lay_out(service, &spec, env, resolver, clients)?;
-            if plain.is_empty() && record.pending.changes.is_empty() {
+            if plain.is_empty() && tree == Tree::Released {
                 continue;
             }
             let resolve = |spec: &StackSpec| {
@@ -159,11 +177,16 @@ impl ByHand {
                     Err(problem) => log::debug!("inactive profiles are left out: {problem}"),
                 }
             }
-            let held_back = keep_to_release(clients, record, &mut model)?;
-            if decrypted.is_empty() && !plain.has_env_files() && held_back.is_empty() {
+            let as_typed = model.clone();
+            self.held_back.extend(held_back.keep_to_release(&mut model));
+            held_back.add_leaving(&mut model);
+            if decrypted.is_empty()
+                && !plain.has_env_files()
+                && model == as_typed
+                && tree != Tree::Mixed
+            {
                 continue;
             }
-            self.held_back.extend(held_back);
             let (text, variables) = variables::as_compose_file(&model);
             self.scopes[index] = Scope {
                 project: Some(Model::new(&model).project().to_owned()),
@@ -190,50 +213,12 @@ impl ByHand {
     }
 }
 
-/// Brings the compose files, env files and sealed files of the working tree into the export, so that a
-/// hotfix counts and a waiting commit does not. Scripts stay as they were committed.
-fn copy_local_edits(
-    resolver: &Resolver<'_>,
-    state: &StateDir,
-    service: &Service,
-) -> Result<(), Problem> {
-    let export = resolver.whole_export()?;
-    let mut inputs = BTreeSet::from_iter(export.possible_inputs().tracked);
-    inputs.retain(|path| {
-        let name = path.rsplit('/').next().unwrap_or_default();
-        is_yaml(name) || name.contains(".env")
-    });
-    let name = service.name.as_str();
-    for last in (0..STACKS_MAX).map_while(|index| state.cached(name, index)) {
-        inputs
-            .extend(last.tracked.into_keys().chain(last.opened.into_keys()).chain(last.decrypted));
-    }
-    let kept = state.record(name).unwrap_or_default().pending.files;
-    let kept: BTreeSet<String> = kept.into_values().flat_map(|files| files.paths).collect();
-    for path in &inputs | &kept {
-        let place = export.root().join(&path);
-        let in_tree = resolver.git().top().join(&path);
-        // A link of the commit must not lead the write out of the export.
-        if !real(&place).starts_with(real(export.root())) || place.is_symlink() {
-            continue;
-        }
-        let content = match read_bounded(&in_tree, BYTES_MAX) {
-            Ok(content) => content,
-            // The waiting commit adds this env file, and the export would write a removed one again.
-            Err(_) if kept.contains(&path) && path.ends_with(".env") && !in_tree.exists() => {
-                Vec::new()
-            }
-            Err(_) => continue,
-        };
-        let copied = Files::OWN
-            .create_private_dirs(place.parent().unwrap_or(export.root()))
-            .and_then(|()| Files::OWN.write(&place, &content));
-        copied.map_err(|cause| {
-            let message = format!("cannot write {}: {cause}", place.display());
-            Problem::setup(Cause::Export, message, "free space there, or make it writable")
-        })?;
-    }
-    Ok(())
+/// Returns true if compose may pull or build before a start, by the last models of a service.
+fn fetches(state: &StateDir, service: &Service) -> bool {
+    (0..STACKS_MAX).map_while(|index| state.cached(service.name.as_str(), index)).any(|last| {
+        let model = Model::new(&last.model);
+        model.services().any(|(_, declared)| model.fetches_at_start(declared))
+    })
 }
 
 /// The options of each stack of a service, with this env file.

@@ -2,15 +2,20 @@
 //!
 //! The working tree may declare a waiting version, and beside it the person's hotfix. So each value that
 //! is still the waiting one gets that of the release, and every other value stays as it was typed.
+//! A reference that nobody has edited gets the image of the release, wherever its tag is by now.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use crate::config::{Mode, Service};
+use crate::decide::data::Keys;
+use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::Model;
 use crate::reconcile::observe::local_image::{fixed_name, local_id};
 use crate::reconcile::stack::recorded::overlay;
-use crate::state::pending::PendingChange;
 use crate::state::{Record, ServiceRecord};
 
 /// The lists of a compose service whose order means nothing.
@@ -29,55 +34,206 @@ const SETS: [&str; 12] = [
     "volumes",
 ];
 
-/// Rewrites a model. Returns the names of the compose services that this has changed.
-pub fn keep_to_release(
-    clients: &Clients<'_>,
-    record: &Record,
-    model: &mut Value,
-) -> Result<Vec<String>, Problem> {
-    let mut changed = Vec::new();
-    let as_typed = model.clone();
-    let tree = Model::new(&as_typed);
-    for PendingChange { key, has_new_image, in_tree, .. } in &record.pending.changes {
-        let name = &key.service;
-        let Some(service) = tree.service(name).filter(|_| key.project == tree.project()) else {
-            continue;
+/// The release that a person's compose keeps to.
+pub struct HeldBack<'r> {
+    record: &'r Record,
+    /// The compose services that keep the image of the release, each with a name for it.
+    images: BTreeMap<ServiceKey, String>,
+    /// The references from which compose services have got another image than the release has. Their data
+    /// may be migrated by now, so nothing but an edit takes them back.
+    moved_on: BTreeMap<ServiceKey, String>,
+}
+
+impl<'r> HeldBack<'r> {
+    /// Asks the engine where the tags are.
+    pub fn find(
+        clients: &Clients<'_>,
+        service: &Service,
+        record: &'r Record,
+    ) -> Result<Self, Problem> {
+        let service = service.with_settings(&record.settings.latest);
+        let mut held = HeldBack { record, images: BTreeMap::new(), moved_on: BTreeMap::new() };
+        for (key, past) in record.services().filter(|(_, past)| !past.image_id.is_empty()) {
+            let mut version = past.clone();
+            if let Some(newer) = newer_version(clients, record, &key, past)? {
+                held.moved_on.insert(key.clone(), newer.image.clone());
+                if newer.image == past.image {
+                    version = newer;
+                }
+            }
+            let is_pending = record.pending.of(&key).is_some_and(|change| change.has_new_image);
+            // A person builds these images, or updates these containers.
+            let is_left_to_person = record.images.pullable(past).is_none()
+                || service.for_compose_service(&key.service).mode == Mode::Observe;
+            if (is_pending || !is_left_to_person) && !version.image_id.is_empty() {
+                held.images.insert(key, name_of_image(clients, record, &version)?);
+            }
+        }
+        Ok(held)
+    }
+
+    /// Returns true if the containers have the images of the release, and no change is under way.
+    pub fn is_on_release(&self) -> bool {
+        self.moved_on.is_empty() && self.record.attempts.is_empty()
+    }
+
+    /// Returns true if a change is pending, or a tag is not on the image of the release.
+    pub fn has_any(&self) -> bool {
+        !self.record.pending.changes.is_empty() || !self.replacements().is_empty()
+    }
+
+    /// Rewrites a model. Returns the names of the compose services that get another version by that.
+    pub fn keep_to_release(&self, model: &mut Value) -> BTreeSet<String> {
+        let mut changed = BTreeSet::new();
+        let as_typed = model.clone();
+        let tree = Model::new(&as_typed);
+        let replacements = self.replacements();
+        let mut moved_tags = replacements.clone();
+        moved_tags.retain(|reference, _| self.record.image_pairs().any(|(it, _)| it == reference));
+        for (name, service) in tree.services() {
+            let key = ServiceKey::new(tree.project(), name);
+            let typed = ServiceRecord {
+                image: tree.image(name, service),
+                definition: tree.definition(service),
+                replicas: tree.replicas(service),
+                ..ServiceRecord::default()
+            };
+            let mut kept = self.without_pending(&key, &typed);
+            let image = match self.record.service(&key) {
+                Some(past) if kept.image == past.image => self.images.get(&key),
+                Some(_) => None,
+                None => replacements.get(&kept.image),
+            };
+            if let Some(image) = image {
+                kept.image.clone_from(image);
+            }
+            // What has gone ahead with the new reference in a hook keeps it.
+            let is_released = kept == typed && self.record.service(&key).is_some();
+            let of_helpers = if is_released { &moved_tags } else { &replacements };
+            replace_helper_images(&mut kept.definition["service"], of_helpers);
+            let would_fetch = image.is_some() && tree.fetches_at_start(service);
+            if kept != typed || would_fetch {
+                overlay(model, name, &kept, &kept.image);
+                // Compose pulls whatever the scale, and no registry has an image that was built here.
+                let may_pull = kept.replicas > 0
+                    && service["build"].is_null()
+                    && service["pull_policy"] != "never";
+                model["services"][name]["pull_policy"] =
+                    json!(if may_pull { "missing" } else { "never" });
+            }
+            if kept != typed || would_fetch && self.record.pending.of(&key).is_some() {
+                changed.insert(name.clone());
+            }
+        }
+        changed
+    }
+
+    /// A compose service as it was `typed`, without what the working tree has of its pending change.
+    fn without_pending(&self, key: &ServiceKey, typed: &ServiceRecord) -> ServiceRecord {
+        let mut kept = typed.clone();
+        let Some(waiting) = self.record.pending.of(key).and_then(|it| it.in_tree.as_ref()) else {
+            return kept;
         };
-        let typed = ServiceRecord {
-            image: tree.image(name, service),
-            definition: tree.definition(service),
-            replicas: tree.replicas(service),
-            ..ServiceRecord::default()
-        };
+        if self.moved_on.get(key) == Some(&waiting.image) {
+            return kept;
+        }
         // The release has no container of a new compose service.
         let absent = ServiceRecord { replicas: 0, ..typed.clone() };
-        let past = record.service(key).unwrap_or(&absent);
-        let mut kept = typed.clone();
-        if let Some(waiting) = in_tree {
-            kept.definition = merge(&typed.definition, &waiting.definition, &past.definition);
-            if typed.image == waiting.image {
-                kept.image.clone_from(&past.image);
+        let past = self.record.service(key).unwrap_or(&absent);
+        kept.definition = merge(&typed.definition, &waiting.definition, &past.definition);
+        if typed.image == waiting.image {
+            kept.image.clone_from(&past.image);
+        }
+        if typed.replicas == waiting.replicas {
+            kept.replicas = past.replicas;
+        }
+        kept
+    }
+
+    /// The references that may stand for a held-back image, each with a name for that of the release.
+    fn replacements(&self) -> BTreeMap<String, String> {
+        let mut all = BTreeMap::new();
+        for (key, past) in self.record.services() {
+            let Some(name) = self.images.get(&key) else { continue };
+            let change = self.record.pending.of(&key);
+            if *name != past.image || change.is_some() {
+                all.insert(past.image.clone(), name.clone());
             }
-            if typed.replicas == waiting.replicas {
-                kept.replicas = past.replicas;
+            let in_tree = change.and_then(|it| Some(it.in_tree.as_ref()?.image.clone()));
+            let in_git = change.and_then(|it| it.target.as_ref()?.image.clone());
+            for reference in in_tree.into_iter().chain(in_git) {
+                if self.moved_on.get(&key) != Some(&reference) {
+                    all.insert(reference, name.clone());
+                }
             }
         }
-        let keeps_image = *has_new_image && kept.image == past.image && !past.image_id.is_empty();
-        if keeps_image {
-            kept.image = name_of_image(clients, record, past)?;
-        }
-        if kept != typed || keeps_image && tree.fetches_at_start(service) {
-            overlay(model, name, &kept, &kept.image);
-            // Compose pulls whatever the scale, and no registry has an image that was built here.
-            let may_pull = kept.replicas > 0
-                && service["build"].is_null()
-                && service["pull_policy"] != "never";
-            model["services"][name]["pull_policy"] =
-                json!(if may_pull { "missing" } else { "never" });
-            changed.push(name.clone());
+        all
+    }
+
+    /// Gives a model the compose services back that the working tree has lost while their removal waits,
+    /// so that `--remove-orphans` spares them.
+    pub fn add_leaving(&self, model: &mut Value) {
+        let project = Model::new(model).project().to_owned();
+        let changes = self.record.pending.changes.iter();
+        let leaving = changes.filter(|it| it.target.as_ref().is_some_and(|it| it.image.is_none()));
+        for key in Keys::from_iter(leaving.map(|change| change.key.clone())) {
+            if key.project == project
+                && model["services"].get(&key.service).is_none()
+                && let Some(past) = self.record.service(&key).filter(|past| !past.completed)
+            {
+                overlay(model, &key.service, past, self.images.get(&key).unwrap_or(&past.image));
+            }
         }
     }
-    Ok(changed)
+}
+
+/// The other image that a compose service has got since its release, unless a quarantine or a hold undoes that.
+fn newer_version(
+    clients: &Clients<'_>,
+    record: &Record,
+    key: &ServiceKey,
+    past: &ServiceRecord,
+) -> Result<Option<ServiceRecord>, Problem> {
+    let containers = clients.engine()?.containers(&key.project)?;
+    let own = Vec::from_iter(containers.iter().filter(|it| it.belongs_to(key)));
+    let other =
+        own.iter().find(|it| it.image_id.0 != past.image_id && !past.containers.contains(&it.id.0));
+    let version = match (other, record.attempt(key)) {
+        (Some(container), _) => {
+            // The engine lists an id once the reference names another image.
+            let is_unnamed = container.image_ref.starts_with("sha256:");
+            let image = if is_unnamed { &past.image } else { &container.image_ref };
+            ServiceRecord {
+                image: image.clone(),
+                image_id: container.image_id.0.clone(),
+                ..ServiceRecord::default()
+            }
+        }
+        (None, Some(attempt)) if own.is_empty() && attempt.goal.image_id != past.image_id => {
+            attempt.goal.clone()
+        }
+        (None, _) => return Ok(None),
+    };
+    let failures = record.quarantine.get(&key.project).and_then(|all| all.get(&key.service));
+    let has_failed = failures
+        .into_iter()
+        .flatten()
+        .any(|it| it.holds() && it.target.image_id == version.image_id);
+    Ok((!has_failed && record.hold.is_none()).then_some(version))
+}
+
+/// Replaces the images of the hooks and mounts of a compose service.
+fn replace_helper_images(service: &mut Value, replacements: &BTreeMap<String, String>) {
+    for (list, key) in [("pre_start", "image"), ("volumes", "source")] {
+        for entry in service.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
+            let names_image = key == "image" || entry["type"] == "image";
+            if names_image
+                && let Some(name) = entry[key].as_str().and_then(|it| replacements.get(it))
+            {
+                entry[key] = json!(name);
+            }
+        }
+    }
 }
 
 /// A name for the image of a release: its reference, unless that has moved.

@@ -72,6 +72,14 @@ impl Obstacles<'_> {
         }
     }
 
+    /// Returns true if only the moved tag of a compose service has failed. That holds only new images.
+    fn has_failed_by_tag(&self, key: &ServiceKey) -> bool {
+        let versions = self.record.last_quarantine(key).zip(self.record.service(key));
+        versions.is_some_and(|(failed, good)| {
+            failed.is_moved_tag(good) && !self.record.images.is_built(&good.image_id)
+        })
+    }
+
     /// Returns true if the action has to wait for a one-shot that cannot run, or would stop a
     /// container while a dependency is down and `stuck`.
     fn waits_for_dependency(
@@ -91,7 +99,8 @@ impl Obstacles<'_> {
             let is_needed = must_complete || stops && !observed.is_running(&dependency);
             // A one-shot that failed has not completed, although it has no action now.
             let wait = self.restored.and_then(|waits| waits.get(&dependency));
-            let has_failed = matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)));
+            let has_failed = matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
+                && (action.reason == Reason::Image || !self.has_failed_by_tag(&dependency));
             is_needed && stuck.contains(&dependency) || must_complete && stops && has_failed
         })
     }

@@ -208,6 +208,13 @@ impl Vetoes {
         !self.keep(&Keeps::Files)
     }
 
+    /// Returns true if the files that define a stack may follow git, although the mounted ones stay. They
+    /// may not if the commit is broken or forbidden, or if nothing changes after all.
+    pub fn stack_files_may_move(&self) -> bool {
+        use Source::*;
+        ![WayBack, Resolve, Privilege, Script, Snapshot].into_iter().any(|source| self.has(source))
+    }
+
     /// Returns true if the target commit must not count as deployed.
     pub fn keep_commit(&self) -> bool {
         self.keep(&Keeps::Commit)

@@ -7,6 +7,7 @@ pub mod down;
 pub mod footprint;
 pub mod handover;
 pub mod lease;
+mod missing_images;
 mod namespaces;
 mod paused_dependents;
 pub mod pre_script;
@@ -64,6 +65,7 @@ impl Admission {
             let tried = &applied.tried;
             match check {
                 Check::Gate => plan.ask_gate_again(scope, tried)?,
+                Check::Ties => missing_images::hold_tied(scope, plan, record, tried)?,
                 Check::Updates => skipped_updates::go_ahead(scope, plan, record, tried)?,
                 Check::Builds => builds::veto_unbuilt(scope, plan),
                 Check::Approval => {
@@ -107,7 +109,7 @@ impl Admission {
                     let missing = preflight::missing_rollback_image(plan);
                     plan.vetoes.add(Source::OldImage, Extent::LeftOut, missing);
                 }
-                Check::Refusals => preflight::veto_refused(scope, plan, record)?,
+                Check::Refusals => preflight::veto_refused(scope, plan, record, tried)?,
                 Check::Files => denied::veto(scope, plan),
                 Check::WayBack => match way_back::check(scope, plan, record, applied, notes)? {
                     WayBack::Blocked => return Ok(Course::NoWayBack),

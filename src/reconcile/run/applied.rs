@@ -27,7 +27,7 @@ pub struct Applied {
     pub ran_before: BTreeSet<ContainerId>,
     /// Actions that were carried out or tried.
     pub tried: Vec<Action>,
-    /// The changes that somebody has made by hand while they waited, and that this run judges.
+    /// The changes that somebody has made by hand, and that this run judges.
     pub by_hand: Vec<Action>,
     /// Actions that were left for a later run, because something failed or is undecided.
     pub postponed: Vec<Action>,

@@ -7,6 +7,7 @@ use Check::*;
 #[derive(Clone, Copy)]
 pub enum Check {
     Gate,
+    Ties,
     Updates,
     Builds,
     Approval,
@@ -29,14 +30,14 @@ pub enum Check {
 impl Check {
     /// All checks in their order. Those up to the lease may plan again.
     pub const ALL: &[Check] = &[
-        Gate, Updates, Builds, Approval, Job, Down, Lease, LostImages, Provider, Repository,
+        Gate, Ties, Updates, Builds, Approval, Job, Down, Lease, LostImages, Provider, Repository,
         Preflight, BackOff, Handover, OldImages, Refusals, Files, WayBack, Script,
     ];
 
     /// Returns true if a run of this kind has to pass the check.
     pub fn applies_to(self, kind: RunKind) -> bool {
         match self {
-            Approval | Preflight | Handover | Refusals | WayBack => match kind {
+            Ties | Approval | Preflight | Handover | Refusals | WayBack => match kind {
                 Sync | Plan | PushPlan | HealDuringBuild | Rollback | RollbackDuringBuild => true,
             },
             // A failed change may have left the service down, so its rollback waits for nobody.

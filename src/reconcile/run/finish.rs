@@ -6,5 +6,6 @@ mod failures;
 pub mod outcome;
 mod pending;
 pub mod release;
+mod shared_tags;
 pub mod slot_return;
 pub mod summary;

@@ -53,7 +53,7 @@ pub fn open(
     let scope = scope.with(&service);
     let mut applied = Applied { withheld, ..Applied::new(&observation, record) };
     if !scope.is_inner() {
-        applied.by_hand = started_by_hand::actions(record, &observation);
+        applied.by_hand = started_by_hand::actions(&target, record, &observation);
     }
 
     let mut plan = Plan::draft(scope, target, observation, record);
@@ -109,7 +109,7 @@ impl Look {
     }
 }
 
-/// Enters an attempt for each waiting version that somebody has started. Returns true if there is one.
+/// Enters an attempt for each version that somebody has started by hand. Returns true if there is one.
 fn adopt_changes_by_hand(
     scope: RunScope<'_>,
     target: &Target,
@@ -117,7 +117,7 @@ fn adopt_changes_by_hand(
     record: &mut Record,
 ) -> Result<bool, Problem> {
     let started = started_by_hand::find(scope.cx.clients, target, observation)?;
-    for &key in &started {
+    for key in &started {
         let attempt = started_by_hand::attempt(target, observation, key, &target.unmoved(scope)?);
         let of_project = record.attempts.entry(key.project.clone()).or_default();
         of_project.extend(attempt.map(|attempt| (key.service.clone(), attempt)));

@@ -9,11 +9,11 @@ use super::check::Check;
 use super::ports::Ports;
 use super::scope::RunScope;
 use super::targets::stack_files::KeptFiles;
-use super::targets::wait_list::{WaitFor, Waiter};
 use super::targets::{Target, predecessors};
 use super::ties::all_dependencies;
 use crate::config::Mode;
 use crate::decide::data::{DataTies, Keys};
+use crate::decide::in_force::{Decision, Facts, Waiter, Why, decide};
 use crate::decide::plan::{
     Action, BACK, Gist, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
 };
@@ -162,7 +162,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Lets parts of the target wait for an event, and plans again with the release in their place. The
+    /// Lets parts of the target wait, and plans again with the release in their place. The
     /// actions that were `tried` stay. Returns the actions from before.
     pub fn wait(
         &mut self,
@@ -170,14 +170,21 @@ impl Plan {
         record: &Record,
         tried: &[Action],
         waiters: impl IntoIterator<Item = Waiter>,
-        event: &WaitFor,
+        why: &Why,
     ) -> Result<Vec<Action>, Problem> {
         for waiter in waiters {
-            self.target.waiting.add(waiter, event.clone());
+            self.target.waiting.add(waiter, why.clone());
         }
         self.observe_again(scope, record)?;
         let actions = replanned(&[], self.decide(scope)?, &self.vetoes.images(), tried);
         Ok(std::mem::replace(&mut self.actions, actions))
+    }
+
+    /// Says which versions are in force if these actions are `remaining`, and these compose services are
+    /// `outdated`.
+    pub fn in_force(&self, remaining: &[Action], outdated: &Keys) -> Decision {
+        let waits = &self.target.in_effect;
+        decide(&Facts { waits, observed: &self.observation.observed, remaining, outdated })
     }
 
     /// Plans from the start, because the record has changed. The gate and the pulls keep their answers.

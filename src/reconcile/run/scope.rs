@@ -112,18 +112,14 @@ impl<'a> RunScope<'a> {
         self.cx.clients.clock.now()
     }
 
-    /// Gives another run to each service that has had its own, has left a change waiting, and `is_concerned`
-    /// by a tag or a file that this one has moved. It can then say what compose by hand would start.
-    pub fn recall_waiting(self, is_concerned: impl Fn(&Record) -> bool) {
+    /// Gives another run to each service that has had its own, and `is_concerned` by a tag or a file that
+    /// this one has moved. It can then say what compose by hand would start.
+    pub fn recall(self, is_concerned: impl Fn(&Record) -> bool) {
         let Context { config, queue, state, .. } = self.cx;
-        for other in
-            config.here().map(|other| other.name.as_str()).filter(|other| queue.has_run(other))
-        {
-            let record = state.record(other).unwrap_or_default();
+        for other in config.here().map(|other| other.name.as_str()) {
             if other != self.name()
-                && !record.pending.changes.is_empty()
-                && !record.went_back
-                && is_concerned(&record)
+                && queue.has_run(other)
+                && state.record(other).is_ok_and(|record| is_concerned(&record))
             {
                 queue.run_again(self.name(), other);
             }

@@ -2,10 +2,13 @@
 //! compose services that have to wait. Changes no container.
 
 mod approval;
+pub mod difference;
 pub mod fallback;
 mod folders;
 mod missing_file;
 mod mounted_images;
+mod needed;
+mod observed_waits;
 pub mod predecessors;
 pub mod sealed_env;
 pub mod sealed_files;
@@ -14,10 +17,10 @@ pub mod settled;
 pub mod shared_files;
 pub mod stack_files;
 pub mod started_by_hand;
-mod suspended;
 pub mod tags;
+mod tied;
 mod unpulled;
-pub mod wait_list;
+mod versions;
 pub mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,10 +28,9 @@ use std::sync::Arc;
 
 use super::scope::RunScope;
 use crate::config::Service;
-use crate::decide::plan::{
-    Action, Changes, Desired, Gist, ImageFact, Reason, ServiceKey, StopTool, Wait, Waits, plan,
-    ties,
-};
+use crate::decide::in_force::{Decision, InForce, WaitList, Waiter, Why};
+use crate::decide::plan::{Action, Changes, Desired, Observed, ServiceKey, Waits, plan, ties};
+use crate::decide::quarantine::Released;
 use crate::docker::engine::has_begun;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::{Observation, observe};
@@ -43,7 +45,6 @@ use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
 use crate::state::{OrderStage, Record, ServiceRecord};
 use fallback::Fallback;
-use wait_list::{WaitFor, WaitList, Waiter};
 
 /// The most looks of one observation. Mounted images, a new wait and its image each need one more.
 const LOOKS_MAX: usize = 10;
@@ -62,6 +63,13 @@ pub struct Target {
     pub fallback: Option<Fallback>,
     /// What the changes wait for. A new entry takes effect with the next [`Target::observe`].
     pub waiting: WaitList,
+    /// The waits of the latest observation, with those of the record.
+    pub in_effect: WaitList,
+    /// The versions that these have in force.
+    pub decision: Decision,
+    /// The releases beside the quarantine, as of the first observation. A rollback that ends during a
+    /// run must not begin the next try in it.
+    released: Option<BTreeMap<ServiceKey, Released>>,
     /// The question for a person, as far as the run has come with it.
     pub question: approval::Question,
     /// The references of the mounted images that a dry run would pull.
@@ -113,23 +121,26 @@ impl Target {
             desired: Desired::default(),
             fallback: None,
             waiting: WaitList::default(),
+            in_effect: WaitList::default(),
+            decision: Decision::default(),
+            released: None,
             question: approval::Question::default(),
             clock_problem: None,
             to_be_pulled: BTreeSet::new(),
         };
         if let Some(part) = target.stacks.unusable() {
-            target.waiting.add(Waiter::All, WaitFor::UsableTarget(part));
+            target.waiting.add(Waiter::All, Why::Unusable(part));
         } else if scope.is_beside_build() {
-            target.waiting.add(Waiter::All, WaitFor::Build);
+            target.waiting.add(Waiter::All, Why::Build);
         } else if record.order_stage() == Some(&OrderStage::Open) {
-            target.waiting.add(Waiter::All, WaitFor::Rollback);
+            target.waiting.add(Waiter::All, Why::Rollback);
         }
         target.check_window(scope, record)?;
         if cx.clients.awaits_download.get() && target.waiting.of_all().is_none() {
-            target.wait_as_a_whole(scope, record, &WaitFor::Download);
+            target.wait_as_a_whole(scope, record, &Why::Download);
         }
         target.read_desired(scope);
-        target.let_finish(scope, record);
+        target.let_finish(scope, record)?;
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
         if !scope.is_inner() {
             cx.claim(service, &target.stacks)?;
@@ -168,11 +179,10 @@ impl Target {
             unpulled::keep_images(scope, &self.desired, unpulled, &mut seen)?;
             self.learn_of_orphans(scope, &seen);
             self.add_observed_waits(scope, record, &mut seen)?;
-            if self.choose_fallback(scope, record, Some(&seen.observed.images))? {
+            if self.choose_fallback(scope, record, Some(&seen))? {
                 continue;
             }
-            let behind = self.behind_failure(&seen.record);
-            unpulled::keep_released(scope, &seen.record, &behind, &mut seen.observed.images)?;
+            self.question.enter(&self.decision, &mut seen.record);
             let old = seen.outgoing.iter().map(|container| container.key());
             seen.observed.never_stopped =
                 old.filter(|key| self.restores(key) && seen.is_still_served(key)).collect();
@@ -202,40 +212,6 @@ impl Target {
         }
     }
 
-    /// Adds the waits for tools and for approval, which only an observation shows.
-    fn add_observed_waits(
-        &mut self,
-        scope: RunScope<'_>,
-        record: &Record,
-        observation: &mut Observation,
-    ) -> Result<(), Problem> {
-        for (key, event) in self.waits_for_tools(observation) {
-            self.waiting.add(Waiter::ComposeService(key), event);
-        }
-        for (old, new) in predecessors::renames(scope, &self.stacks, record) {
-            if observation.observed.suspended_by(&old) == Some(StopTool::Backup) {
-                let event = WaitFor::Tool(StopTool::Backup, old.service.clone());
-                self.waiting.add(Waiter::ComposeService(new.clone()), event);
-            }
-            self.waiting.pass_on(&new, &old);
-        }
-        let waits = self.current_waits(scope, record, Some(&observation.observed.images));
-        let mut exempt: BTreeSet<ServiceKey> = waits
-            .by_service
-            .into_iter()
-            .filter(|(_, wait)| wait.restores())
-            .map(|(key, _)| key)
-            .collect();
-        if scope.is_rollback() {
-            exempt.extend(self.finishing(scope, record));
-        }
-        let Target { stacks, desired, question, waiting, .. } = self;
-        question
-            .review(&approval::Versions { scope, stacks, desired, observation, exempt }, waiting)?;
-        question.enter(&mut observation.record);
-        unpulled::keep_released(scope, record, waiting.images(), &mut observation.observed.images)
-    }
-
     /// Lets all changes wait if no window is open, as may be the case after a long pull. A window that has
     /// opened meanwhile is left to the next run, because nothing was pulled for it.
     pub fn check_window(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
@@ -246,54 +222,59 @@ impl Target {
             window::changes(scope.cx.clients, scope.service, &self.stacks, record)?;
         self.clock_problem = problem;
         if let Changes::Deferred(time) = changes {
-            self.wait_as_a_whole(scope, record, &WaitFor::Window(time));
+            self.wait_as_a_whole(scope, record, &Why::Window(time));
         }
         Ok(())
     }
 
-    fn wait_as_a_whole(&mut self, scope: RunScope<'_>, record: &Record, event: &WaitFor) {
+    fn wait_as_a_whole(&mut self, scope: RunScope<'_>, record: &Record, why: &Why) {
         // The first starts of a renamed stack replace its old containers, and are no healing.
         for stack in self.stacks.list.iter().filter(|_| window::is_renamed(scope.service, record)) {
             for (name, _) in stack.model().services() {
                 let key = ServiceKey::new(stack.project(), name);
-                self.waiting.add(Waiter::ComposeService(key), event.clone());
+                self.waiting.add(Waiter::ComposeService(key), why.clone());
             }
         }
-        self.waiting.add(Waiter::All, event.clone());
+        self.waiting.add(Waiter::All, why.clone());
     }
 
     /// Narrows the wait of all compose services to those that have nothing to finish.
-    fn let_finish(&mut self, scope: RunScope<'_>, record: &Record) {
-        let event = match self.waiting.of_all() {
-            None | Some(WaitFor::UsableTarget(_)) => return,
-            Some(WaitFor::Build) if !scope.is_rollback() => return,
-            Some(event) => event.clone(),
+    fn let_finish(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
+        let why = match self.waiting.of_all() {
+            None | Some(Why::Unusable(_)) => return Ok(()),
+            Some(Why::Build) if !scope.is_rollback() => return Ok(()),
+            Some(why) => why.clone(),
         };
-        let finishing = self.finishing(scope, record);
+        let finishing = self.finishing(scope, record)?;
         if finishing.is_empty() {
-            return;
+            return Ok(());
         }
-        self.waiting.remove(&Waiter::All, &event);
+        self.waiting.remove(&Waiter::All, &why);
         let recorded = record.services().map(|(key, _)| key);
         let declared = self.desired.services().map(|(key, _)| key);
         for key in recorded.chain(declared).filter(|key| !finishing.contains(key)) {
-            self.waiting.add(Waiter::ComposeService(key), event.clone());
+            self.waiting.add(Waiter::ComposeService(key), why.clone());
         }
         self.read_desired(scope);
+        Ok(())
     }
 
     /// The compose services for which git declares the version that they have to reach in any case.
-    fn finishing(&self, scope: RunScope<'_>, record: &Record) -> BTreeSet<ServiceKey> {
+    fn finishing(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+    ) -> Result<BTreeSet<ServiceKey>, Problem> {
         let mut keys = BTreeSet::new();
         for (key, declared) in self.desired.services() {
-            if let Some(goal) = unfinished(scope, record, &key)
+            if let Some(goal) = unfinished(scope, record, &key)?
                 && goal.image == declared.image
                 && goal.definition_sha256 == declared.definition
             {
                 keys.insert(key);
             }
         }
-        keys
+        Ok(keys)
     }
 
     fn read_desired(&mut self, scope: RunScope<'_>) {
@@ -315,35 +296,24 @@ impl Target {
         self.choose_fallback(scope, record, None).map(drop)
     }
 
-    /// The waits of the record and of the list. Without `images`, all that might be quarantined wait.
-    fn current_waits(
-        &self,
-        scope: RunScope<'_>,
-        record: &Record,
-        images: Option<&BTreeMap<String, ImageFact>>,
-    ) -> Waits {
-        self.waiting.for_planner(waits::from_record(
-            scope,
-            record,
-            &self.stacks,
-            &self.desired,
-            images,
-        ))
-    }
-
-    /// Makes the fallback fit the waits. Returns true if there is a new one.
+    /// Decides which versions are in force, and makes the fallback fit. Returns true if there is a new one.
     fn choose_fallback(
         &mut self,
         scope: RunScope<'_>,
         record: &Record,
-        images: Option<&BTreeMap<String, ImageFact>>,
+        seen: Option<&Observation>,
     ) -> Result<bool, Problem> {
-        let waits = self.current_waits(scope, record, images);
+        let observed = seen.map(|seen| &seen.observed);
+        self.in_effect = self.all_waits(scope, record, seen);
+        self.decision =
+            Decision::before_plan(&self.in_effect, observed.unwrap_or(&Observed::default()));
+        let waits = self.decision.for_planner();
         if waits.is_empty() {
             self.fallback = None;
             return Ok(false);
         }
         let mut pinned = self.fallback.as_ref().map(|old| old.pinned.clone()).unwrap_or_default();
+        let images = observed.map(|observed| &observed.images);
         fallback::pin_images(scope.cx.clients, record, &waits, images, &mut pinned)?;
         if self.fallback.as_ref().is_some_and(|old| old.waits == waits && old.pinned == pinned) {
             return Ok(false);
@@ -358,7 +328,7 @@ impl Target {
 
     /// Returns true if any part of the target waits.
     pub fn has_waits(&self) -> bool {
-        self.fallback.is_some() || self.waiting.images().next().is_some()
+        self.fallback.is_some() || self.decision.withheld_images().next().is_some()
     }
 
     /// The stacks from which containers are created: with the fallback in place, if there is one.
@@ -371,7 +341,7 @@ impl Target {
         self.fallback.as_ref().map_or(&self.desired, |fallback| &fallback.desired)
     }
 
-    /// The compose services that wait, with their reasons.
+    /// The decision in the planner's terms.
     pub fn waits(&self) -> &Waits {
         static NONE: Waits = Waits { all: None, by_service: BTreeMap::new() };
         self.fallback.as_ref().map_or(&NONE, |fallback| &fallback.waits)
@@ -379,21 +349,12 @@ impl Target {
 
     /// Returns true if a compose service has nothing to wait for.
     pub fn follows_git(&self, key: &ServiceKey) -> bool {
-        self.waits().get(key).is_none()
-    }
-
-    /// Returns true if an action leaves its compose service on the release, although git may have more.
-    pub fn puts_off(&self, action: &Action) -> bool {
-        let is_settled = action.reason.is_in_sync() || action.reason == Reason::Completed;
-        let waits = !self.follows_git(&action.key()) && !is_settled;
-        // The person who is to build an image needs the files that declare it.
-        let is_held_back = action.reason.puts_off() && action.reason != Reason::NeedsBuild;
-        waits || is_held_back || action.gist == Gist::AwaitsStart
+        self.decision.follows_git(key)
     }
 
     /// Returns true if a compose service is rolled back to the current release, or kept there.
     pub fn restores(&self, key: &ServiceKey) -> bool {
-        self.waits().by_service.get(key).is_some_and(Wait::restores)
+        matches!(self.decision.of(key), InForce::GoesBack(_))
     }
 
     /// The files that may move to the target.
@@ -426,25 +387,6 @@ impl Target {
         found
     }
 
-    /// The compose services that never got a new image, because a dependency has failed with it: as `web`
-    /// does if its `migrate` fails.
-    fn behind_failure(&self, record: &Record) -> BTreeSet<ServiceKey> {
-        let mut behind = BTreeSet::new();
-        let failed = self.waits().by_service.iter().filter(|(_, wait)| Wait::follows_failure(wait));
-        for (failed, old) in failed.filter_map(|(key, _)| Some((key, record.service(key)?))) {
-            for (key, past) in record.services() {
-                if past.image_id == old.image_id
-                    && past.image == old.image
-                    && self.follows_git(&key)
-                    && self.dependencies_of(&key).contains(failed)
-                {
-                    behind.insert(key);
-                }
-            }
-        }
-        behind
-    }
-
     /// The first dependency of a compose service that is among the `failed`.
     pub fn failed_dependency(
         &self,
@@ -461,14 +403,14 @@ fn unfinished<'r>(
     scope: RunScope<'_>,
     record: &'r Record,
     key: &ServiceKey,
-) -> Option<&'r ServiceRecord> {
+) -> Result<Option<&'r ServiceRecord>, Problem> {
     if scope.is_rollback() {
-        return record
-            .last_quarantine(key)
-            .filter(|entry| !entry.holds())
-            .map(|entry| &entry.target);
+        let released = record.last_quarantine(key).filter(|entry| !entry.holds());
+        return Ok(released.map(|entry| &entry.target));
     }
-    let attempt = record.attempt(key).filter(|attempt| !attempt.ended)?;
-    let hooks = scope.cx.clients.engine().ok()?.hooks(&key.project).ok()?;
-    hooks.iter().any(|hook| hook.belongs_to(key) && has_begun(hook)).then_some(&attempt.goal)
+    let Some(attempt) = record.attempt(key).filter(|attempt| !attempt.ended) else {
+        return Ok(None);
+    };
+    let hooks = scope.cx.clients.engine()?.hooks(&key.project)?;
+    Ok(hooks.iter().any(|hook| hook.belongs_to(key) && has_begun(hook)).then_some(&attempt.goal))
 }

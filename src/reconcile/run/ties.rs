@@ -17,7 +17,7 @@ use crate::reconcile::model::data::{mounted_by, written_by};
 use crate::reconcile::model::hosts::{aliases, calls, names};
 use crate::reconcile::model::sharing;
 use crate::reconcile::observe::local_image::claims_of;
-use crate::reconcile::observe::mounts;
+use crate::reconcile::observe::{Observation, mounts};
 use crate::state::ServiceRecord;
 
 /// The direct and indirect dependencies of each compose service.
@@ -68,10 +68,8 @@ pub fn describe(
             ..ChangedService::default()
         };
         for other in versions.iter().filter(|other| other.key != one.key) {
-            let definition = &one.new.definition["service"];
-            let is_named = names(definition, &other.key.service)
-                || other.containers.iter().any(|container| calls(definition, container))
-                || aliases(&other.new.definition["service"]).any(|name| names(definition, name));
+            let containers = other.containers.iter().copied();
+            let is_named = addresses(&one.new, (&other.key, &other.new), containers);
             service.needs.extend(is_named.then(|| other.key.clone()));
             service.shares_with.extend(one.shares_with(other).then(|| other.key.clone()));
             service.bound_to.extend(one.is_bound_to(other).then(|| other.key.clone()));
@@ -79,6 +77,57 @@ pub fn describe(
         all.insert(one.key.clone(), service);
     }
     all
+}
+
+/// Describes changes that have not begun. Waiting risks no data, so more counts as a tie than in a
+/// rollback: what the old version needs, and every equal step of version in a stack.
+pub fn for_waiting(
+    scope: RunScope<'_>,
+    versions: &[Versions<'_>],
+    dependencies: &AllDependencies,
+    observation: &Observation,
+) -> ChangedServices {
+    let mut all = describe(scope, versions, dependencies, &BTreeSet::new());
+    let steps = BTreeMap::from_iter(
+        versions.iter().map(|it| (&it.key, [it.step(scope), it.step_of_tags()])),
+    );
+    for (key, service) in &mut all {
+        for (&other, theirs) in steps.iter().filter(|(other, _)| **other != key) {
+            if release_needs(observation, key, other) {
+                service.needs.insert(other.clone());
+            }
+            let is_twin = theirs.iter().any(|step| step.is_some() && steps[key].contains(step));
+            if is_twin && key.project == other.project {
+                service.shares_with.insert(other.clone());
+            }
+        }
+    }
+    all
+}
+
+/// Returns true if the release of a compose service depends on an `other`, or names it.
+pub fn release_needs(observation: &Observation, key: &ServiceKey, other: &ServiceKey) -> bool {
+    let record = &observation.record;
+    let Some((own, theirs)) = record.service(key).zip(record.service(other)) else { return false };
+    let depends = match record.pending.dependencies_of(key) {
+        Some(names) => names.contains(&other.service),
+        None => observation.containers_of(key).any(|it| it.depends_on(&other.service)),
+    };
+    key != other
+        && (depends && key.project == other.project
+            || addresses(own, (other, theirs), observation.containers_of(other)))
+}
+
+/// Returns true if a `version` names another compose service or one of its `containers` as a host.
+fn addresses<'c>(
+    version: &ServiceRecord,
+    (key, other): (&ServiceKey, &ServiceRecord),
+    mut containers: impl Iterator<Item = &'c Container>,
+) -> bool {
+    let definition = &version.definition["service"];
+    names(definition, &key.service)
+        || containers.any(|container| calls(definition, container))
+        || aliases(&other.definition["service"]).any(|name| names(definition, name))
 }
 
 /// Returns true if `on_failure` says `rollback` explicitly.
@@ -149,6 +198,13 @@ impl Versions<'_> {
             [&self.old, &self.new].map(|it| claims_of(scope.cx.clients, &it.image, &it.image_id));
         let VersionChange { from, to, .. } = new.after(old).filter(|it| it.from != it.to)?;
         Some([from?, to?])
+    }
+
+    /// The old and the new tag as a whole, which a pipeline may name `main-41` and `main-42`.
+    fn step_of_tags(&self) -> Option<[String; 2]> {
+        let [from, to] = [&self.old, &self.new].map(|it| name_and_tag(&it.image).1.to_owned());
+        let both_exist = !self.old.image.is_empty() && !self.new.image.is_empty();
+        (both_exist && from != to).then_some([from, to])
     }
 
     /// Returns true if `other` mounts data that this one writes, or both got the same new image.

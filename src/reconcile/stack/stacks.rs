@@ -10,6 +10,7 @@ use super::secrets::of_stack;
 use super::settings::DeclaredSettings;
 use super::{Stack, leaving};
 use crate::config::Service;
+use crate::decide::in_force::Unusable;
 use crate::decide::plan::{Leaving, Memory, MountSource, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
@@ -45,14 +46,6 @@ pub struct Stacks {
     pub leaving: Option<Leaving>,
     /// The settings in the compose files, if the target has usable stacks.
     pub(crate) settings: Option<DeclaredSettings>,
-}
-
-/// The part of a target that cannot be used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Unusable {
-    Settings,
-    EnvFile,
-    Stack,
 }
 
 impl Stacks {
@@ -275,7 +268,7 @@ impl Stacks {
     }
 
     /// The part of the target that cannot be used, if there is one.
-    pub fn unusable(&self) -> Option<Unusable> {
+    pub(crate) fn unusable(&self) -> Option<Unusable> {
         if self.fallen_back.as_ref()?.cause == Cause::StackSettings {
             return Some(Unusable::Settings);
         }

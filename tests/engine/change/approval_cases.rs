@@ -112,3 +112,23 @@ fn a_tag_comes_back_after_any_kill() {
         killed.reached
     });
 }
+
+#[test]
+fn a_change_beside_a_failed_tag_arrives_after_any_kill() {
+    at_each_point(&|point| {
+        let stack = |level| web("latest", &format!("{CHOOSY}    environment: [LEVEL={level}]\n"));
+        let Some(sandbox) = running(json!({}), &stack(1)) else { return false };
+        let traps = Traps::install(&sandbox, None);
+        sandbox.amend_config(|config| config["docker"] = json!({ "host": traps.engine() }));
+        let old = tagged(&sandbox);
+        sandbox.publish("web:latest");
+        sandbox.renew(["sync"]).expect(2);
+        push(&sandbox, &stack(2));
+        let killed = traps.sync_with_fault(&sandbox, point);
+        for run in [(); 2].map(|()| sandbox.renew(["sync", "--json"])) {
+            assert_eq!(run.json()["services"][0]["result"], "quarantined", "{point}\n{run}");
+        }
+        assert!(sandbox.has_env("web", "LEVEL=2") && sandbox.version("web") == old, "{point}");
+        killed.reached
+    });
+}

@@ -3,14 +3,15 @@
 
 use std::collections::BTreeSet;
 
+use super::missing_images;
 use super::preflight::{denied_privileges, impossible};
+use crate::decide::in_force::{Waiter, Why};
 use crate::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
 use crate::problem::Problem;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::settled::is_refused_elsewhere;
-use crate::reconcile::run::targets::wait_list::{WaitFor, Waiter};
 use crate::state::Record;
 
 /// Finds such compose services among those that were not `tried`, and plans to heal them.
@@ -28,13 +29,17 @@ pub fn fall_back(
         return Ok(());
     }
     let impossible = impossible(scope, plan, &down, &[])?;
+    let tied = missing_images::blocked(plan, &down);
     let mut blocked = BTreeSet::new();
     for action in &down {
         let key = action.key();
         let denied = denied_privileges(&plan.target, record, std::slice::from_ref(action));
         let obstacles = [plan.image_problem(action), impossible.get(&key), denied.as_ref()];
         let obstacle = obstacles.into_iter().flatten().next().cloned();
-        if obstacle.is_some()
+        if tied.contains_key(&key) {
+            // The missing image is the error of the run.
+            blocked.insert(key);
+        } else if obstacle.is_some()
             || is_refused_its_content(plan, action)
             || needs_release(plan, record, action)
         {
@@ -54,7 +59,7 @@ fn plan_healing(
     mut blocked: BTreeSet<ServiceKey>,
 ) -> Result<(), Problem> {
     let waiters = blocked.iter().cloned().map(Waiter::ComposeService);
-    let mut actions = plan.wait(scope, record, &[], waiters, &WaitFor::Unblocked)?;
+    let mut actions = plan.wait(scope, record, &[], waiters, &Why::Down)?;
     for action in &mut actions {
         if let Some(healing) = plan.actions.iter().find(|healing| healing.key() == action.key())
             && healing.step != Step::Nothing
@@ -69,7 +74,7 @@ fn plan_healing(
         return Ok(());
     }
     for key in blocked {
-        plan.target.waiting.remove(&Waiter::ComposeService(key), &WaitFor::Unblocked);
+        plan.target.waiting.remove(&Waiter::ComposeService(key), &Why::Down);
     }
     plan.observe_again(scope, record)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::config::LeaseUrl;
+use crate::decide::in_force::{Waiter, Why};
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
 use crate::lease::{Slot, SlotOutlook, TURN_MAX};
 use crate::problem::{Cause, Problem, Trouble};
@@ -13,7 +14,6 @@ use crate::reconcile::run::check::Check;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::wait_list::{WaitFor, Waiter};
 use crate::state::StoredKey::Known;
 use crate::state::{History, Record};
 
@@ -147,7 +147,7 @@ fn only_heal(
 ) -> Result<bool, Problem> {
     let comparison = Comparison::new(plan, record);
     let mut left_out = plan.remaining(tried).iter().any(|action| comparison.is_change(action));
-    let before = plan.wait(scope, record, &[], [Waiter::All], &WaitFor::LeaseSlot)?;
+    let before = plan.wait(scope, record, &[], [Waiter::All], &Why::LeaseSlot)?;
     let mut actions = plan.actions.clone();
     let is_down = plan.gate(scope).is_down(&actions, &plan.observation)?;
     // Undoing a failed change never waits, and takes its dependents along.

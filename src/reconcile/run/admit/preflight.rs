@@ -1,6 +1,7 @@
 //! The checks that look at the plan of one service alone. Changes no container.
 
-use super::{denied, namespaces, paused_dependents};
+use super::{blocked, denied, missing_images, namespaces, paused_dependents};
+use crate::decide::data::Keys;
 use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
@@ -37,16 +38,26 @@ pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
 }
 
 /// Enters what the planner and the gate have refused or deferred, so that its files stay.
-pub fn veto_refused(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<(), Problem> {
-    let Plan { target, observation, actions, vetoes, moving, stack_files, .. } = plan;
+pub fn veto_refused(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    tried: &[Action],
+) -> Result<(), Problem> {
+    let Plan { target, observation, actions, vetoes, .. } = plan;
     if refuses(actions, &target.stacks, &target.desired, observation) {
         vetoes.add_without_error(Source::Refusal);
     }
     vetoes.add(Source::Privilege, Extent::LeftOut, denied_privileges(target, record, actions));
     if !scope.is_preview() {
-        let left = actions.iter().filter(|action| target.puts_off(action)).map(Action::key);
-        *stack_files = KeptFiles::choose(scope, target, &observation.record, &left.collect())?;
+        let mut going_ahead = blocked::expected(scope, plan, tried)?;
+        going_ahead.extend_from_slice(tried);
+        going_ahead.retain(|action| plan.target.follows_git(&action.key()));
+        let decision = plan.in_force(&plan.remaining(&going_ahead), &Keys::new());
+        plan.stack_files =
+            KeptFiles::choose(scope, &plan.target, &plan.observation.record, &decision)?;
     }
+    let Plan { target, actions, vetoes, moving, stack_files, .. } = plan;
     *moving = target.moving().except(stack_files.staying().flat_map(|files| &files.paths));
     // A stack that was deleted from git keeps its files for as long as it keeps its containers.
     let lingers =
@@ -95,7 +106,10 @@ pub fn impossible(
     }
     impossible.extend(pull_jobs::without_helpers(scope, plan, actions));
     impossible.extend(plan.bad_values(scope, actions)?);
-    for (key, problem) in snapshot_need::blocked(scope, plan, actions) {
+    for (key, problem) in snapshot_need::blocked(scope, plan, actions)
+        .into_iter()
+        .chain(missing_images::blocked(plan, actions))
+    {
         impossible.entry(key).or_insert(problem);
     }
     Ok(impossible)

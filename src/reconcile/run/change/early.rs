@@ -2,6 +2,7 @@
 
 use super::todo::Todo;
 use super::{Applying, Part, revival};
+use crate::decide::in_force::Waiter;
 use crate::decide::plan::Action;
 use crate::problem::Problem;
 use crate::reconcile::apply::networks;
@@ -28,6 +29,16 @@ pub fn starts(
     let depends_on = plan.target.stacks.depends_on();
     let mut early = before_pull(&plan.actions, &depends_on, &unmoved, plan.target.effective());
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
+    if early.iter().any(Action::makes) {
+        // If a pull fails, what has a tie to it is healed from the release instead.
+        for (waiter, _) in plan.target.tied_to_pulls(scope, record, &plan.observation, |_| true)? {
+            if let Waiter::ComposeService(key) | Waiter::ImageOf(key) = waiter
+                && plan.target.follows_git(&key)
+            {
+                early.retain(|action| !action.belongs_to(&key));
+            }
+        }
+    }
     let after_snapshot = snapshot_need::due(scope, plan, &early);
     early.retain(|action| {
         !after_snapshot.contains(&action.key()) && !revival::is_held(record, action)

@@ -32,7 +32,7 @@ pub fn remember(
                 known.push(extra);
             }
         }
-        let goes_back = plan.target.waits().get(&key).is_some_and(|wait| wait.restores());
+        let goes_back = plan.target.restores(&key);
         for extra in known.iter_mut().filter(|it| it.key == key) {
             if goes_back && Fate::by_git(extra, plan.target.effective_stacks()).is_none() {
                 extra.heir = Heir::Successor;

@@ -10,7 +10,7 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::stack_files::{self, KeptFiles, Winner};
+use crate::reconcile::run::targets::stack_files::{self, KeptFiles};
 use crate::reconcile::run::targets::{Target, shared_files};
 use crate::reconcile::source::path_owners::overlaps;
 use crate::reconcile::source::unmoved::Unmoved;
@@ -34,17 +34,14 @@ pub fn move_for(
     {
         log::debug!("{problem}");
     }
+    let mut due = target.unmoved(scope)?.0;
     let mut forward = Ok(());
     if vetoes.files_may_move() {
-        let used = target.stacks.used_paths(scope.top());
-        let mut due = target.unmoved(scope)?.0;
         due.retain(|path| moving.includes(path));
-        forward =
-            scope.cx.worktree.move_files(scope.service, &used, moving, refuse_redirected_mounts);
-        if forward.is_ok() && !due.is_empty() {
-            let moved = &due - &target.unmoved(scope)?.0;
-            scope.recall_waiting(|other| moved.iter().any(|path| overlaps(&other.paths, path)));
-        }
+        forward = move_forward(scope, target, moving, &due);
+    } else if vetoes.stack_files_may_move() && !due.is_disjoint(&stack_files.following) {
+        let moving = Moving::AllBut(&due - &stack_files.following);
+        forward = move_forward(scope, target, &moving, &due);
     }
     shared_files::tell_others(scope, record);
     let back = move_back(scope, target, record, moving, stack_files)
@@ -55,6 +52,26 @@ pub fn move_for(
         problem => vetoes.add(Source::Move, Extent::Changes, problem),
     }
     target.unmoved(scope)
+}
+
+/// Moves files to the target. A service that has kept its own back has to hear of those that it shares.
+fn move_forward(
+    scope: RunScope<'_>,
+    target: &Target,
+    moving: &Moving,
+    due: &BTreeSet<String>,
+) -> Result<(), Problem> {
+    let used = target.stacks.used_paths(scope.top());
+    scope.cx.worktree.move_files(scope.service, &used, moving, refuse_redirected_mounts)?;
+    if !due.is_empty() {
+        let moved = due - &target.unmoved(scope)?.0;
+        scope.recall(|other| {
+            other.pending.files.values().any(|kept| !kept.paths.is_disjoint(&moved))
+                || other.has_untried_change()
+                    && moved.iter().any(|path| overlaps(&other.paths, path))
+        });
+    }
+    Ok(())
 }
 
 /// The compose services whose containers were made by hand, and now get git's definition again.
@@ -83,7 +100,7 @@ fn move_back(
     };
     let mut by_commit: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     let mut mounted = BTreeSet::new();
-    for key in target.waits().by_service.keys().filter(|key| target.restores(key)) {
+    for key in target.decision.going_back() {
         let mut files = BTreeSet::new();
         let mut commit = record.commit.as_str();
         if let Some(recorded) = record.service(key) {
@@ -97,15 +114,13 @@ fn move_back(
         mounted.extend(files);
     }
     if *moving == Moving::Nothing && !by_commit.is_empty() {
-        let mut others = &record.paths - &mounted;
+        let mut others = &(&record.paths - &mounted) - &kept.following;
         for stack in &target.stacks.list {
             // A compose service that has gone ahead needs newer files than the record's commit has.
-            let choice = kept.0.get(&stack_files::name_of(stack));
-            if choice
-                .is_some_and(|(files, winner)| files.declares.is_some() && *winner == Winner::Newer)
-                || stack_files::recorded(stack, record)
-                    .is_some_and(|files| files.commit != record.commit)
+            if stack_files::recorded(stack, record)
+                .is_some_and(|files| files.commit != record.commit)
             {
+                others.retain(|path| target.stacks.paths().contains(path));
                 others.retain(|path| !stack.resolved.tracked.contains_key(path));
             }
         }

@@ -25,7 +25,7 @@ pub fn move_for(
             }
             MoveKind::Forward => {
                 pulled_tags::move_forward(cx, record.lock, record, reference)?;
-                scope.recall_waiting(|other| uses(other, reference));
+                scope.recall(|other| other.has_untried_change() && uses(other, reference));
             }
             // Containers go back by the id of their image if the tag cannot, and the next run tries again.
             MoveKind::Back => {

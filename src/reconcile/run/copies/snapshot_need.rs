@@ -9,6 +9,7 @@ use chrono::TimeDelta;
 use super::since_copy::in_demand;
 use crate::decide::data::writers::OutsideTie;
 use crate::decide::data::{Circle, CopyFor, DataTies, Keys, Parts, Role};
+use crate::decide::in_force::{Waiter, Why};
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
@@ -20,7 +21,6 @@ use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::wait_list::{WaitFor, Waiter};
 use crate::state::Record;
 
 /// The time after which a job that keeps a change waiting needs a human.
@@ -296,7 +296,7 @@ pub fn await_job(
     let Some(Container { id, name, .. }) = running_job(scope, plan, &plan.actions) else {
         return Ok(());
     };
-    plan.wait(scope, record, tried, [Waiter::All], &WaitFor::Job(name.clone()))?;
+    plan.wait(scope, record, tried, [Waiter::All], &Why::Job(name.clone()))?;
     let started = scope.cx.clients.engine()?.inspect(&id)?.and_then(|seen| seen.started_at);
     if started.is_some_and(|at| scope.now() - at > JOB_PATIENCE) {
         let why = format!("the job {name} has been running on the data for over an hour");

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{Action, Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, ServiceKey};
 use crate::events::{Finding, Findings, Role};
 use crate::key_text::KeyText;
 use crate::problem::{Cause, Problem, Trouble};
@@ -38,8 +38,9 @@ pub fn find(
             is_partial = true;
         }
         if entry.with.is_none() {
+            let is_in_force = plan.target.decision.failures().any(|(failed, _)| *failed == key);
             let mut finding = of_quarantine(key, entry);
-            if is_new || shows_quarantine(action) {
+            if is_new || is_in_force {
                 finding.role = Role::Beside;
             }
             in_quarantine.push(finding);
@@ -85,17 +86,15 @@ fn failing(plan: &Plan, applied: &Applied) -> BTreeMap<ServiceKey, Problem> {
     failing
 }
 
-/// Returns true if a compose service stays on its release after a failure, or returns to it.
-fn shows_quarantine(action: &Action) -> bool {
-    action.reason == Reason::Quarantined
-        || action.reason.is_fallback() && action.step != Step::Nothing
-}
-
 fn of_quarantine(key: ServiceKey, entry: &Quarantine) -> Finding {
     let version = &entry.target;
-    let definition = version.compared_sha256();
-    let files = version.files.key_text();
-    let target = sha256(&format!("quarantined {definition} {files} {}", version.image_id));
+    let origin = match entry.until {
+        // Each further try may come at another commit.
+        Some(_) => format!("{} {}", version.compared_sha256(), version.files.key_text()),
+        // The entry of a failed tag takes on the definitions that go ahead beside it.
+        None => entry.commit.clone(),
+    };
+    let target = sha256(&format!("quarantined {origin} {}", version.image_id));
     let fault = Fault { key, reason: entry.reason.clone(), target };
     let problem = Problem::engine(Cause::from_key(&entry.reason), &*entry.message, "push a fix");
     Finding { fault, problem, role: Role::Dormant }

@@ -1,13 +1,13 @@
 //! The error and the result of a run that was not rolled back.
 
-use super::{conduct, release};
-use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
+use super::{conduct, pending, release};
+use crate::decide::in_force::Decision;
+use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::change::evidence;
-use crate::reconcile::run::images::skipped_updates::awaits_age;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::{Target, waits};
@@ -31,12 +31,20 @@ pub fn record(
     let failure = explain_withheld(scope, record, applied, root, report);
     plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
     plan.vetoes.add(Source::Failure, Extent::LeftOut, nothing_to_start(scope, record));
-    let quarantined = waits::problem(scope.name(), plan.target.waits());
+    let decision = pending::in_force(scope, plan, applied);
+    report.still_deferred.clone_from(&decision.deferred);
+    for action in &plan.actions {
+        if action.step == Step::Nothing && action.reason != Reason::Held {
+            // It shows its wait itself.
+            report.still_deferred.remove(&action.key());
+        }
+    }
+    let quarantined = waits::problem(scope.name(), &decision);
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
-    let stored = release::store(scope, plan, record, applied, report);
+    let stored = release::store(scope, plan, record, (applied, &decision), report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
     report.error = plan.vetoes.error().cloned();
-    Ok(result(plan, record, applied, report))
+    Ok(result(plan, record, applied, &decision))
 }
 
 /// Says for each compose service that is not good why it is not rolled back. For the `root` cause that
@@ -69,29 +77,20 @@ fn explain_withheld(
 }
 
 /// Sums a run up in one word.
-fn result(plan: &Plan, record: &Record, applied: &Applied, report: &ServiceReport) -> Outcome {
+fn result(plan: &Plan, record: &Record, applied: &Applied, decision: &Decision) -> Outcome {
     if let Some(error) = plan.vetoes.error() {
         return result_with_error(&plan.target, applied, error);
     }
-    let has = |reason| plan.actions.iter().any(|action| action.reason == reason);
-    let awaits_tool = |action: &Action| {
-        action.gist == Gist::AwaitsStart
-            && plan.observation.observed.suspended_by(&action.key()).is_some()
-    };
+    let is_observed = plan.actions.iter().any(|action| action.reason == Reason::Observed);
     if plan.vetoes.has(Source::Refusal) {
         Outcome::Refused
     } else if !applied.open.is_empty()
         || applied.verdicts.values().any(|verdict| *verdict == Verdict::Starting)
     {
         Outcome::Unverified
-    } else if has(Reason::Deferred)
-        || plan.actions.iter().any(awaits_tool)
-        || !report.still_deferred.is_empty()
-        || plan.target.waiting.images().next().is_some()
-        || applied.tried.is_empty() && awaits_age(plan)
-    {
+    } else if decision.defers() || applied.tried.is_empty() && !decision.awaiting_age.is_empty() {
         Outcome::Deferred
-    } else if applied.tried.is_empty() && has(Reason::Observed) {
+    } else if applied.tried.is_empty() && is_observed {
         Outcome::Observed
     } else if record.hold.is_some() {
         Outcome::Held

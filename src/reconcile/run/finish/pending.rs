@@ -5,67 +5,135 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::decide::data::Keys;
-use crate::decide::plan::{Action, Reason, Registry, ServiceKey, Step};
+use crate::decide::in_force::Decision;
+use crate::decide::plan::{Action, Registry, ServiceKey};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::local_image::parse;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::stack_files;
+use crate::reconcile::run::targets::{Target, difference, stack_files};
 use crate::reconcile::source::path_owners::overlaps;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::{Stack, declared};
-use crate::state::pending::{Declaration, Pending, PendingChange, StackFiles};
+use crate::state::pending::{Declaration, Pending, PendingChange, StackFiles, use_renew_compose};
 use crate::state::{Record, ServiceRecord};
 use crate::sys::sha256::sha256;
+
+/// Says which versions are in force after the actions of a run.
+pub fn in_force(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Decision {
+    let Plan { target, observation, .. } = plan;
+    let mut made = applied.tried.clone();
+    made.retain(|done| {
+        plan.actions.iter().any(|it| it.key() == done.key() && it.step == done.step)
+    });
+    let mut remaining = plan.remaining(&made);
+    // Healing has taken the place of a change that waits, and a new plan shows that again.
+    made.retain(|action| !target.follows_git(&action.key()));
+    if !made.is_empty() {
+        let next = target.actions(observation).into_iter();
+        remaining.extend(next.filter(|it| made.iter().any(|done| done.key() == it.key())));
+    }
+    let mut unsettled: Keys =
+        remaining.iter().filter(|it| !it.is_idle()).map(Action::key).collect();
+    unsettled.extend(observation.observed.images.values().flat_map(|it| it.kept.keys().cloned()));
+    unsettled.retain(|key| !stack_files::is_observed(target, key));
+    let mut outdated =
+        difference::redeclared(&target.stacks, &target.desired, &observation.record, &unsettled);
+    for key in unsettled {
+        if has_new_image(plan, &key) || !changed_mounts(scope, plan, &key).is_empty() {
+            outdated.insert(key);
+        }
+    }
+    plan.in_force(&remaining, &outdated)
+}
 
 /// Finds what is pending after a run that has left the `new` record.
 pub fn after_run(
     scope: RunScope<'_>,
     plan: &Plan,
-    applied: &Applied,
+    (applied, decision): (&Applied, &Decision),
     new: &Record,
 ) -> Result<Pending, Problem> {
+    let target = &plan.target;
     let record = &plan.observation.record;
-    let Pending { networks, conduct, .. } = new.pending.clone();
+    let redeclared =
+        difference::redeclared(&target.stacks, &target.desired, record, &decision.pending);
+    let mut pending = Pending {
+        changes: Vec::new(),
+        files: BTreeMap::new(),
+        unmoved: BTreeSet::new(),
+        depends_on: dependencies(target, new, &redeclared),
+        ..new.pending.clone()
+    };
     // A first deployment that has failed has no version to protect.
-    if !record.is_release() && !plan.target.has_waits() {
-        return Ok(Pending { networks, conduct, ..Pending::default() });
+    if !record.is_release() && !target.has_waits() {
+        return Ok(pending);
     }
-    let left = left_undone(plan, applied);
-    let redeclared = stack_files::redeclared(&plan.target, record, &left);
     // A revert ends a wait. But a closed window keeps the files in place that declare the reverted version.
     let were_in_tree = record.pending.changes.iter().filter(|change| change.in_tree.is_some());
     let mut in_doubt: Keys = were_in_tree.map(|change| change.key.clone()).collect();
     in_doubt.retain(|key| applied.action(key).is_none_or(|tried| !tried.makes()));
     in_doubt.extend(redeclared.clone());
-    let mut files = files_ahead(scope, plan, applied, new);
+    pending.files = files_ahead(scope, plan, applied, new);
     let mut in_tree = Vec::new();
-    for stack in stack_files::with_any_of(&plan.target, &in_doubt) {
+    for stack in target.stacks.list.iter().filter(|stack| stack_files::may_stay(stack)) {
         let name = stack_files::name_of(stack);
-        let mut present = match plan.stack_files.0.get(&name) {
+        let is_in_doubt = stack_files::has_any_of(target, stack, &in_doubt);
+        let mut present = match plan.stack_files.stacks.get(&name) {
             Some((older, _)) => older.clone(),
-            None => stack_files::older_files(scope, &plan.target, stack, record)?,
+            None if is_in_doubt => stack_files::older_files(scope, target, stack, record)?,
+            None => continue,
         };
         if has_moved(stack, &present, &applied.unmoved) {
             present = stack_files::at_target(scope, stack, new);
         }
         in_tree.extend(present.declares.iter().flatten().cloned());
-        files.insert(name, present);
+        pending.files.insert(name, present);
     }
     in_tree.retain(|declared| in_doubt.contains(&declared.key) && !is_release(declared, record));
 
-    let mut changes = Vec::new();
-    for key in &left | &in_doubt {
-        let in_tree = in_tree.iter().find(|declared| declared.key == key).cloned();
-        let has_new_image = left.contains(&key) && has_new_image(plan, &key);
-        let has_new_files = left.contains(&key) && !changed_mounts(scope, plan, &key).is_empty();
-        if has_new_image || has_new_files || redeclared.contains(&key) || in_tree.is_some() {
-            let left_by_rollback = left_by_rollback(plan, &key);
-            changes.push(PendingChange { key, has_new_image, in_tree, left_by_rollback });
+    let now = scope.now();
+    for key in &decision.pending | &in_tree.iter().map(|it| it.key.clone()).collect() {
+        let is_in_git = redeclared.contains(&key) || !changed_mounts(scope, plan, &key).is_empty();
+        pending.changes.push(PendingChange {
+            has_new_image: decision.pending.contains(&key) && has_new_image(plan, &key),
+            in_tree: in_tree.iter().find(|declared| declared.key == key).cloned(),
+            left_by_rollback: left_by_rollback(plan, &key),
+            target: is_in_git
+                .then(|| record.pending.target_of(&key, target.desired.service(&key), now)),
+            key,
+        });
+    }
+    if !scope.service.is_observed() && (target.has_waits() || !pending.changes.is_empty()) {
+        pending.unmoved.extend(applied.unmoved.0.iter().take(Pending::UNMOVED_MAX).cloned());
+    }
+    Ok(pending)
+}
+
+/// The dependencies of the `new` release. What git has `redeclared` keeps those that it had. One on a
+/// compose service that has left git is remembered, since a rollback may bring both back.
+fn dependencies(
+    target: &Target,
+    new: &Record,
+    redeclared: &Keys,
+) -> BTreeMap<String, BTreeMap<String, BTreeSet<String>>> {
+    let in_git = target.stacks.depends_on();
+    let mut all: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    for (key, _) in new.services() {
+        let mut names = new.pending.dependencies_of(&key).cloned().unwrap_or_default();
+        if let Some(of_project) = in_git.get(&key.project)
+            && let Some(declared) = of_project.get(&key.service)
+            && !redeclared.contains(&key)
+        {
+            names.retain(|name| !of_project.contains_key(name));
+            names.extend(declared.keys().cloned());
+        }
+        if !names.is_empty() {
+            all.entry(key.project).or_default().insert(key.service, names);
         }
     }
-    Ok(Pending { changes, files, networks, conduct })
+    all
 }
 
 /// The containers that nobody has started by hand, although they may not be of the release. A rollback
@@ -79,32 +147,6 @@ fn left_by_rollback(plan: &Plan, key: &ServiceKey) -> BTreeSet<String> {
         None if record.service(key).is_some_and(|past| past.completed) => present,
         None => BTreeSet::new(),
     }
-}
-
-/// The `pending` changes that no action of the run shows, each with a detail: those behind its healing, behind
-/// a restore of data, and of containers that somebody has frozen.
-pub fn still_deferred(
-    plan: &Plan,
-    applied: &Applied,
-    record: &Record,
-    pending: &Pending,
-) -> BTreeMap<ServiceKey, String> {
-    let mut deferred = BTreeMap::new();
-    if pending.changes.is_empty() || record.hold.is_some() {
-        return deferred;
-    }
-    for next in plan.target.actions(&plan.observation) {
-        let key = next.key();
-        let detail = match next.reason {
-            _ if pending.of(&key).is_none() => continue,
-            Reason::Deferred | Reason::Refused if applied.action(&key).is_some() => next.detail,
-            Reason::Held if record.order.is_some() => "until the next run".to_owned(),
-            Reason::Held if plan.target.follows_git(&key) => "until `docker unpause`".to_owned(),
-            _ => continue,
-        };
-        deferred.insert(key, detail);
-    }
-    deferred
 }
 
 /// Says which of the `pending` changes compose by hand would make.
@@ -141,26 +183,12 @@ pub fn warning(
         "`docker compose up -d` by hand would start what renew holds back: {}",
         versions.join(", ")
     );
-    let mut resolution = format!(
-        "use `renew compose {} -- up -d` meanwhile, which keeps to the release",
-        scope.name()
-    );
+    let mut resolution = use_renew_compose(scope.name());
     if !on_moved_files.is_empty() {
         let names = on_moved_files.join(", ");
         resolution += &format!(", but for mounted files: any new start of {names} reads those");
     }
     Ok(Some(Problem::setup(Cause::StartsByHand, message, resolution)))
-}
-
-/// The compose services that wait, are blocked, or keep their image.
-fn left_undone(plan: &Plan, applied: &Applied) -> Keys {
-    let undone = plan.actions.iter().filter(|action| {
-        let was_made = applied.action(&action.key()).is_some_and(|tried| tried.step == action.step);
-        plan.target.puts_off(action) || action.step != Step::Nothing && !was_made
-    });
-    let keeping = plan.observation.observed.images.values().flat_map(|image| image.kept.keys());
-    let all = undone.map(Action::key).chain(keeping.cloned());
-    all.filter(|key| !stack_files::is_observed(&plan.target, key)).collect()
 }
 
 /// The entries for the stacks that have followed git, while another part of the service has kept the

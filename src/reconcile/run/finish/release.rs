@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::pending;
+use super::{pending, shared_tags};
+use crate::decide::in_force::Decision;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::data::delete_unused;
@@ -23,32 +24,24 @@ use crate::reconcile::run::ports::Ports;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::shared_files;
 use crate::reconcile::stack::builds::Sources;
-use crate::reconcile::verify::Verdict;
-use crate::state::{Probation, Record, departed, releases};
+use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::state::{Probation, Quarantine, Record, ServiceRecord, departed, releases};
 
 /// Stores the record as it is after this run. An unchanged record causes no write.
 pub fn store(
     scope: RunScope<'_>,
     plan: &Plan,
     old: &LockedRecord<'_>,
-    applied: &Applied,
+    (applied, decision): (&Applied, &Decision),
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let Plan { target, observation, actions, .. } = plan;
     let unmoved = &applied.unmoved;
-    // After a failed snapshot the old container starts again. Its good verdict is not that of the new
-    // version.
-    let mut verdicts = applied.verdicts.clone();
-    for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
-        if applied.action(&key).is_some_and(Action::starts_again) {
-            verdicts.remove(&key);
-        }
-    }
     let deployment = Deployment {
         stacks: target.effective_stacks(),
         desired: target.effective(),
         actions,
-        verdicts: &verdicts,
+        verdicts: &verdicts_of_planned(actions, applied),
         open: &applied.open,
         withheld: &applied.withheld,
         observation,
@@ -64,7 +57,7 @@ pub fn store(
     log_left_down(scope, old, &new);
     // A service that is at rest on the target has its settings, also while no window is open.
     let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
-        && target.waiting.images().next().is_none()
+        && decision.withheld_images().next().is_none()
         && applied.tried.is_empty()
         && unmoved.0.is_empty();
     if deployment.arrived && new.attempts.is_empty()
@@ -78,6 +71,8 @@ pub fn store(
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
     number_release(scope, plan, old, applied, &mut new);
+    carry_quarantine(decision, old, &mut new);
+    shared_tags::note(scope, plan, old, &mut new, report);
     let n_kept = archive::n_kept(scope, old);
     if !scope.is_beside_build() {
         ordered::settle(applied, &mut new);
@@ -86,10 +81,9 @@ pub fn store(
     }
     extra_networks::settle(scope, plan, &mut new, report);
     // If this cannot be found out, the release must be stored all the same.
-    if let Err(problem) = note_pending(scope, plan, applied, &mut new, report) {
+    if let Err(problem) = note_pending(scope, plan, (applied, decision), &mut new, report) {
         log::warn!("{}: cannot tell what compose by hand would start: {problem}", scope.name());
     }
-    report.still_deferred = pending::still_deferred(plan, applied, old, &new.pending);
     let leaving = old.services().filter(|(key, _)| new.service(key).is_none());
     if let Err(problem) = departed::add(&scope.cx.state, old.lock, leaving) {
         log::warn!("{}: {problem}", scope.name());
@@ -110,6 +104,52 @@ pub fn store(
     scope.cx.worktree.add_parents(scope.name(), &new);
     shared_files::tell_others(scope, &new);
     stored
+}
+
+/// The verdicts on the planned `actions`. After a failed snapshot the old container starts again, and its
+/// good verdict is not that of the new version.
+fn verdicts_of_planned(actions: &[Action], applied: &Applied) -> Verdicts {
+    let mut verdicts = applied.verdicts.clone();
+    for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
+        if applied.action(&key).is_some_and(Action::starts_again) {
+            verdicts.remove(&key);
+        }
+    }
+    verdicts
+}
+
+/// Brings the quarantine up to date with the changes that went ahead beside a failed image. That image
+/// stays quarantined under the new definition, and a companion that has had its change is none any more.
+fn carry_quarantine(decision: &Decision, old: &Record, new: &mut Record) {
+    for (key, past) in old.services().filter(|(key, _)| old.last_quarantine(key).is_some()) {
+        let Some(now) = new.service(&key).filter(|now| !now.runs_as(past)).cloned() else {
+            continue;
+        };
+        let keeps_image =
+            decision.withheld_images().any(|(it, why)| *it == key && why.is_failure());
+        let mut entries = old.quarantine[&key.project][&key.service].iter();
+        let failed =
+            entries.rfind(|it| it.target.image == now.image && it.target.image_id != now.image_id);
+        if keeps_image && let Some(failed) = failed {
+            let ServiceRecord { image_id, image_digests, containers, labels, .. } =
+                failed.target.clone();
+            let target = ServiceRecord { image_id, image_digests, containers, labels, ..now };
+            new.quarantine(&key, Quarantine { target, forward: None, ..failed.clone() });
+        }
+    }
+    let Record { quarantine, projects, .. } = new;
+    for (project, services) in quarantine.iter_mut() {
+        services.retain(|name, entries| {
+            let now = projects.get(project).and_then(|it| it.services.get(name));
+            if let Some(now) =
+                now.filter(|now| old.service(&ServiceKey::new(project, name)) != Some(now))
+            {
+                entries.retain(|it| it.with.is_none() || !it.holds() || !it.target.runs_as(now));
+            }
+            !entries.is_empty()
+        });
+    }
+    quarantine.retain(|_, services| !services.is_empty());
 }
 
 /// Logs the containers that the `new` record is the first to leave down.
@@ -139,14 +179,14 @@ fn note_ports(
 fn note_pending(
     scope: RunScope<'_>,
     plan: &Plan,
-    applied: &Applied,
+    (applied, decision): (&Applied, &Decision),
     new: &mut Record,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     if scope.is_beside_build() {
         return Ok(());
     }
-    new.pending = pending::after_run(scope, plan, applied, new)?;
+    new.pending = pending::after_run(scope, plan, (applied, decision), new)?;
     if let Some(warning) = pending::warning(scope, plan, applied, &new.pending)? {
         report.notes.push(warning.to_string());
         report.warnings.push(warning);

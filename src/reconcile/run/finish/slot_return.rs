@@ -1,9 +1,10 @@
 //! Gives the lease slot back once the change is good. A slot that is kept after a failure stops the
 //! other hosts. Changes no container.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{Action, Reason, ServiceKey, Wait};
+use crate::decide::in_force::{Decision, Why};
+use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::report::Outcome;
 use crate::reconcile::run::admit::lease::{journal_key, refusal, slot};
@@ -66,15 +67,17 @@ fn progress(
 ) -> Progress {
     let Plan { target, observation, .. } = plan;
     let images = Some(&observation.observed.images);
-    let waits = waits::from_record(scope, record, &target.stacks, &target.desired, images);
+    let waits = target.waits_in(scope, record, Some(observation));
+    let decision = Decision::before_plan(&waits, &observation.observed);
+    let failures = BTreeMap::from_iter(decision.failures());
     let failed = waits::of_failed(scope, record, &target.stacks, &target.desired, images);
     let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
     keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));
     let mut progress = Progress::Done;
     for key in keys {
-        let (verdict, wait) = (applied.verdicts.get(&key), waits.get(&key));
-        if matches!(verdict, Some(Verdict::Bad(_)))
-            || matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
+        let failure = failures.get(&key);
+        if matches!(applied.verdicts.get(&key), Some(Verdict::Bad(_)))
+            || matches!(failure, Some(Why::Quarantine(_) | Why::Retry(_)))
         {
             return Progress::Failed(key);
         }
@@ -85,7 +88,7 @@ fn progress(
             || is_put_off(plan, &key) && failed.contains_key(&key)
             || target.stacks.fallen_back.is_some();
         if journal.kept.is_some() && hides_failure
-            || wait.is_some_and(Wait::follows_failure)
+            || failure.is_some()
             || record.attempt(&key).is_some()
             || !applied.is_good(&key) && is_unwell(plan, record, &key)
         {

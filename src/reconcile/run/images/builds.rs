@@ -8,6 +8,7 @@ mod untracked;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::decide::in_force::{Waiter, Why};
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::images::UnavailableImages;
@@ -18,7 +19,6 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::Target;
-use crate::reconcile::run::targets::wait_list::{WaitFor, Waiter};
 use crate::reconcile::run::{backoff, pause};
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::wait::{Halt, Resumable};
@@ -137,7 +137,7 @@ pub fn replan(
 ) -> Result<(), Problem> {
     let mut target = Target::resolve(scope, record)?;
     if pause::paused(scope.cx, scope.service)?.is_some() {
-        target.waiting.add(Waiter::All, WaitFor::Resume);
+        target.waiting.add(Waiter::All, Why::Pause);
     }
     let observation = target.observe(scope, record, &[].into())?;
     prune(scope.cx, scope.service, record, &observation);

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Local, Utc};
 
 use crate::config::value::duration;
+use crate::decide::in_force::{InForce, Why};
 use crate::decide::plan::{Action, Gist, KeptUntil, Reason, Registry, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -95,16 +96,6 @@ fn waits_for_age(plan: &Plan) -> impl Iterator<Item = (&Action, &String, DateTim
     })
 }
 
-/// Returns true if a compose service has nothing to do but to wait for the age of an image.
-pub fn awaits_age(plan: &Plan) -> bool {
-    waits_for_age(plan).any(|(action, ..)| is_idle(action))
-}
-
-fn is_idle(action: &Action) -> bool {
-    action.step == Step::Nothing
-        && (action.reason.is_in_sync() || action.reason == Reason::Completed)
-}
-
 /// Says in the actions of a report which updates were skipped, and warns of tags that never rest.
 pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let date = |at: DateTime<Utc>| at.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S %:z");
@@ -122,7 +113,7 @@ pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
             restless.insert(format!("{reference} {why}"));
         }
         match report.actions.iter_mut().find(|it| it.belongs_to(&key)) {
-            Some(shown) if is_idle(shown) => {
+            Some(shown) if shown.is_idle() => {
                 (shown.reason, shown.detail) = (Reason::Deferred, detail)
             }
             Some(shown) => shown.detail = format!("{}; {detail}", shown.detail),
@@ -139,12 +130,17 @@ pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
         report.warnings.push(Problem::engine(Cause::ImageTooNew, message, resolution));
     }
     let unpulled = plan.vetoes.images_of(Source::Update);
-    for action in report.actions.iter_mut().filter(|action| is_idle(action)) {
+    for action in report.actions.iter_mut().filter(|action| action.is_idle()) {
         let image = action.image.declared.as_ref().filter(|it| unpulled.contains(*it));
         if let Some(problem) = image.and_then(|image| plan.vetoes.image(image)) {
             (action.reason, action.gist) =
                 (Reason::Blocked, Gist::Obstacle(problem.cause.to_string()));
             action.detail = format!("{}: {}", problem.cause, problem.message);
+        } else if let InForce::KeepsImage(why @ Why::MissingImage(_)) =
+            plan.target.decision.of(&action.key())
+        {
+            action.reason = Reason::Deferred;
+            action.detail = format!("its new image waits until {why}");
         }
     }
 }

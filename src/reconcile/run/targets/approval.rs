@@ -1,21 +1,17 @@
 //! Finds the changes that wait for approval, and those that have a tie to them. Changes nothing.
 
 mod in_git;
-mod tied;
-mod versions;
 
-use super::predecessors;
-use super::wait_list::{WaitFor, WaitList};
+use super::versions::{Change, Versions};
+use super::{predecessors, tied};
 use crate::config::value::choice::Approval;
+use crate::decide::in_force::{Decision, WaitList, Why};
 use crate::decide::plan::{Action, Step};
 use crate::problem::Problem;
 use crate::reconcile::run::scope::RunKind;
 use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::approvals::{ApprovalRequest, Approvals, Approved, ExactTarget};
-use versions::Change;
-
-pub(super) use versions::Versions;
 
 /// What a run has found out about approvals.
 #[derive(Default)]
@@ -91,16 +87,17 @@ impl Question {
             changes: asking.iter().map(|change| hide(&at.describe(change))).collect(),
             file: in_git::file_for(at, &asking[0]).filter(|_| may_commit),
         });
-        for waiter in tied::waiters(at, &asking, &actions)? {
-            waiting.add(waiter, WaitFor::Approval(request.command(at.scope.name())));
+        for waiter in tied::to_approval(at, &asking, &actions)? {
+            waiting.add(waiter, Why::Approval(request.command(at.scope.name())));
         }
         Ok(())
     }
 
     /// Gives a record the findings.
-    pub(super) fn enter(&self, record: &mut Record) {
+    pub(super) fn enter(&self, decision: &Decision, record: &mut Record) {
         if let Some(found) = &self.found {
             record.approvals.clone_from(found);
+            record.approvals.waiting = decision.awaiting_approval().cloned().collect();
         }
     }
 

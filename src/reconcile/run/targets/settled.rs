@@ -67,6 +67,7 @@ fn has_work(
         || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
         || !observation.record.images.private.is_empty()
         || !tags::moves(scope, target, observation, &[])?.is_empty()
+        || stack_files::is_torn_apart(scope, target, &observation.record)?
         || !started_by_hand::find(scope.cx.clients, target, observation)?.is_empty()
         // A host that keeps a slot needs the newest commit: an older one would look like a revert.
         || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
@@ -76,7 +77,7 @@ fn has_work(
 /// Returns true if even a run without work checks files with git: those that a rollback has
 /// restored, and those in large file storage.
 fn needs_git(target: &Target) -> bool {
-    target.waits().by_service.keys().any(|key| target.restores(key))
+    target.decision.going_back().next().is_some()
         || target.stacks.list.iter().any(|stack| !stack.resolved.large.is_empty())
 }
 

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::wait_list::{Meanwhile, WaitFor, WaitList, Waiter};
+use crate::decide::in_force::{SharedFile, WaitList, Waiter, Why};
 use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey};
-use crate::problem::{Cause, Problem, Trouble};
+use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::withheld::hindrance;
 use crate::reconcile::source::path_owners::{FailedFile, failed_files, overlaps};
@@ -42,13 +42,13 @@ pub fn review(
                     continue;
                 }
                 match wait_of(scope, record, &key, service, file, &own)? {
-                    Some(event) => waiting.add(Waiter::ComposeService(key), event),
+                    Some(why) => waiting.add(Waiter::ComposeService(key), why),
                     None => paths = &paths - &own,
                 }
             }
         }
         for path in paths {
-            waiting.add(Waiter::File(path), WaitFor::SharedFile(file.clone(), Meanwhile::Stay));
+            waiting.add(Waiter::File(path), Why::SharedFile(named(file)));
         }
     }
     Ok(())
@@ -63,9 +63,9 @@ fn wait_of(
     declared: &DesiredService,
     file: &FailedFile,
     paths: &BTreeSet<String>,
-) -> Result<Option<WaitFor>, Problem> {
-    let stays = WaitFor::SharedFile(file.clone(), Meanwhile::Stay);
-    let goes_back = WaitFor::SharedFile(file.clone(), Meanwhile::GoBack);
+) -> Result<Option<Why>, Problem> {
+    let stays = Why::SharedFile(named(file));
+    let goes_back = Why::FailedFile(named(file));
     let Some(current) = record.service(key).cloned() else { return Ok(Some(stays)) };
     let went_forward = record.last_quarantine(key).is_some_and(|entry| {
         entry.forward == Some(Forward::Taken) && entry.target.files == declared.files
@@ -92,7 +92,7 @@ fn wait_of(
                     &file.failed_commit,
                     scope.now(),
                     &Cause::Quarantined,
-                    goes_back.for_planner().description(),
+                    &goes_back.to_string(),
                 )
             };
             // A container that reloaded the files after a signal keeps what it has read.
@@ -112,8 +112,16 @@ fn wait_of(
     Ok(Some(stays))
 }
 
+fn named(FailedFile { service, key, path, .. }: &FailedFile) -> SharedFile {
+    SharedFile {
+        service: service.clone(),
+        compose_service: key.service.clone(),
+        path: path.clone(),
+    }
+}
+
 /// Returns true if two commits agree in `paths`. A commit that is gone agrees with none.
-fn is_same(
+pub(super) fn is_same(
     scope: RunScope<'_>,
     one: &str,
     other: &str,
@@ -122,9 +130,10 @@ fn is_same(
     if one == other {
         return Ok(true);
     }
-    match scope.cx.git.differ_in((one, other), paths) {
-        Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
-        differ => Ok(differ.is_ok_and(|differ| !differ)),
+    let git = scope.cx.git;
+    match git.differ_in((one, other), paths) {
+        Err(_) if git.commit(one)?.is_none() || git.commit(other)?.is_none() => Ok(false),
+        differ => Ok(!differ?),
     }
 }
 

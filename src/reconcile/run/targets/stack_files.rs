@@ -2,73 +2,188 @@
 //! nothing.
 //!
 //! `docker compose up -d` by hand starts whatever the working tree declares, so the compose file of a
-//! waiting major must not get there. But one file declares several compose services. If a neighbour goes
-//! ahead, the old file would take that one back, and then the newer file wins. Compose resolves the old
-//! files to tell which is the case, once for each target.
+//! waiting major must not get there. But files stay back only in the simple case: as the complete set of
+//! one commit, in which nothing else has changed. An old file would take back a neighbour that has gone
+//! ahead, and would not fit the variables that another service has moved. Compose resolves the old files
+//! to tell which is the case, once for each target.
+
+mod inactive;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::Target;
+use super::difference::redeclared;
+use super::shared_files::is_same;
 use crate::decide::data::Keys;
+use crate::decide::in_force::Decision;
 use crate::decide::plan::{Changes, ServiceKey};
 use crate::key_text::KeyText;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::model::Model;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::source::path_owners::overlaps;
+use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::takeover::origin::resolve_at;
-use crate::state::pending::{Declaration, StackFiles};
+use crate::state::pending::{Declaration, InactiveChange, StackFiles};
 use crate::state::{Record, Resolved, ServiceRecord};
 use crate::sys::sha256::sha256;
 
-/// The stacks in which a waiting change is declared, by [`name_of`].
+/// The choice for the stacks whose files are concerned by a wait.
 #[derive(Default)]
-pub struct KeptFiles(pub BTreeMap<PathBuf, (StackFiles, Winner)>);
+pub struct KeptFiles {
+    /// By [`name_of`].
+    pub stacks: BTreeMap<PathBuf, (StackFiles, Winner)>,
+    /// The paths that follow git whatever waits, because the newer version has won.
+    pub following: BTreeSet<String>,
+}
 
 /// The version of a stack's files that the working tree is to have.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Winner {
     Older,
     Newer,
+    /// Nothing speaks for one, so the files move with the others of their service.
+    Either,
 }
 
 impl KeptFiles {
-    /// Decides for each stack, if these compose services are `left` on the release.
+    /// Decides for each stack.
     pub fn choose(
         scope: RunScope<'_>,
         target: &Target,
         record: &Record,
-        left: &Keys,
+        decision: &Decision,
     ) -> Result<KeptFiles, Problem> {
         let mut kept = KeptFiles::default();
-        let waiting = redeclared(target, record, left);
-        for stack in with_any_of(target, &waiting) {
-            let files = older_files(scope, target, stack, record)?;
-            let Some(older) = &files.declares else {
-                kept.0.insert(name_of(stack), (files, Winner::Newer));
-                continue;
-            };
-            let newer = declarations(stack.model());
-            let mut changed = older
-                .iter()
-                .chain(&newer)
-                .filter(|one| !older.contains(one) || !newer.contains(one));
-            let is_needed = changed
-                .any(|Declaration { key, .. }| !waiting.contains(key) && !is_observed(target, key));
-            let is_mounted =
-                mounted_by_followers(target, left).iter().any(|path| overlaps(&files.paths, path));
-            let winner = if is_needed || is_mounted { Winner::Newer } else { Winner::Older };
-            kept.0.insert(name_of(stack), (files, winner));
+        if decision.on_release.is_empty() && !target.has_waits() {
+            return Ok(kept);
         }
+        let waiting = redeclared(&target.stacks, &target.desired, record, &decision.on_release);
+        let choice = Choice { scope, target, decision, unmoved: target.unmoved(scope)?, waiting };
+        for stack in target.stacks.list.iter().filter(|stack| choice.concerns(stack)) {
+            let files = older_files(scope, target, stack, record)?;
+            let winner = choice.winner(stack, &files)?;
+            if winner == Winner::Newer && target.desired.changes != Changes::Observed {
+                kept.following.extend(stack.resolved.tracked.keys().cloned());
+                kept.following.extend(&(&record.paths | &files.paths) - &target.stacks.paths());
+            }
+            kept.stacks.insert(name_of(stack), (files, winner));
+        }
+        kept.follow_shared(target);
+        let mut staying = BTreeSet::from_iter(kept.staying().flat_map(|files| files.paths.clone()));
+        staying.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
+        kept.following.retain(|path| !overlaps(&staying, path));
         Ok(kept)
+    }
+
+    /// Lets each stack follow git that shares a changed file with one which does.
+    fn follow_shared(&mut self, target: &Target) {
+        for _ in 1..target.stacks.list.len() {
+            let mut needed = BTreeSet::new();
+            for stack in &target.stacks.list {
+                if matches!(self.stacks.get(&name_of(stack)), Some((_, Winner::Newer))) {
+                    needed.extend(stack.resolved.tracked.keys().cloned());
+                }
+            }
+            for stack in &target.stacks.list {
+                if let Some((files, winner)) = self.stacks.get_mut(&name_of(stack))
+                    && !files.paths.is_disjoint(&needed)
+                {
+                    *winner = Winner::Newer;
+                    self.following.extend(stack.resolved.tracked.keys().cloned());
+                }
+            }
+        }
     }
 
     /// The files that stay behind the target.
     pub fn staying(&self) -> impl Iterator<Item = &StackFiles> {
-        self.0.values().filter(|(_, winner)| *winner == Winner::Older).map(|(files, _)| files)
+        self.stacks.values().filter(|(_, winner)| *winner == Winner::Older).map(|(files, _)| files)
     }
+}
+
+/// The facts that are the same for all stacks of a service.
+struct Choice<'a> {
+    scope: RunScope<'a>,
+    target: &'a Target,
+    decision: &'a Decision,
+    unmoved: Unmoved,
+    /// The compose services that stay on a release which git declares otherwise.
+    waiting: Keys,
+}
+
+impl Choice<'_> {
+    fn concerns(&self, stack: &Stack) -> bool {
+        let going_back = self.decision.going_back().cloned().collect();
+        let may_be_behind = self.unmoved.touches_any(&stack.resolved.tracked)
+            || has_any_of(self.target, stack, &going_back);
+        may_stay(stack)
+            && (has_any_of(self.target, stack, &self.waiting)
+                || may_be_behind && self.target.stacks.fallen_back.is_none())
+    }
+
+    fn winner(&self, stack: &Stack, files: &StackFiles) -> Result<Winner, Problem> {
+        let Choice { scope, target, decision, waiting, .. } = self;
+        let Some(older) = &files.declares else {
+            // Without a set to go back to, the files that are left join those that have moved.
+            let mut moved = BTreeSet::from_iter(stack.resolved.tracked.keys().cloned());
+            moved.retain(|path| !self.unmoved.touches(path));
+            let has_begun = target.stacks.fallen_back.is_none()
+                && !moved.is_empty()
+                && !is_same(*scope, &files.commit, &scope.cx.target.id, &moved)?;
+            return Ok(if has_begun { Winner::Newer } else { Winner::Either });
+        };
+        let newer = declarations(stack.model());
+        let mut changed =
+            older.iter().chain(&newer).filter(|one| !older.contains(one) || !newer.contains(one));
+        let mounted = mounted_by_followers(target, &decision.on_release);
+        let is_needed = changed
+            .any(|it| !waiting.contains(&it.key) && !is_observed(target, &it.key))
+            || mounted.iter().any(|path| overlaps(&files.paths, path))
+            || self.has_inactive_change(files);
+        let declares_wait = has_any_of(target, stack, waiting);
+        Ok(
+            if self.is_incomplete(files)
+                || is_needed && (declares_wait || !decision.holds_everything())
+            {
+                Winner::Newer
+            } else if declares_wait {
+                Winner::Older
+            } else {
+                Winner::Either
+            },
+        )
+    }
+
+    /// Returns true if an inactive compose service has got more than an image that is held back.
+    fn has_inactive_change(&self, files: &StackFiles) -> bool {
+        let held = self.waiting.iter().filter_map(|key| self.target.desired.service(key));
+        let held = Vec::from_iter(held.map(|it| InactiveChange::Image(it.image.clone())));
+        !self.decision.holds_everything() && files.inactive.iter().any(|it| !held.contains(it))
+    }
+
+    /// Returns true if one of the files has moved, and cannot come back because another service uses it.
+    fn is_incomplete(&self, files: &StackFiles) -> bool {
+        let ownership = self.scope.cx.worktree.ownership();
+        let mut moved = files.paths.iter().filter(|path| !self.unmoved.touches(path));
+        moved.any(|path| !ownership.others(self.scope.name(), path).is_empty())
+    }
+}
+
+/// Returns true if one of the files has moved that the last run has kept back.
+pub fn is_torn_apart(
+    scope: RunScope<'_>,
+    target: &Target,
+    record: &Record,
+) -> Result<bool, Problem> {
+    for path in kept_by_last_run(target, record) {
+        if !target.unmoved(scope)?.touches(path) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The paths that the last run has kept back from this very target.
@@ -81,36 +196,16 @@ pub fn kept_by_last_run<'r>(target: &Target, record: &'r Record) -> Vec<&'r Stri
     paths
 }
 
-/// Selects the compose services that git declares otherwise than the release has them.
-pub fn redeclared(target: &Target, record: &Record, keys: &Keys) -> Keys {
-    let mut keys = keys.clone();
-    if keys.is_empty() {
-        return keys;
-    }
-    let memory = target.stacks.memory(record);
-    keys.retain(|key| {
-        match (target.desired.service(key), record.service(key).zip(memory.service(key))) {
-            (Some(new), Some((old, remembered))) => {
-                new.image != old.image
-                    || new.replicas != old.replicas
-                    || new.definition != remembered.definition
-            }
-            (new, old) => new.is_some() || old.is_some(),
-        }
-    });
-    keys
+/// Returns true if a stack declares one of these compose services, or may have.
+pub fn has_any_of(target: &Target, stack: &Stack, keys: &Keys) -> bool {
+    let mut own = keys.iter().filter(|key| key.project == stack.project());
+    own.any(|key| stack.model().service(&key.service).is_some() || !target.stacks.declares_in(key))
 }
 
-/// The stacks that declare one of these compose services, or may have. A person updates renew's own stack
-/// from the working tree, so that one follows git.
-pub fn with_any_of<'t>(target: &'t Target, keys: &'t Keys) -> impl Iterator<Item = &'t Stack> {
-    target.stacks.list.iter().filter(|stack| {
-        let mut own = keys.iter().filter(|key| key.project == stack.project());
-        own.any(|key| {
-            stack.model().service(&key.service).is_some() || !target.stacks.declares_in(key)
-        }) && !stack.resolved.services.is_empty()
-            && !stack.runs_renew()
-    })
+/// Returns false for a stack that has left git, and for renew's own: a person updates that from the
+/// working tree.
+pub fn may_stay(stack: &Stack) -> bool {
+    !stack.resolved.services.is_empty() && !stack.runs_renew()
 }
 
 /// The files that a stack had before the target.
@@ -139,6 +234,12 @@ pub fn older_files(
         Ok(Some(older)) => {
             files.paths = differing_paths(scope, &files.commit, &older, &stack.resolved)?;
             files.declares = Some(declarations(Model::new(&older.model)));
+            if !files.paths.is_empty() {
+                let commits = [&files.commit, &scope.cx.target.id];
+                files.inactive = inactive::changes(stack, &older, |whole| {
+                    commits.map(|commit| resolve(scope, target, whole, commit))
+                })?;
+            }
         }
         Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
         Err(problem) => log::debug!("cannot resolve the stack at {}: {problem}", files.commit),
@@ -154,6 +255,7 @@ pub fn at_target(scope: RunScope<'_>, stack: &Stack, record: &Record) -> StackFi
         release: record.release,
         inputs: inputs_of(stack),
         paths: BTreeSet::new(),
+        inactive: BTreeSet::new(),
         declares: Some(declarations(stack.model())),
     }
 }
@@ -175,7 +277,13 @@ pub fn is_observed(target: &Target, key: &ServiceKey) -> bool {
 
 fn inputs_of(stack: &Stack) -> String {
     let Resolved { sources, compose_version, .. } = &stack.resolved;
-    sha256(&format!("{} {} {compose_version}", stack.inputs_to_record(), sources.key_text()))
+    // The entry of an earlier renew says nothing about inactive compose services.
+    let profiles = if inactive::names(&stack.resolved).next().is_some() { " *" } else { "" };
+    sha256(&format!(
+        "{} {} {compose_version}{profiles}",
+        stack.inputs_to_record(),
+        sources.key_text()
+    ))
 }
 
 /// Resolves a stack at a commit, if git still has that.

@@ -1,15 +1,18 @@
-//! Recognises a waiting version that somebody has started by hand. Changes nothing.
+//! Recognises a version that somebody has started by hand: one that waits, or git's own. Changes nothing.
 //!
 //! It may have migrated its data by now, so going back unasked would do more harm than good. It gets the
 //! attempt that renew would have stored for it. To the rest of the run it is then a change that was cut
 //! off before its verdict: it is verified, and becomes a release or is rolled back.
 //!
-//! A hotfix of a compose service that waits is left alone while it runs. One that crashes is treated like
+//! Any other hotfix of a compose service that waits is left alone while it runs. One that crashes is treated like
 //! a waiting version, since nothing else would replace it.
 
 use super::Target;
+use crate::config::value::choice::Approval;
+use crate::decide::data::Keys;
 use crate::decide::plan::{
-    Action, ContainerFact, ContainerState, Definition, Gist, ImagePair, Reason, ServiceKey, Step,
+    Action, Changes, ContainerFact, ContainerState, Definition, Gist, ImagePair, Reason,
+    ServiceKey, Step,
 };
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -25,30 +28,82 @@ use crate::sys::sha256::sha256;
 /// The label that sets the recorded definition of a container that somebody made apart from all in git.
 const MADE_BY_HAND: &str = "renew.made-by-hand";
 
-/// Lists the compose services whose pending change has been made, or whose hotfix crashes. A quarantine or
-/// a hold undoes such a change instead.
+/// Lists the compose services that have got such a version, or whose hotfix crashes. A quarantine or a
+/// hold undoes such a change instead.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub fn find<'o>(
+pub fn find(
     clients: &Clients<'_>,
     target: &Target,
-    observation: &'o Observation,
-) -> Result<Vec<&'o ServiceKey>, Problem> {
+    observation: &Observation,
+) -> Result<Vec<ServiceKey>, Problem> {
+    let record = &observation.record;
     let mut found = Vec::new();
-    for change in &observation.record.pending.changes {
-        let key = &change.key;
-        let is_new = !target.restores(key)
-            && observation.record.attempt(key).is_none()
-            && observation.ids_of(key).is_disjoint(&change.left_by_rollback);
-        if is_new
-            && (is_made(target, observation, change)
-                || has_crashing_hotfix(clients, target, observation, key)?)
-        {
+    for key in Keys::from_iter(observation.observed.containers.iter().map(ContainerFact::key)) {
+        let has_failed = target.decision.failures().any(|(failed, _)| *failed == key);
+        if has_failed || target.restores(&key) || record.attempt(&key).is_some() {
+            continue;
+        }
+        let is_by_hand = match record.pending.of(&key) {
+            Some(change) if !observation.ids_of(&key).is_disjoint(&change.left_by_rollback) => {
+                false
+            }
+            Some(change) => {
+                is_made(target, observation, change)
+                    || has_version_of_git(target, observation, &key)
+                    || has_crashing_hotfix(clients, target, observation, &key)?
+            }
+            None => has_version_of_git(target, observation, &key),
+        };
+        if is_by_hand {
             found.push(key);
         }
     }
     Ok(found)
+}
+
+/// Returns true if new containers have the image and the definition of git, and the release has not. Where
+/// a person is asked about images, the image is enough: no later change may bring it in unnoticed.
+fn has_version_of_git(target: &Target, observation: &Observation, key: &ServiceKey) -> bool {
+    let Observation { record, observed, .. } = observation;
+    let Some((past, declared)) = record.service(key).zip(target.desired.service(key)) else {
+        return false;
+    };
+    let may_be_left_by_rollback = past.completed && record.last_quarantine(key).is_some();
+    if !observation.ids_of(key).is_disjoint(&past.containers)
+        || may_be_left_by_rollback
+        || declared.policy.changes == Changes::Observed
+    {
+        return false;
+    }
+    let Some(image) = observed.images.get(&declared.image) else { return false };
+    let has_new_image = !past.image_id.is_empty() && !image.is(&past.image_id);
+    let memory = target.stacks.memory(record);
+    let is_redefined = memory.service(key).is_some_and(|it| it.definition != declared.definition);
+    let skips_approval = has_new_image && asks_approval(target, key);
+    // The run replaces them anyway, and verifies that.
+    if past.files != declared.files && target.follows_git(key) && !skips_approval {
+        return false;
+    }
+    observation.facts_of(key).all(|container| {
+        let is_new_version = match container.definition {
+            Definition::Declared => is_redefined || has_new_image,
+            Definition::Known => has_new_image && !is_redefined || skips_approval,
+            Definition::Foreign => false,
+        };
+        // The tag may have moved on since, to an image that waits.
+        let has_image = image.is(&container.image_id)
+            || container.definition == Definition::Declared
+                && is_redefined
+                && past.image == declared.image
+                && past.image_id == container.image_id;
+        is_new_version && has_image && container.state != ContainerState::Absent
+    })
+}
+
+fn asks_approval(target: &Target, key: &ServiceKey) -> bool {
+    target.service.for_compose_service(&key.service).approval != Approval::Never
 }
 
 fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -> bool {
@@ -103,6 +158,10 @@ pub fn attempt(
             declared_record(stack, &key.service, target.desired.service(key)?, past, unmoved)?
         }
     };
+    // No run has seen the files as they were at its start.
+    if let (Some(past), None) = (past, observation.record.pending.of(key)) {
+        goal.files.clone_from(&past.files);
+    }
     // No commit has this definition, so it counts as drift once the image is judged.
     if definition == Definition::Foreign {
         goal.definition["service"]["labels"][MADE_BY_HAND] = "true".into();
@@ -128,7 +187,7 @@ pub fn attempt(
 }
 
 /// Describes the changes by hand that have no verdict yet, for the history and the notice.
-pub fn actions(record: &Record, observation: &Observation) -> Vec<Action> {
+pub fn actions(target: &Target, record: &Record, observation: &Observation) -> Vec<Action> {
     let mut actions = Vec::new();
     for key in &observation.unproven {
         if record.attempt(key).is_some_and(|attempt| attempt.by_hand && !attempt.ended)
@@ -140,13 +199,20 @@ pub fn actions(record: &Record, observation: &Observation) -> Vec<Action> {
                 Some(image) if *image == new.image_id => (Step::Recreate, Reason::Config),
                 Some(_) => (Step::Recreate, Reason::Image),
             };
+            let detail = if record.pending.of(key).is_some() {
+                "started by hand while its change waited"
+            } else if reason == Reason::Image && asks_approval(target, key) {
+                "started by hand, before renew could ask for approval"
+            } else {
+                "started by hand"
+            };
             actions.push(Action {
                 project: key.project.clone(),
                 compose_service: key.service.clone(),
                 step,
                 pull: false,
                 reason,
-                detail: "started by hand while its change waited".to_owned(),
+                detail: detail.to_owned(),
                 gist: Gist::StartedByHand,
                 image: ImagePair {
                     running,

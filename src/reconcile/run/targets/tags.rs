@@ -74,8 +74,7 @@ pub fn moves(
 /// The id of the release's image, by each reference whose compose services all wait. If one of them goes
 /// ahead, the newer image wins.
 fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
-    let mut keeping = target.behind_failure(record);
-    keeping.extend(target.waiting.images().cloned());
+    let keeping = BTreeSet::from_iter(target.decision.withheld_images().map(|(key, _)| key));
     let mut staying = BTreeMap::new();
     let mut following = BTreeSet::new();
     for (key, declared) in target.effective().services() {

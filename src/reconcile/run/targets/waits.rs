@@ -5,13 +5,17 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait, Waits};
-use crate::decide::quarantine;
+use super::difference;
+use crate::decide::in_force::{Decision, WaitList, Waiter, Why};
+use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait};
+use crate::decide::quarantine::{self, Difference, Failures, Released, Rollback, ServiceTarget};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::local_image::is_here;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::source::target::short;
 use crate::reconcile::stack::Stacks;
-use crate::state::{Hold, OrderStage, Quarantine, Record};
+use crate::state::{Hold, OrderStage, Quarantine, Record, ServiceRecord};
 use crate::text::sanitize::short_id;
 
 /// The most quarantined compose services that one problem describes.
@@ -21,69 +25,105 @@ const FAILURES_NAMED: usize = 3;
 pub fn from_record(
     scope: RunScope<'_>,
     record: &Record,
-    stacks: &Stacks,
-    desired: &Desired,
+    (stacks, desired): (&Stacks, &Desired),
+    released: &BTreeMap<ServiceKey, Released>,
     images: Option<&BTreeMap<String, ImageFact>>,
-) -> BTreeMap<ServiceKey, Wait> {
-    let mut waits = BTreeMap::new();
-    if let Some(wait) = hold(scope, record) {
-        for (project, recorded) in &record.projects {
-            for name in recorded.services.keys() {
-                waits.insert(ServiceKey::new(project, name), wait.clone());
-            }
-        }
-        for stack in &desired.stacks {
-            for name in stack.services.keys() {
-                waits.insert(ServiceKey::new(&stack.project, name), wait.clone());
-            }
-        }
-        if let Some(OrderStage::Undoing { services, .. }) = record.order_stage() {
-            waits.extend(services.iter().map(|key| (key.clone(), wait.clone())));
-            // A change that `on_failure: "keep"` had left running comes back as git declares it.
-            let was_left =
-                |key: &ServiceKey| record.attempt(key).is_some_and(|it| it.left_because.is_some());
-            waits.retain(|key, _| record.hold.is_some() || !was_left(key));
+) -> WaitList {
+    let mut waits = WaitList::default();
+    if let Some(why) = hold(scope, record) {
+        for key in held(record, desired) {
+            waits.add(Waiter::ComposeService(key), why.clone());
         }
     } else if !record.quarantine.is_empty() {
         let mut failed = failed_targets(scope, record, stacks);
         follow_renames(&mut failed, record, desired);
-        waits = quarantine::waits(&failed, desired, images, scope.now());
+        let failures = Failures { failed: &failed, desired, images, released, now: scope.now() };
+        for (waiter, why) in failures.quarantined().into_values() {
+            waits.add(waiter, why);
+        }
     }
     // What a restore has removed comes back as recorded: git may hold changes that `recreate_on` ignores.
     for key in record.data.removed.iter().filter(|key| record.service(key).is_some()) {
-        waits
-            .entry(key.clone())
-            .or_insert(Wait::Companion("waits until its data is back".to_owned()));
+        waits.add(Waiter::ComposeService(key.clone()), Why::Restore);
     }
     if scope.is_beside_build() {
         // A container that has failed on probation goes back now, although its fix is being built.
-        waits.extend(of_last_failure(record));
+        for (key, why) in of_last_failure(record) {
+            waits.add(Waiter::ComposeService(key), why);
+        }
     }
     for renamed in &stacks.renamed {
         if scope.is_rollback() || record.accepted.contains(&renamed.fingerprint()) {
             continue;
         }
-        let wait = Wait::Deferred(format!("project {} may take its place", renamed.to));
         for name in &renamed.services {
-            waits.entry(ServiceKey::new(&renamed.from, name)).or_insert(wait.clone());
+            let key = ServiceKey::new(&renamed.from, name);
+            waits.add(Waiter::ComposeService(key), Why::Rename(renamed.to.clone()));
         }
     }
     waits
 }
 
-/// The wait of all compose services under a hold, or while an order is carried out.
-fn hold(scope: RunScope<'_>, record: &Record) -> Option<Wait> {
-    let name = scope.name();
-    let held = record.hold.as_ref().map(|Hold { release, since }| {
+/// The reason of all compose services under a hold, or while an order is carried out.
+fn hold(scope: RunScope<'_>, record: &Record) -> Option<Why> {
+    if let Some(Hold { release, since }) = &record.hold {
         let since = since.format("%Y-%m-%d %H:%M UTC");
-        format!("held on release {release} since {since}; `renew follow {name}` lets it follow git again")
-    });
-    let ordered = record.order_stage().filter(|stage| **stage != OrderStage::Open);
-    let successor = record.succession.as_ref().and_then(|it| it.stands_in_for.as_ref());
-    let held = held
-        .or(successor.map(|it| format!("has left git, and runs on until {it} works in its place")));
-    held.or(ordered.map(|_| format!("release {} stays for this run", record.release)))
-        .map(Wait::Hold)
+        let remedy = format!("`renew follow {}` lets it follow git again", scope.name());
+        return Some(Why::Hold(format!("held on release {release} since {since}; {remedy}")));
+    }
+    if let Some(new) = record.succession.as_ref().and_then(|it| it.stands_in_for.as_ref()) {
+        return Some(Why::Hold(format!(
+            "has left git, and runs on until {new} works in its place"
+        )));
+    }
+    (*record.order_stage()? != OrderStage::Open).then_some(Why::Order(record.release))
+}
+
+/// The compose services to which a hold applies.
+fn held(record: &Record, desired: &Desired) -> Vec<ServiceKey> {
+    let mut keys = Vec::from_iter(record.services().map(|(key, _)| key));
+    keys.extend(desired.services().map(|(key, _)| key));
+    if let Some(OrderStage::Undoing { services, .. }) = record.order_stage() {
+        keys.extend(services.iter().cloned());
+        if record.hold.is_none() {
+            // A change that `on_failure: "keep"` had left running comes back as git declares it.
+            keys.retain(|key| record.attempt(key).is_none_or(|it| it.left_because.is_none()));
+        }
+    }
+    keys
+}
+
+/// Finds the compose services with a failure on record that could go on with the image of their release.
+pub fn released(
+    scope: RunScope<'_>,
+    record: &Record,
+    (stacks, desired): (&Stacks, &Desired),
+    observation: &Observation,
+) -> Result<BTreeMap<ServiceKey, Released>, Problem> {
+    let mut all = BTreeMap::new();
+    for (key, past) in record.services().filter(|(key, _)| record.last_quarantine(key).is_some()) {
+        let declared = desired.service(&key).filter(|it| it.image == past.image && !it.build);
+        let Some(declared) = declared else { continue };
+        let difference = difference::of(scope, stacks, &key, past, declared);
+        if difference != Difference::Nothing && !is_here(scope.cx.clients, &past.image_id)? {
+            continue;
+        }
+        // A rollback leaves the container of a failed one-shot, for its output.
+        let has_old_image =
+            past.completed || observation.facts_of(&key).all(|it| it.image_id == past.image_id);
+        let is_going_back =
+            record.attempt(&key).map_or(scope.is_rollback(), |it| it.has_goal(past));
+        let rollback = if record.awaits_way_back() || !record.data.removed.is_empty() {
+            Rollback::Restoring
+        } else if is_going_back || !has_old_image {
+            Rollback::Open
+        } else {
+            Rollback::Done
+        };
+        let version = comparable(stacks, &key, past);
+        all.insert(key, Released { version, difference, rollback });
+    }
+    Ok(all)
 }
 
 /// Lists the compose services whose target has failed, also if it is due for another try.
@@ -100,21 +140,21 @@ pub fn of_failed(
 
 /// Lists the compose services that stay on the current release after a failed change, whatever git
 /// declares by now.
-fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Wait)> {
+fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Why)> {
     record.services().filter(|_| record.went_back).filter_map(|(key, _)| {
         let entry = record.last_quarantine(&key).filter(|entry| entry.holds())?;
-        let wait = Wait::Quarantine(describe(entry, record, &key));
-        record.attempt(&key).is_none().then_some((key, wait))
+        let why = Why::Quarantine(describe(entry, record, &key));
+        record.attempt(&key).is_none().then_some((key, why))
     })
 }
 
 /// The error of every run of `service` for as long as a failed target keeps a compose service
 /// waiting.
-pub fn problem(service: &str, waits: &Waits) -> Option<Problem> {
+pub fn problem(service: &str, decision: &Decision) -> Option<Problem> {
     let retry = format!("`renew retry {service}` tries it again now");
     let mut failed = Vec::new();
-    for (ServiceKey { service: name, .. }, wait) in &waits.by_service {
-        if let Wait::Quarantine(what) = wait {
+    for (ServiceKey { service: name, .. }, why) in decision.failures() {
+        if let Why::Quarantine(what) = why {
             failed.push(format!("the new version of {name} is not tried again: it {what}"));
         }
     }
@@ -126,16 +166,13 @@ pub fn problem(service: &str, waits: &Waits) -> Option<Problem> {
         let resolution = format!("push a fix; {retry}; `renew why {service}` shows what happened");
         return Some(Problem::engine(Cause::Quarantined, message, resolution));
     }
-    if let Some((key, wait)) =
-        waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Retry(_)))
-    {
-        let message = format!("{} is {}", key.service, wait.description());
+    if let Some((key, why)) = decision.failures().find(|(_, why)| matches!(why, Why::Retry(_))) {
+        let message = format!("{} is {why}", key.service);
         return Some(Problem::engine(Cause::RetriedLater, message, retry));
     }
     // No failure is this service's own, so it went back because another failed with a shared file.
-    let (key, wait) =
-        waits.by_service.iter().find(|(_, wait)| matches!(wait, Wait::Companion(_)))?;
-    let message = format!("the new version of {} {}", key.service, wait.description());
+    let (key, why) = decision.failures().next()?;
+    let message = format!("the new version of {} {why}", key.service);
     Some(Problem::engine(Cause::Quarantined, message, "`renew status` shows the failure"))
 }
 
@@ -153,14 +190,9 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
                 // that lasts.
                 let is_due = (entry.checked_locally || is_asked_for) && !scope.is_rollback();
                 failed.push(quarantine::QuarantinedTarget {
-                    target: quarantine::ServiceTarget {
-                        definition: stacks.comparable_hash(&key, &entry.target),
-                        files: entry.target.files.clone(),
-                        env: entry.target.env_sha256.clone(),
-                        image: entry.target.image.clone(),
-                        image_id: Some(entry.target.image_id.clone()).filter(|id| !id.is_empty()),
-                        digests: entry.target.image_digests.clone(),
+                    target: ServiceTarget {
                         absent: entry.absent,
+                        ..comparable(stacks, &key, &entry.target)
                     },
                     with: entry.with.clone(),
                     until: entry
@@ -172,6 +204,18 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
         }
     }
     all
+}
+
+fn comparable(stacks: &Stacks, key: &ServiceKey, version: &ServiceRecord) -> ServiceTarget {
+    ServiceTarget {
+        definition: stacks.comparable_hash(key, version),
+        files: version.files.clone(),
+        env: version.env_sha256.clone(),
+        image: version.image.clone(),
+        image_id: Some(version.image_id.clone()).filter(|id| !id.is_empty()),
+        digests: version.image_digests.clone(),
+        absent: false,
+    }
 }
 
 /// A failed target is the same under another name. So each new compose service inherits the failures of

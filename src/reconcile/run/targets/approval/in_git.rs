@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use super::versions::{Change, Versions};
 use crate::config::stack_settings::APPROVED;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::run::targets::versions::{Change, Versions};
 use crate::reconcile::stack::{Stack, declared};
 use crate::text::sanitize::short_id;
 

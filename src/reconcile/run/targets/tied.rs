@@ -1,26 +1,25 @@
-//! Finds everything that waits with a change which needs approval. Changes nothing.
-//!
-//! A commit is one piece: if it bumps `db` and gives `web` a setting for that version, both wait. A moved
-//! tag is in no commit, and may be left waiting for months. So it holds back only the new images that
-//! have a tie to it, while a rotated secret goes ahead on the images that run.
+//! Collects the facts from which `decide::in_force::ties` finds what waits together. Changes nothing.
 
-use std::collections::BTreeSet;
+use chrono::{DateTime, Utc};
 
+use super::difference;
+use super::unpulled::keep_released;
 use super::versions::{Change, Versions};
 use crate::config::value::choice::Approval;
 use crate::decide::data::Keys;
+use crate::decide::in_force::ties::TiedChanges;
+use crate::decide::in_force::{Waiter, Why};
 use crate::decide::plan::{Action, Reason, Registry, ServiceKey};
+use crate::decide::quarantine::Difference;
 use crate::decide::rollback::ChangedServices;
 use crate::problem::Problem;
 use crate::reconcile::observe::local_image::is_here;
-use crate::reconcile::run::targets::unpulled::keep_released;
-use crate::reconcile::run::targets::wait_list::Waiter;
 use crate::reconcile::run::ties;
 use crate::reconcile::stack::declared;
 use crate::state::ServiceRecord;
 
 /// Lists the changes that are `asking`, and those of `all` changes that wait with them.
-pub fn waiters(
+pub fn to_approval(
     at: &Versions<'_>,
     asking: &[Change<'_>],
     all: &[Action],
@@ -30,49 +29,95 @@ pub fn waiters(
     if !record.is_release() {
         return Ok(all.iter().map(Action::key).map(Waiter::ComposeService).collect());
     }
-    let ties = describe(at, all);
-    let moved_tags = moved_tags(at, all)?;
-    let other_changes = beside_images(at, &moved_tags)?;
-
+    let changes = collect(at, all)?;
     let mut roots = Keys::new();
-    let mut roots_in_git = Keys::new();
+    let mut in_git = Keys::new();
     for Change { action, approval, replaces } in asking {
         let key = action.key();
         // An old name runs on until the new one may take its place.
         let old_names = replaces.iter().map(|old| old.key.clone());
-        roots_in_git.extend(
+        in_git.extend(
             old_names.filter(|old| record.service(old).is_some() && !at.stacks.declares_in(old)),
         );
-        if !moved_tags.contains(&key)
-            || *approval == Approval::Always && other_changes.contains(&key)
+        if !changes.moved_tags.contains(&key)
+            || *approval == Approval::Always && changes.beside_images.contains(&key)
         {
-            roots_in_git.insert(key.clone());
+            in_git.insert(key.clone());
         }
         roots.insert(key);
     }
-    let tied = tied_to(&roots | &roots_in_git, &ties);
+    Ok(changes.waiters(&roots, &in_git))
+}
 
-    // Nothing of these can go ahead, and neither can what is replaced together with them.
-    let mut whole = tied_to(roots_in_git, &ties);
-    let new_images = all.iter().filter(|action| at.has_new_image(action)).map(Action::key);
-    whole.extend(new_images.filter(|key| tied.contains(key) && !moved_tags.contains(key)));
-    let whole = closure(whole, &ties, |one, other| {
-        let only_follows =
-            all.iter().any(|action| action.belongs_to(one) && action.reason == Reason::Dependent);
-        ties[one].bound_to.contains(other)
-            || ties[other].bound_to.contains(one)
-            || only_follows && ties[one].needs.contains(other)
-    });
-
-    let mut waiters = Vec::new();
-    for key in tied {
-        if whole.contains(&key) || !other_changes.contains(&key) {
-            waiters.push(Waiter::ComposeService(key));
-        } else if moved_tags.contains(&key) {
-            waiters.push(Waiter::ImageOf(key));
+/// Lists what waits with the changes whose image `is_missing`. Those have a veto of their own.
+pub fn to_missing_images(
+    at: &Versions<'_>,
+    is_missing: impl Fn(&Action) -> bool,
+) -> Result<Vec<(Waiter, Why)>, Problem> {
+    let all = at.changes(&at.observation.observed);
+    let roots: Keys =
+        all.iter().filter(|it| it.pulls() && is_missing(it)).map(Action::key).collect();
+    let mut waits = Vec::new();
+    if roots.is_empty() || !at.observation.record.is_release() {
+        return Ok(waits);
+    }
+    let changes = collect(at, &all)?;
+    let only_moved = &changes.moved_tags - &changes.beside_images;
+    // The other changes of a root whose tag has moved could still go ahead.
+    let stuck = &(&roots - &(&changes.moved_tags - &only_moved)) | &changes.dependents;
+    for root in &roots {
+        // A blocked change would count as a failure of the rollback.
+        let why = match at.scope.is_rollback() {
+            true => Why::Rollback,
+            false => Why::MissingImage(root.service.clone()),
+        };
+        let alone = Keys::from([root.clone()]);
+        for waiter in changes.waiters(&alone, &(&alone - &changes.moved_tags)) {
+            let waiter = match waiter {
+                Waiter::ImageOf(key) if roots.contains(&key) => continue,
+                Waiter::ComposeService(key) if stuck.contains(&key) => continue,
+                Waiter::ComposeService(key) if only_moved.contains(&key) => Waiter::ImageOf(key),
+                waiter => waiter,
+            };
+            waits.push((waiter, why.clone()));
         }
     }
-    Ok(waiters)
+    Ok(waits)
+}
+
+fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
+    let record = &at.observation.record;
+    let moved_tags = moved_tags(at, all)?;
+    let mut changes = TiedChanges {
+        ties: describe(at, all),
+        beside_images: beside_images(at, &moved_tags)?,
+        moved_tags,
+        ..TiedChanges::default()
+    };
+    for action in all {
+        let key = action.key();
+        let declared = at.desired.service(&key);
+        // What no run has noted is later than all that one has, whatever the clock says.
+        let target = record.pending.target_of(&key, declared, DateTime::<Utc>::MAX_UTC);
+        if at.has_new_image(action) {
+            changes.new_images.insert(key.clone());
+        }
+        if action.reason == Reason::Dependent {
+            changes.dependents.insert(key.clone());
+        }
+        let is_bumped = changes.new_images.contains(&key) && !changes.moved_tags.contains(&key);
+        let difference = match record.service(&key).zip(declared) {
+            Some((past, new)) if !is_bumped => difference::of(at.scope, at.stacks, &key, past, new),
+            _ => Difference::Other,
+        };
+        if difference == Difference::Values {
+            changes.rotations.insert(key.clone(), target.since);
+        }
+        if difference != Difference::Nothing {
+            changes.changed_at.insert(key, target.changed_at);
+        }
+    }
+    Ok(changes)
 }
 
 /// The compose services that would get a new image under their old reference, and could keep theirs.
@@ -116,32 +161,7 @@ fn has_failed_on_old_image(at: &Versions<'_>, key: &ServiceKey) -> bool {
     })
 }
 
-/// Adds the changes that have any tie to the `roots`, in either direction.
-fn tied_to(roots: Keys, ties: &ChangedServices) -> Keys {
-    closure(roots, ties, |one, other| {
-        [(one, other), (other, one)].into_iter().any(|(from, to)| {
-            let from = &ties[from];
-            from.needs.contains(to) || from.shares_with.contains(to) || from.bound_to.contains(to)
-        })
-    })
-}
-
-/// Adds each change that `goes_with` one that was `found` before.
-fn closure(
-    mut found: Keys,
-    all: &ChangedServices,
-    goes_with: impl Fn(&ServiceKey, &ServiceKey) -> bool,
-) -> Keys {
-    loop {
-        let (inside, outside): (Vec<_>, Vec<_>) = all.keys().partition(|key| found.contains(*key));
-        match outside.into_iter().find(|key| inside.iter().any(|other| goes_with(key, other))) {
-            Some(next) => found.insert(next.clone()),
-            None => return found,
-        };
-    }
-}
-
-/// Finds the ties between `all` changes, as a rollback would.
+/// Finds the ties between `all` changes.
 fn describe(at: &Versions<'_>, all: &[Action]) -> ChangedServices {
     let keys: Vec<ServiceKey> = all.iter().map(Action::key).collect();
     let mut versions = Vec::new();
@@ -151,6 +171,7 @@ fn describe(at: &Versions<'_>, all: &[Action]) -> ChangedServices {
             && let Some((declared, image)) = at.image(key)
         {
             new.definition = stack.model().definition(service);
+            new.image = declared.image.clone();
             new.files = declared.files.clone();
             let here = image.local_id.filter(|_| image.registry != Registry::Newer);
             new.image_id = here.unwrap_or(declared.image.clone());
@@ -164,5 +185,5 @@ fn describe(at: &Versions<'_>, all: &[Action]) -> ChangedServices {
         });
     }
     let dependencies = ties::all_dependencies(&at.stacks.depends_on());
-    ties::describe(at.scope, &versions, &dependencies, &BTreeSet::new())
+    ties::for_waiting(at.scope, &versions, &dependencies, at.observation)
 }

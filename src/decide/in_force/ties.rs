@@ -1,0 +1,99 @@
+//! Decides what waits together with a change that cannot go ahead.
+//!
+//! A commit is one piece: if it bumps `db` and gives `web` a setting for that version, both wait. A moved
+//! tag is in no commit, and may be left waiting for months. So it holds back only the new images that
+//! have a tie to it, while a rotated secret goes ahead on the images that run.
+
+use std::collections::BTreeMap;
+
+use chrono::{DateTime, Utc};
+
+use super::Waiter;
+use crate::decide::data::Keys;
+use crate::decide::plan::ServiceKey;
+use crate::decide::rollback::ChangedServices;
+
+/// All changes of a target.
+#[derive(Default)]
+pub(crate) struct TiedChanges {
+    pub ties: ChangedServices,
+    /// Those that bring another image.
+    pub new_images: Keys,
+    /// Those of them that have their old reference, and could keep their image.
+    pub moved_tags: Keys,
+    /// Those that would be due even if these tags had stayed.
+    pub beside_images: Keys,
+    /// Those that only follow a container which is replaced.
+    pub dependents: Keys,
+    /// Those that only give new values to existing variables and secrets, with the time at which each
+    /// became pending.
+    pub rotations: BTreeMap<ServiceKey, DateTime<Utc>>,
+    /// The time at which git or a secret last changed each, if it did.
+    pub changed_at: BTreeMap<ServiceKey, DateTime<Utc>>,
+}
+
+impl TiedChanges {
+    /// Lists the `roots` and all that waits with them. Those `in_git` wait as a whole, and the others
+    /// for their moved tags.
+    pub fn waiters(&self, roots: &Keys, in_git: &Keys) -> Vec<Waiter> {
+        let tied = self.closure(roots | in_git, |one, other| self.are_tied(one, other));
+
+        // Nothing of these can go ahead, and neither can what is replaced together with them.
+        let mut whole = self.of_same_commits(in_git);
+        whole.extend(&(&self.new_images & &tied) - &self.moved_tags);
+        let whole = self.closure(whole, |one, other| {
+            self.ties[one].bound_to.contains(other)
+                || self.ties[other].bound_to.contains(one)
+                || self.dependents.contains(one) && self.ties[one].needs.contains(other)
+        });
+
+        let mut waiters = Vec::new();
+        for key in tied {
+            if whole.contains(&key) || !self.beside_images.contains(&key) {
+                waiters.push(Waiter::ComposeService(key));
+            } else if self.moved_tags.contains(&key) {
+                waiters.push(Waiter::ImageOf(key));
+            }
+        }
+        waiters
+    }
+
+    /// The changes with a tie to the `roots`, without the rotations that came after all of them. One
+    /// that also changes a waiting compose service, as a shared password does, is not later than that.
+    fn of_same_commits(&self, roots: &Keys) -> Keys {
+        let mut found = roots.clone();
+        loop {
+            let latest = found.iter().filter_map(|key| self.changed_at.get(key)).max();
+            let more = self.closure(found.clone(), |one, other| {
+                self.are_tied(one, other) && self.rotations.get(one) <= latest
+            });
+            if more == found {
+                return found;
+            }
+            found = more;
+        }
+    }
+
+    fn are_tied(&self, one: &ServiceKey, other: &ServiceKey) -> bool {
+        [(one, other), (other, one)].into_iter().any(|(from, to)| {
+            let from = &self.ties[from];
+            from.needs.contains(to) || from.shares_with.contains(to) || from.bound_to.contains(to)
+        })
+    }
+
+    /// Adds each change that `goes_with` one that was `found` before.
+    fn closure(
+        &self,
+        mut found: Keys,
+        goes_with: impl Fn(&ServiceKey, &ServiceKey) -> bool,
+    ) -> Keys {
+        loop {
+            let (inside, outside): (Vec<_>, Vec<_>) =
+                self.ties.keys().partition(|key| found.contains(*key));
+            match outside.into_iter().find(|key| inside.iter().any(|other| goes_with(key, other))) {
+                Some(next) => found.insert(next.clone()),
+                None => return found,
+            };
+        }
+    }
+}

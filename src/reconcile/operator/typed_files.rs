@@ -1,0 +1,132 @@
+//! Gives an export the files of a stack as a person has them in the working tree.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::held_back::HeldBack;
+use crate::config::{Config, Service, tree_top};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::resolve::Resolver;
+use crate::reconcile::resolve::env_file::BYTES_MAX;
+use crate::state::{Record, STACKS_MAX, StateDir};
+use crate::sys::files::Files;
+use crate::sys::fs::{read_bounded, real};
+use crate::sys::path::is_yaml;
+
+/// Brings the compose files, env files and sealed files of the working tree into the export, so that a
+/// hotfix counts and a waiting commit does not. Scripts stay as they were committed.
+pub fn copy_local_edits(
+    resolver: &Resolver<'_>,
+    state: &StateDir,
+    service: &Service,
+) -> Result<(), Problem> {
+    let export = resolver.whole_export()?;
+    let mut inputs = BTreeSet::from_iter(export.possible_inputs().tracked);
+    inputs.retain(|path| {
+        let name = path.rsplit('/').next().unwrap_or_default();
+        is_yaml(name) || name.contains(".env")
+    });
+    let name = service.name.as_str();
+    for last in (0..STACKS_MAX).map_while(|index| state.cached(name, index)) {
+        inputs
+            .extend(last.tracked.into_keys().chain(last.opened.into_keys()).chain(last.decrypted));
+    }
+    let kept = state.record(name).unwrap_or_default().pending.files;
+    let kept: BTreeSet<String> = kept.into_values().flat_map(|files| files.paths).collect();
+    for path in &inputs | &kept {
+        let in_tree = resolver.git().top().join(&path);
+        let content = match read_bounded(&in_tree, BYTES_MAX) {
+            Ok(content) => content,
+            // The waiting commit adds this env file, and the export would write a removed one again.
+            Err(_) if kept.contains(&path) && path.ends_with(".env") && !in_tree.exists() => {
+                Vec::new()
+            }
+            Err(_) => continue,
+        };
+        write_into(export.root(), &path, &content)?;
+    }
+    Ok(())
+}
+
+/// The files that compose reads for a release.
+fn defining_paths(record: &Record) -> BTreeSet<String> {
+    &record.paths - &record.services().flat_map(|(_, past)| past.files.keys().cloned()).collect()
+}
+
+/// Those of them that another service uses too, or has removed.
+pub fn shared_paths(
+    config: &Config,
+    state: &StateDir,
+    service: &Service,
+    record: &Record,
+) -> BTreeSet<String> {
+    let mut paths = if service.is_observed() { BTreeSet::new() } else { defining_paths(record) };
+    if !paths.is_empty() {
+        let others = config.here().filter(|other| other.name != service.name);
+        let records = others.filter_map(|other| state.record(other.name.as_str()).ok());
+        let used = BTreeSet::from_iter(records.flat_map(|theirs| theirs.paths));
+        let top = tree_top(&config.repo.dir);
+        paths.retain(|path| used.contains(path) || !top.join(path).exists());
+    }
+    paths
+}
+
+/// Another service may have moved the `shared` files to `head` while this one had no run, as in a pause.
+/// The export then gets the older ones back, unless its own files or containers have followed. Returns true
+/// if it does.
+pub fn complete_older_files(
+    resolver: &Resolver<'_>,
+    head: &str,
+    (record, held_back): (&Record, &HeldBack<'_>),
+    shared: &BTreeSet<String>,
+) -> Result<bool, Problem> {
+    let git = resolver.git();
+    let kept = record.pending.files.values().find(|files| files.release <= record.release);
+    let older = kept.map_or(&record.commit, |files| &files.commit);
+    if shared.is_empty() || older == head || git.commit(older)?.is_none() {
+        return Ok(false);
+    }
+    let mut moved = Vec::new();
+    let mut has_older_file = false;
+    let mut has_followed = !held_back.is_on_release();
+    for path in defining_paths(record) {
+        let in_tree = git.top().join(&path);
+        if in_tree.is_symlink() || in_tree.is_dir() {
+            continue;
+        }
+        let new = git.content_at(head, &path)?;
+        let Some(old) = git.content_at(older, &path)?.filter(|old| Some(old) != new.as_ref())
+        else {
+            continue;
+        };
+        if read_bounded(&in_tree, BYTES_MAX).ok() != new {
+            has_older_file = true;
+        } else if shared.contains(&path) {
+            moved.push((path, old));
+        } else {
+            has_followed = true;
+        }
+    }
+    if has_followed && !has_older_file {
+        return Ok(false);
+    }
+    for (path, content) in &moved {
+        write_into(resolver.whole_export()?.root(), path, content)?;
+    }
+    Ok(!moved.is_empty())
+}
+
+fn write_into(export: &Path, path: &str, content: &[u8]) -> Result<(), Problem> {
+    let place = export.join(path);
+    // A link of the commit must not lead the write out of the export.
+    if !real(&place).starts_with(real(export)) || place.is_symlink() {
+        return Ok(());
+    }
+    let written = Files::OWN
+        .create_private_dirs(place.parent().unwrap_or(export))
+        .and_then(|()| Files::OWN.write(&place, content));
+    written.map_err(|cause| {
+        let message = format!("cannot write {}: {cause}", place.display());
+        Problem::setup(Cause::Export, message, "free space there, or make it writable")
+    })
+}

@@ -1,0 +1,50 @@
+//! Keeps half of a release from being deployed while one of its images cannot be pulled. It only changes
+//! the plan.
+
+use crate::decide::in_force::{InForce, Why};
+use crate::decide::plan::{Action, Step};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::preflight::Blocked;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+
+/// Plans again without the changes that have a tie to a missing image. A rollback pulls no new one.
+pub fn hold_tied(
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &Record,
+    tried: &[Action],
+) -> Result<(), Problem> {
+    let failed = plan.vetoes.images();
+    if failed.is_empty() && !scope.is_rollback() {
+        return Ok(());
+    }
+    let is_missing = |action: &Action| {
+        scope.is_rollback() || action.image.declared.iter().any(|it| failed.contains_key(it))
+    };
+    let tied = plan.target.tied_to_pulls(scope, record, &plan.observation, is_missing)?;
+    if tied.is_empty() {
+        return Ok(());
+    }
+    for (waiter, why) in tied {
+        plan.target.waiting.add(waiter, why);
+    }
+    plan.observe_again(scope, record)?;
+    plan.revise(scope, tried)
+}
+
+/// Finds the `actions` that are held in this way.
+pub fn blocked(plan: &Plan, actions: &[Action]) -> Blocked {
+    let mut blocked = Blocked::new();
+    for key in actions.iter().filter(|action| action.step != Step::Nothing).map(Action::key) {
+        if let InForce::Blocked(why @ Why::MissingImage(_)) = plan.target.decision.of(&key) {
+            let message = format!("{} waits until {why}", key.service);
+            blocked.insert(
+                key,
+                Problem::engine(Cause::NotReached, message, "the next run checks again"),
+            );
+        }
+    }
+    blocked
+}

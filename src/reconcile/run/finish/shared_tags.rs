@@ -1,0 +1,77 @@
+//! Warns the other users of a tag that a run has moved. Their own next run may be a week away, and until
+//! then compose by hand would give them the new image. Changes no container.
+
+use crate::config::Service;
+use crate::docker::reference::listed;
+use crate::events::Event;
+use crate::problem::Cause;
+use crate::reconcile::record::publish;
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::pending::SharedTag;
+use crate::state::{Record, pause};
+
+/// Enters into the `new` record from which images it has taken their tags, for `renew status`.
+pub fn note(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    old: &Record,
+    new: &mut Record,
+    report: &mut ServiceReport,
+) {
+    let mut all = new.pending.shared_tags.clone();
+    all.retain(|tag| new.image_pairs().any(|(_, id)| id == tag.to));
+    let mut moved = Vec::from_iter(new.image_pairs());
+    moved.retain(|&(reference, id)| {
+        let fact = plan.observation.observed.images.get(reference);
+        fact.is_some_and(|fact| fact.is(id) && !fact.is_untagged)
+            && old.images.pulled_tags.contains_key(reference)
+            && !old.image_pairs().any(|pair| pair == (reference, id))
+    });
+    if moved.is_empty() {
+        new.pending.shared_tags = all;
+        return;
+    }
+    let others = scope.cx.config.here().filter(|other| other.name.as_str() != scope.name());
+    for other in others {
+        // The status shows a record that cannot be read as a failure of its own.
+        let Ok(theirs) = scope.cx.state.record(other.name.as_str()) else { continue };
+        let mut taken = Vec::new();
+        for (reference, from) in theirs.image_pairs() {
+            let new =
+                moved.iter().find(|(own, to)| listed(own) == listed(reference) && *to != from);
+            if let Some(&(_, to)) = new {
+                taken.push(SharedTag {
+                    reference: reference.into(),
+                    from: from.into(),
+                    to: to.into(),
+                });
+            }
+        }
+        if let Some(warning) = theirs.warning_of(other.name.as_str(), &taken)
+            && needs_notice(scope, other, &theirs)
+        {
+            let message = &warning.to_string();
+            let service = Some(other.name.as_str());
+            let event = Event::Note { reason: warning.cause.key(), service, message };
+            publish::event(scope.cx.clients, scope.cx.config, event);
+            report.notes.push(format!("{}: {message}", other.name));
+        }
+        taken.retain(|tag| !all.contains(tag));
+        all.extend(taken);
+    }
+    new.pending.shared_tags = all;
+}
+
+/// Returns true if a service may hold the new image back, and has no run in this pass that would say so.
+fn needs_notice(scope: RunScope<'_>, other: &Service, theirs: &Record) -> bool {
+    let name = other.name.as_str();
+    let other = other.with_settings(&theirs.settings.latest);
+    let is_paused = !matches!(pause::active(&scope.cx.state, name, scope.now()), Ok(None));
+    let is_guarded =
+        other.asks_approval() || other.takes_snapshots() || !theirs.pending.changes.is_empty();
+    let will_run = scope.cx.queue.is_pending(name) || scope.cx.queue.has_partner(name);
+    (is_paused || is_guarded && !will_run)
+        && !scope.cx.config.acknowledges(Some(&other), &Cause::StartsByHand)
+}

@@ -1,0 +1,74 @@
+//! Compares what git declares with the release, and tells a rotation from other changes. Changes nothing.
+
+use serde_json::Value;
+
+use crate::decide::data::Keys;
+use crate::decide::plan::{Desired, DesiredService, EnvRestart, ServiceKey};
+use crate::decide::quarantine::Difference;
+use crate::reconcile::model::{inside, opened};
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::{Stacks, declared};
+use crate::state::{Record, ServiceRecord};
+
+/// Selects the compose services that git declares otherwise than the release has them.
+pub fn redeclared(stacks: &Stacks, desired: &Desired, record: &Record, keys: &Keys) -> Keys {
+    let mut keys = keys.clone();
+    if keys.is_empty() {
+        return keys;
+    }
+    let memory = stacks.memory(record);
+    keys.retain(|key| match (desired.service(key), record.service(key).zip(memory.service(key))) {
+        (Some(new), Some((old, remembered))) => {
+            new.image != old.image
+                || new.replicas != old.replicas
+                || new.definition != remembered.definition
+        }
+        (new, old) => new.is_some() || old.is_some(),
+    });
+    keys
+}
+
+/// Compares the release of a compose service with what git declares, apart from the image.
+pub fn of(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    key: &ServiceKey,
+    past: &ServiceRecord,
+    new: &DesiredService,
+) -> Difference {
+    let Some((stack, service)) = declared(&stacks.list, key) else { return Difference::Other };
+    let definition = stack.model().definition(service);
+    let is_redefined = stacks.comparable_hash(key, past) != new.definition
+        && past.compared_sha256() != new.definition;
+
+    let secrets = definition["secrets"].as_object().into_iter().flatten();
+    let secret_files = secrets.filter_map(|(_, it)| it["file"].as_str().map(str::to_owned));
+    let secret_files = secret_files.chain(opened::of_definition(&definition).into_keys());
+    let secret_files = Vec::from_iter(secret_files.filter_map(|path| inside(&path, scope.top())));
+    let mut changed_files = new.files.iter().filter(|(path, id)| past.files.get(*path) != Some(id));
+
+    if past.replicas != new.replicas
+        || changed_files.any(|(path, _)| !secret_files.contains(path))
+        || is_redefined && without_values(&past.definition) != without_values(&definition)
+    {
+        return Difference::Other;
+    }
+    let has_new_env = new.policy.env_restart == EnvRestart::All && past.env_sha256 != new.env;
+    if is_redefined || has_new_env || past.files != new.files {
+        Difference::Values
+    } else {
+        Difference::Nothing
+    }
+}
+
+/// A definition in which variables and secrets have only their names.
+fn without_values(definition: &Value) -> Value {
+    let mut bare = definition.clone();
+    for pointer in ["/service/environment", "/secrets"] {
+        if let Some(Value::Object(entries)) = bare.pointer_mut(pointer) {
+            entries.values_mut().for_each(|value| *value = Value::Null);
+        }
+    }
+    opened::forget(&mut bare);
+    bare
+}

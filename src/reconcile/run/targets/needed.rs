@@ -1,0 +1,50 @@
+//! Keeps a compose service that git removes, while a release that stays in force needs it. Changes nothing.
+
+use std::collections::BTreeMap;
+
+use super::difference::redeclared;
+use crate::decide::data::Keys;
+use crate::decide::in_force::{Decision, Why};
+use crate::decide::plan::{Action, Desired, Orphans, Reason, ServiceKey, plan};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::run::ties::release_needs;
+use crate::reconcile::stack::Stacks;
+
+/// Finds the removals that have to wait.
+pub fn removals(
+    stacks: &Stacks,
+    desired: &Desired,
+    decision: &Decision,
+    observation: &Observation,
+) -> BTreeMap<ServiceKey, Why> {
+    let record = &observation.record;
+    let mut found = BTreeMap::new();
+    let present = record.services().filter(|(_, past)| past.replicas > 0 && !past.completed);
+    let mut removed = Vec::from_iter(present.map(|(key, _)| key));
+    removed.retain(|key| decision.follows_git(key) && is_removed(desired, key));
+    if removed.is_empty() || desired.leaving.is_some() {
+        return found;
+    }
+    let mut staying: Keys = record.services().map(|(key, _)| key).collect();
+    staying.retain(|key| !decision.follows_git(key));
+    let actions = plan(desired, &stacks.memory(record), &observation.observed);
+    staying.extend(actions.iter().filter(|it| it.reason == Reason::Refused).map(Action::key));
+    let mut users = Vec::from_iter(redeclared(stacks, desired, record, &staying));
+    while let Some(user) = users.pop() {
+        for key in removed.extract_if(.., |key| release_needs(observation, &user, key)) {
+            found.insert(key.clone(), Why::NeededBy(user.service.clone()));
+            users.push(key);
+        }
+    }
+    found
+}
+
+fn is_removed(desired: &Desired, key: &ServiceKey) -> bool {
+    if let Some(declared) = desired.service(key) {
+        return declared.replicas == 0;
+    }
+    let known = desired.known_services.get(&key.project);
+    desired.orphans == Orphans::Remove
+        && known.is_some_and(|names| !names.contains(&key.service))
+        && !desired.renamed.iter().any(|renamed| renamed.leaves(key))
+}

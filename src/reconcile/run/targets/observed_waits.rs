@@ -1,0 +1,189 @@
+//! Gathers the waits that only an observation shows, for the decision. Changes nothing.
+
+use std::collections::BTreeMap;
+
+use super::versions::Versions;
+use super::{Target, needed, predecessors, tied, unpulled, waits};
+use crate::decide::data::Keys;
+use crate::decide::in_force::{Decision, WaitList, Waiter, Why};
+use crate::decide::plan::{Action, ServiceKey, Shared, StopTool, is_change, plan, ties};
+use crate::problem::Problem;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+
+impl Target {
+    /// Adds the waits for tools, for approval and for what a release needs. Has the observation show the
+    /// image of the release wherever only the new one waits.
+    pub(super) fn add_observed_waits(
+        &mut self,
+        scope: RunScope<'_>,
+        record: &Record,
+        observation: &mut Observation,
+    ) -> Result<(), Problem> {
+        if self.released.is_none() {
+            self.released =
+                Some(waits::released(scope, record, (&self.stacks, &self.desired), observation)?);
+        }
+        for (key, why) in self.waits_for_tools(observation) {
+            self.waiting.add(Waiter::ComposeService(key), why);
+        }
+        let renames = predecessors::renames(scope, &self.stacks, record);
+        for (old, new) in &renames {
+            if observation.observed.suspended_by(old) == Some(StopTool::Backup) {
+                let why = Why::Tool(StopTool::Backup, old.service.clone());
+                self.waiting.add(Waiter::ComposeService(new.clone()), why);
+            }
+            self.waiting.pass_on(new, old);
+        }
+
+        // Nobody is asked to approve an image that has failed.
+        let decision = self.decision_for(scope, record, observation);
+        let failed = decision.withheld_images().filter(|(_, why)| why.is_failure());
+        let images = &mut observation.observed.images;
+        unpulled::keep_released(scope, record, failed.map(|(key, _)| key), images)?;
+        let exempt = self.exempt(scope, record, &decision)?;
+        let Target { stacks, desired, question, waiting, .. } = self;
+        question.review(&Versions { scope, stacks, desired, observation, exempt }, waiting)?;
+        let all = self.all_waits(scope, record, Some(observation));
+        unpulled::keep_released(scope, record, all.images(), &mut observation.observed.images)?;
+
+        let decision = self.decision_for(scope, record, observation);
+        for (key, why) in needed::removals(&self.stacks, &self.desired, &decision, observation) {
+            // Under its new name it would run twice.
+            for (_, new) in renames.iter().filter(|(old, _)| *old == key) {
+                self.waiting.add(Waiter::ComposeService(new.clone()), why.clone());
+            }
+            self.waiting.add(Waiter::ComposeService(key), why);
+        }
+        Ok(())
+    }
+
+    /// Lists what has a tie to a change whose image `is_missing`.
+    pub fn tied_to_pulls(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+        observation: &Observation,
+        is_missing: impl Fn(&Action) -> bool,
+    ) -> Result<Vec<(Waiter, Why)>, Problem> {
+        let exempt = self.exempt(scope, record, &self.decision)?;
+        let at =
+            Versions { scope, stacks: &self.stacks, desired: &self.desired, observation, exempt };
+        tied::to_missing_images(&at, is_missing)
+    }
+
+    /// The waits of the run and of the record. Before anything is `seen`, all that might be quarantined wait.
+    pub(super) fn all_waits(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+        seen: Option<&Observation>,
+    ) -> WaitList {
+        let mut all = self.waiting.with(&self.waits_in(scope, record, seen));
+        if let Some(seen) = seen {
+            self.add_dependents_of_failures(&mut all, seen);
+        }
+        all
+    }
+
+    /// The waits of a record alone.
+    pub fn waits_in(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+        seen: Option<&Observation>,
+    ) -> WaitList {
+        let images = seen.map(|seen| &seen.observed.images);
+        let released = self.released.clone().unwrap_or_default();
+        waits::from_record(scope, record, (&self.stacks, &self.desired), &released, images)
+    }
+
+    fn decision_for(&self, scope: RunScope<'_>, record: &Record, seen: &Observation) -> Decision {
+        Decision::before_plan(&self.all_waits(scope, record, Some(seen)), &seen.observed)
+    }
+
+    /// The compose services that go back, or finish what has begun, and so wait for nothing else.
+    fn exempt(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+        decision: &Decision,
+    ) -> Result<Keys, Problem> {
+        let mut exempt: Keys = decision.going_back().cloned().collect();
+        if scope.is_rollback() {
+            exempt.extend(self.finishing(scope, record)?);
+        }
+        Ok(exempt)
+    }
+
+    /// Adds the compose services that never got a new image, because a dependency has failed with it: as
+    /// `web` does if its `migrate` fails.
+    fn add_dependents_of_failures(&self, waits: &mut WaitList, seen: &Observation) {
+        let decision = Decision::before_plan(waits, &seen.observed);
+        for (failed, _) in decision.failures() {
+            let Some(old) = seen.record.service(failed) else { continue };
+            // A one-shot that runs again on its old image prepares the way for no new one.
+            let migrates_for_old = old.completed && decision.follows_git(failed);
+            for (key, past) in seen.record.services().filter(|(key, _)| decision.follows_git(key)) {
+                let shares_image = past.image_id == old.image_id && past.image == old.image;
+                if !(shares_image || migrates_for_old)
+                    || !self.dependencies_of(&key).contains(failed)
+                {
+                    continue;
+                }
+                let is_bumped = self.desired.service(&key).is_some_and(|it| it.image != past.image);
+                let waiter = if migrates_for_old && is_bumped {
+                    Waiter::ComposeService
+                } else {
+                    Waiter::ImageOf
+                };
+                waits.add(waiter(key), Why::Dependency(failed.service.clone()));
+            }
+        }
+    }
+
+    /// The changes that wait because a tool has stopped a container.
+    ///
+    /// The tool starts the old container again, so that one keeps its files. During a backup its
+    /// dependents wait too, since they would fail without it, and so do the containers whose namespace
+    /// or volumes it needs to start. A sleep has no foreseeable end, and holds up nothing else.
+    fn waits_for_tools(&self, observation: &Observation) -> BTreeMap<ServiceKey, Why> {
+        let Observation { observed, record, .. } = observation;
+        let mut waiting = BTreeMap::new();
+        for fact in &observed.containers {
+            let Some(tool) = fact.suspended_by() else { continue };
+            let key = fact.key();
+            let why = Why::Tool(tool, fact.compose_service.clone());
+            if tool == StopTool::Backup {
+                let changing = self.changing_around(observation, &key);
+                waiting.extend(changing.into_iter().map(|other| (other, why.clone())));
+            }
+            let files = self.desired.service(&key).zip(record.service(&key));
+            if files.is_some_and(|(declared, past)| declared.files != past.files) {
+                waiting.insert(key, why);
+            }
+        }
+        waiting
+    }
+
+    /// The dependents and parents of a compose service that would get new containers from git.
+    fn changing_around(&self, observation: &Observation, key: &ServiceKey) -> Vec<ServiceKey> {
+        let (desired, memory) = (&self.desired, self.stacks.memory(&observation.record));
+        let mut parents = ties(desired).remove(key).unwrap_or_default();
+        parents.retain(|(shared, _)| *shared != Shared::Restarts);
+        let mut changing = Vec::new();
+        for action in plan(desired, &memory, &observation.observed) {
+            let other = action.key();
+            let is_parent = parents.iter().any(|(_, parent)| *parent == other);
+            // A missing container comes back as recorded.
+            let is_missing = action.makes() && memory.service(&other).is_some();
+            if (is_missing || is_change(&action, desired, &memory))
+                && (is_parent || self.dependencies_of(&other).contains(key))
+            {
+                changing.push(other);
+            }
+        }
+        changing
+    }
+}

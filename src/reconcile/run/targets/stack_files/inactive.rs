@@ -1,0 +1,52 @@
+//! Compares the compose services of inactive profiles between two commits. No container of renew shows
+//! their changes, but `docker compose run` reads them from the working tree.
+
+use std::collections::BTreeSet;
+
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::model::Model;
+use crate::reconcile::stack::Stack;
+use crate::state::Resolved;
+use crate::state::pending::InactiveChange;
+
+/// The inactive compose services of a stack.
+pub fn names(resolved: &Resolved) -> impl Iterator<Item = &String> {
+    resolved.services.iter().filter(|name| Model::new(&resolved.model).service(name).is_none())
+}
+
+/// Finds their changes from an `older` commit to the target. What compose cannot resolve counts as one.
+pub fn changes(
+    stack: &Stack,
+    older: &Resolved,
+    resolve_both: impl Fn(&Stack) -> [Result<Option<Resolved>, Problem>; 2],
+) -> Result<BTreeSet<InactiveChange>, Problem> {
+    let inactive = BTreeSet::from_iter(names(older).chain(names(&stack.resolved)));
+    if inactive.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let mut whole = stack.clone();
+    whole.spec.profiles = vec!["*".to_owned()];
+    match resolve_both(&whole) {
+        [Ok(Some(old)), Ok(Some(new))] => {
+            let models = [Model::new(&old.model), Model::new(&new.model)];
+            Ok(inactive.into_iter().filter_map(|name| change_of(name, models)).collect())
+        }
+        [Err(problem), _] | [_, Err(problem)] if problem.trouble == Trouble::Interrupted => {
+            Err(problem)
+        }
+        _ => Ok([InactiveChange::Other].into()),
+    }
+}
+
+fn change_of(name: &str, [old, new]: [Model<'_>; 2]) -> Option<InactiveChange> {
+    let Some((before, after)) = old.service(name).zip(new.service(name)) else {
+        return Some(InactiveChange::Other);
+    };
+    if old.definition(before) != new.definition(after)
+        || ["build", "depends_on", "profiles"].iter().any(|key| before[key] != after[key])
+    {
+        return Some(InactiveChange::Other);
+    }
+    let image = new.image(name, after);
+    (old.image(name, before) != image).then_some(InactiveChange::Image(image))
+}
