@@ -52,6 +52,10 @@ pub fn take_over(
     let is_first = record.projects.is_empty();
     let mut joins = Joins::new(cx.clients, desired, BTreeSet::new());
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
+        // These containers are of the release that a rollback leaves for the former name of the project.
+        if record.hold.is_some() && stacks.renamed.iter().any(|it| it.to == stack.project()) {
+            continue;
+        }
         let all_unrecorded = find_unrecorded(cx, stack, record, &mut joins)?;
         if all_unrecorded.is_empty() {
             continue;

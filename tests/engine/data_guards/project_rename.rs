@@ -164,6 +164,19 @@ fn a_failed_project_rename_is_rolled_back_to_the_old_name() {
 }
 
 #[test]
+fn a_rename_that_never_failed_can_be_rolled_back() {
+    let Some((sandbox, stack)) = running() else { return };
+    sandbox.commit(
+        &[("SANDBOX-old/compose.yaml", &format!("name: SANDBOX-new\n{stack}"))],
+        "A new name",
+    );
+    sandbox.renew(["accept", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    let run = sandbox.renew(["rollback", "app"]).expect(0);
+    assert_eq!(projects(&sandbox), ["db-old", "web-old"], "{run}");
+}
+
+#[test]
 fn the_old_project_stays_while_the_new_one_is_blocked_or_refused() {
     let Some((sandbox, stack)) = running() else { return };
     let before = sandbox.ids();
