@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use crate::config::{Mode, Service};
-use crate::decide::data::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -176,12 +175,18 @@ impl<'r> HeldBack<'r> {
         let project = Model::new(model).project().to_owned();
         let changes = self.record.pending.changes.iter();
         let leaving = changes.filter(|it| it.target.as_ref().is_some_and(|it| it.image.is_none()));
-        for key in Keys::from_iter(leaving.map(|change| change.key.clone())) {
-            if key.project == project
-                && model["services"].get(&key.service).is_none()
-                && let Some(past) = self.record.service(&key).filter(|past| !past.completed)
-            {
-                overlay(model, &key.service, past, self.images.get(&key).unwrap_or(&past.image));
+        for key in leaving.map(|change| &change.key).filter(|key| key.project == project) {
+            let Some(past) = self.record.service(key).filter(|past| !past.completed) else {
+                continue;
+            };
+            // Compose refuses two with one container name, as after a rename.
+            let container = &past.definition["service"]["container_name"];
+            let is_there = Model::new(model).services().any(|(name, other)| {
+                *name == key.service
+                    || container.is_string() && other["container_name"] == *container
+            });
+            if !is_there {
+                overlay(model, &key.service, past, self.images.get(key).unwrap_or(&past.image));
             }
         }
     }

@@ -192,7 +192,7 @@ fn a_shared_tag_or_variable_does_not_pass_a_paused_stack_unnoticed() {
     sandbox.compose(["-f", "shop.yaml", "up", "-d"]);
     sandbox.renew(["resume", "shop"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
-    let notice = events(&sandbox, "changed").pop().expect("a notice").to_string();
+    let notice = json!(events(&sandbox, "changed")).to_string();
     assert!(notice.contains("before renew could ask for approval"), "{notice}");
     assert!(!sandbox.status_warnings().contains("starts_by_hand"));
 }

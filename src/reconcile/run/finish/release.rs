@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::{pending, shared_tags};
+use super::{pending, quarantine, shared_tags};
 use crate::decide::in_force::Decision;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
@@ -25,7 +25,7 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::shared_files;
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::state::{Probation, Quarantine, Record, ServiceRecord, departed, releases};
+use crate::state::{Probation, Record, departed, releases};
 
 /// Stores the record as it is after this run. An unchanged record causes no write.
 pub fn store(
@@ -71,7 +71,7 @@ pub fn store(
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
     number_release(scope, plan, old, applied, &mut new);
-    carry_quarantine(decision, old, &mut new);
+    quarantine::carry_over(decision, old, &mut new);
     shared_tags::note(scope, plan, old, &mut new, report);
     let n_kept = archive::n_kept(scope, old);
     if !scope.is_beside_build() {
@@ -116,40 +116,6 @@ fn verdicts_of_planned(actions: &[Action], applied: &Applied) -> Verdicts {
         }
     }
     verdicts
-}
-
-/// Brings the quarantine up to date with the changes that went ahead beside a failed image. That image
-/// stays quarantined under the new definition, and a companion that has had its change is none any more.
-fn carry_quarantine(decision: &Decision, old: &Record, new: &mut Record) {
-    for (key, past) in old.services().filter(|(key, _)| old.last_quarantine(key).is_some()) {
-        let Some(now) = new.service(&key).filter(|now| !now.runs_as(past)).cloned() else {
-            continue;
-        };
-        let keeps_image =
-            decision.withheld_images().any(|(it, why)| *it == key && why.is_failure());
-        let mut entries = old.quarantine[&key.project][&key.service].iter();
-        let failed =
-            entries.rfind(|it| it.target.image == now.image && it.target.image_id != now.image_id);
-        if keeps_image && let Some(failed) = failed {
-            let ServiceRecord { image_id, image_digests, containers, labels, .. } =
-                failed.target.clone();
-            let target = ServiceRecord { image_id, image_digests, containers, labels, ..now };
-            new.quarantine(&key, Quarantine { target, forward: None, ..failed.clone() });
-        }
-    }
-    let Record { quarantine, projects, .. } = new;
-    for (project, services) in quarantine.iter_mut() {
-        services.retain(|name, entries| {
-            let now = projects.get(project).and_then(|it| it.services.get(name));
-            if let Some(now) =
-                now.filter(|now| old.service(&ServiceKey::new(project, name)) != Some(now))
-            {
-                entries.retain(|it| it.with.is_none() || !it.holds() || !it.target.runs_as(now));
-            }
-            !entries.is_empty()
-        });
-    }
-    quarantine.retain(|_, services| !services.is_empty());
 }
 
 /// Logs the containers that the `new` record is the first to leave down.
