@@ -1,4 +1,4 @@
-//! Preflight blocks a change that is known to fail. The old container keeps running, its files stay, the rest
+//! Preflight blocks a change that is known to fail. The old container keeps running, its mounts stay, the rest
 //! of the stack changes, and the next run makes the change once the obstacle is gone.
 
 use std::net::{TcpListener, UdpSocket};
@@ -36,7 +36,8 @@ pub fn obstacle(sandbox: &Sandbox, stack: &str, says: (&str, &[&str], &str), cle
     sandbox.only_changed(&before, &["cache"]);
     sandbox.runs(&["cache", "db", "web"]);
     let on_disk = std::fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
-    assert!(!on_disk.contains("changed"), "the files of a failed service do not move\n{on_disk}");
+    assert!(on_disk.contains("changed"), "compose by hand would take `cache` back\n{on_disk}");
+    assert!(sandbox.status_warnings().contains("starts_by_hand"));
     sandbox.sync_error(2, &[]).says(says.0, says.1, says.2);
     clear();
     sandbox.plan_then_sync(0).assert_actions(
