@@ -31,6 +31,7 @@ mod snapshot;
 mod stored;
 mod terminal;
 mod three_hosts;
+mod turn;
 mod wrappers;
 
 use std::time::{Duration, Instant};

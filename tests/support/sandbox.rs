@@ -3,14 +3,13 @@
 //! killed.
 
 use std::cell::{Cell, RefCell};
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Condvar, Mutex};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -19,6 +18,7 @@ use super::image::{self, Blob, LABEL, Machine};
 use super::process::{Output, Running, run};
 use super::programs::Program;
 use super::registry::Registry;
+use super::turn::Turn;
 use super::wrappers::{Started, Wrappers};
 use super::{needs, prerequisites};
 
@@ -493,42 +493,4 @@ fn reaper(id: &str, root: &Path) -> Child {
         .process_group(0)
         .spawn()
         .expect("the reaper")
-}
-
-/// A permit for a sandbox. Only a few exist at a time, regardless of the number of test threads,
-/// because each takes a network from the engine's small address pool and adds to its load.
-struct Turn {
-    began: Instant,
-}
-
-static TURNS: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
-
-impl Turn {
-    fn take() -> Turn {
-        let cores = std::thread::available_parallelism().map_or(2, usize::from);
-        // A test mostly waits for containers to stop, settle or become healthy.
-        let most = (4 * cores).clamp(4, 8);
-        let (taken, freed) = &TURNS;
-        let guard = taken.lock().expect("the count");
-        let mut guard = freed.wait_while(guard, |taken| *taken >= most).expect("the count");
-        *guard += 1;
-        Turn { began: Instant::now() }
-    }
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        if let Some(path) = std::env::var_os("RENEW_TIMES") {
-            let times = File::options().create(true).append(true).open(path);
-            let thread = std::thread::current();
-            let line =
-                format!("{} {}\n", self.began.elapsed().as_secs(), thread.name().unwrap_or("?"));
-            let _ = times.and_then(|mut times| times.write_all(line.as_bytes()));
-        }
-        let (taken, freed) = &TURNS;
-        if let Ok(mut taken) = taken.lock() {
-            *taken -= 1;
-        }
-        freed.notify_one();
-    }
 }

@@ -160,11 +160,12 @@ struct Trial {
 
 impl Trial {
     /// One in which the person has the older compose, and one with the newer.
-    fn both_ways() -> Vec<Trial> {
-        let Some((older, newer)) = installed_compose().zip(newer_compose()) else {
-            return Vec::new();
-        };
-        Trial::open(&older, &newer).into_iter().chain(Trial::open(&newer, &older)).collect()
+    fn both_ways() -> impl DoubleEndedIterator<Item = Trial> {
+        let pair = installed_compose().zip(newer_compose());
+        let ways = pair
+            .into_iter()
+            .flat_map(|(older, newer)| [(older.clone(), newer.clone()), (newer, older)]);
+        ways.filter_map(|(of_person, of_renew)| Trial::open(&of_person, &of_renew))
     }
 
     fn open(of_person: &Path, of_renew: &Path) -> Option<Trial> {
@@ -333,7 +334,7 @@ fn subpaths_are_compared_where_they_act() {
 /// The person has the newer compose, since the older may ignore `gpus`.
 #[test]
 fn gpus_are_compared() {
-    let Some(mut trial) = Trial::both_ways().pop() else { return };
+    let Some(mut trial) = Trial::both_ways().next_back() else { return };
     trial.sandbox.on_an_engine_with(64, &json!({}));
     let engine = trial.sandbox.own_engine();
     engine.install("nvidia-container-runtime-hook", "#!/bin/sh\n");
