@@ -4,6 +4,7 @@
 //! out. The planner then treats it like any other record.
 
 pub mod hand_built;
+mod later_additions;
 mod likeness;
 pub mod origin;
 
@@ -56,7 +57,9 @@ pub fn take_over(
         if record.hold.is_some() && stacks.renamed.iter().any(|it| it.to == stack.project()) {
             continue;
         }
-        let all_unrecorded = find_unrecorded(cx, stack, record, &mut joins)?;
+        let found = find_unrecorded(cx, stack, record, &mut joins)?;
+        let all_unrecorded =
+            later_additions::staying(&cx.state, record, desired, stack.project(), found);
         if all_unrecorded.is_empty() {
             continue;
         }
