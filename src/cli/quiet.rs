@@ -190,7 +190,11 @@ fn current_problems(
 /// Returns true if a run changed or adopted something successfully.
 fn made_progress(service: &ServiceReport) -> bool {
     let changed = matches!(service.result, Some(Outcome::Changed | Outcome::Unverified));
-    let done = (service.error.is_none() || service.awaits_turn()) && !service.tried.is_empty();
+    // The error of a quarantine says nothing against what went ahead beside it.
+    let went_well = service.error.is_none()
+        || service.awaits_turn()
+        || service.result == Some(Outcome::Quarantined);
+    let done = went_well && !service.tried.is_empty();
     changed || done || service.actions.iter().any(|action| action.reason == Reason::Adopted)
 }
 
