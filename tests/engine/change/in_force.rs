@@ -42,6 +42,9 @@ fn changes_go_on_beside_a_quarantined_tag() {
         assert!(sandbox.has_env("web", has), "{variables}");
         assert_eq!([sandbox.version("web"), tagged(&sandbox)], [&*good; 2]);
     }
+    push(&sandbox, &stack("LEVEL=4, NEW=1"));
+    let unattended = sandbox.renew(["sync"]).expect(2);
+    assert!(unattended.stdout.contains("environment.LEVEL"), "{unattended}");
     sandbox.renew(["retry", "app"]).expect(2).shows(&["rolled_back"]);
     sandbox.publish("web:latest");
     sandbox.renew(["sync"]).expect(0);
@@ -56,6 +59,9 @@ fn a_major_that_waits_keeps_its_cache() {
     let Some(sandbox) = running(json!({"approval": "major", "remove_orphans": true}), &old) else {
         return;
     };
+    push(&sandbox, &(web("2", "") + &beside("idle", "3", "")));
+    asked(&sandbox);
+    assert_eq!(modified(&sandbox), "M compose.yaml");
     push(&sandbox, &web("2", ""));
     let id = asked(&sandbox);
     sandbox.renew(["compose", "app", "--", "up", "-d", "--remove-orphans"]).expect(0);
@@ -133,6 +139,58 @@ fn a_job_gets_its_changes_but_not_the_image_that_waits() {
         let run = sandbox.renew(["compose", "app", "--", "run", "--rm", "-T", job]).expect(0);
         assert!(run.stdout.contains(image), "{run}");
     }
+}
+
+#[test]
+fn new_mounts_follow_their_compose_file() {
+    // A change of this job makes the compose file follow git.
+    let neighbour =
+        |level| beside("job", "3", &format!("profiles: [tools], labels: [level={level}]"));
+    let old = web("1", CHOOSY) + &neighbour("1");
+    let Some(sandbox) = running(json!({"approval": "major"}), &old) else { return };
+    for (tag, level) in [("2", "asks"), ("1.9", "missing"), ("1", "bad")] {
+        let (file, in_folder) = (format!("{level}.conf"), format!("{level}/a.conf"));
+        let mounts = format!("    volumes: ['./{file}:/conf:ro', './{level}:/conf.d:ro']\n");
+        let stack = web(tag, &format!("{CHOOSY}{mounts}    environment: [LEVEL={level}]\n"));
+        let stack = stack + &neighbour(level);
+        sandbox.commit(&[("compose.yaml", &stack), (&file, "1"), (&in_folder, "1")], level);
+        for _ in 0..2 {
+            let synced = sandbox.renew(["sync"]);
+            assert_eq!(modified(&sandbox), "", "{synced}");
+            assert!(!sandbox.has_env("web", &format!("LEVEL={level}")));
+        }
+    }
+}
+
+#[test]
+fn a_rollback_by_hand_removes_what_was_added_since() {
+    let database = |name| beside(name, "3", "restart: always, volumes: ['../rows:/data', /spare]");
+    let named = "container_name: SANDBOX-entrance";
+    let old = web("1", &format!("    {named}\n")) + &database("db");
+    let Some(sandbox) = running(json!({"remove_orphans": true}), &old) else { return };
+    let new = [
+        web("1", ""),
+        database("renamed"),
+        beside("proxy", "3", named),
+        beside("worker", "3", ""),
+        beside("queue", "3", "volumes: [/data], depends_on: [relay]"),
+        beside("relay", "3", ""),
+    ];
+    push(&sandbox, &new.concat());
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.shell_in("queue", "echo mail >/data/jobs");
+
+    let back = sandbox.renew(["rollback", "app"]).expect(0);
+    assert!(back.stderr.contains("queue is no part of release 1, but stays"), "{back}");
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["db", "queue", "relay", "web"]);
+    sandbox.renew(["follow", "app"]).expect(0);
+    assert_eq!(
+        Vec::from_iter(sandbox.ids().into_keys()),
+        ["proxy", "queue", "relay", "renamed", "web", "worker"]
+    );
+    assert_eq!(sandbox.shell_in("queue", "cat /data/jobs"), "mail");
+    sandbox.settled();
 }
 
 #[test]

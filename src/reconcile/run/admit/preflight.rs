@@ -58,7 +58,7 @@ pub fn veto_refused(
             KeptFiles::choose(scope, &plan.target, &plan.observation.record, &decision)?;
     }
     let Plan { target, actions, vetoes, moving, stack_files, .. } = plan;
-    *moving = target.moving().except(stack_files.staying().flat_map(|files| &files.paths));
+    *moving = stack_files.adjust(target.moving());
     // A stack that was deleted from git keeps its files for as long as it keeps its containers.
     let lingers =
         target.desired.leaving.is_some() && actions.iter().any(|it| it.reason == Reason::Deferred);

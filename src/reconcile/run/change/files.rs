@@ -12,7 +12,7 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::stack_files::{self, KeptFiles};
 use crate::reconcile::run::targets::{Target, shared_files};
-use crate::reconcile::source::path_owners::overlaps;
+use crate::reconcile::source::path_owners::{covers, overlaps};
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
@@ -39,9 +39,12 @@ pub fn move_for(
     if vetoes.files_may_move() {
         due.retain(|path| moving.includes(path));
         forward = move_forward(scope, target, moving, &due);
-    } else if vetoes.stack_files_may_move() && !due.is_disjoint(&stack_files.following) {
-        let moving = Moving::AllBut(&due - &stack_files.following);
-        forward = move_forward(scope, target, &moving, &due);
+    } else if vetoes.stack_files_may_move() {
+        let mut staying = due.clone();
+        staying.retain(|path| !covers(&stack_files.following, path));
+        if staying != due {
+            forward = move_forward(scope, target, &Moving::AllBut(staying), &due);
+        }
     }
     shared_files::tell_others(scope, record);
     let back = move_back(scope, target, record, moving, stack_files)
@@ -108,7 +111,7 @@ fn move_back(
             commit = recorded.files_commit(commit);
         }
         if let Some(desired) = target.desired.service(key) {
-            files.extend(desired.files.keys().cloned());
+            files.extend(desired.files.keys().filter(|it| !kept.following.contains(*it)).cloned());
         }
         by_commit.entry(commit).or_default().extend(&files - &shared);
         mounted.extend(files);

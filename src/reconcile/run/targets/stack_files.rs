@@ -8,6 +8,7 @@
 //! to tell which is the case, once for each target.
 
 mod inactive;
+mod new_mounts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -24,6 +25,7 @@ use crate::reconcile::model::Model;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::source::path_owners::overlaps;
 use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::source::worktree::Moving;
 use crate::reconcile::stack::Stack;
 use crate::reconcile::takeover::origin::resolve_at;
 use crate::state::pending::{Declaration, InactiveChange, StackFiles};
@@ -72,8 +74,14 @@ impl KeptFiles {
             kept.stacks.insert(name_of(stack), (files, winner));
         }
         kept.follow_shared(target);
+        for stack in &target.stacks.list {
+            if kept.is_at_target(stack) && target.desired.changes != Changes::Observed {
+                kept.following.extend(new_mounts::of(scope, stack, record, &choice.unmoved));
+            }
+        }
         let mut staying = BTreeSet::from_iter(kept.staying().flat_map(|files| files.paths.clone()));
         staying.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
+        staying.extend(target.waiting.files().cloned());
         kept.following.retain(|path| !overlaps(&staying, path));
         Ok(kept)
     }
@@ -96,6 +104,21 @@ impl KeptFiles {
                 }
             }
         }
+    }
+
+    /// Returns true if the files of a stack with a wait follow git, or have done so in an earlier run.
+    fn is_at_target(&self, stack: &Stack) -> bool {
+        self.stacks.get(&name_of(stack)).is_some_and(|(files, winner)| {
+            *winner == Winner::Newer || files.declares.is_some() && files.paths.is_empty()
+        })
+    }
+
+    /// Adjusts the files that are `moving` with their compose services to this choice.
+    pub fn adjust(&self, mut moving: Moving) -> Moving {
+        if let Moving::AllBut(staying) = &mut moving {
+            staying.retain(|path| !self.following.contains(path));
+        }
+        moving.except(self.staying().flat_map(|files| &files.paths))
     }
 
     /// The files that stay behind the target.

@@ -1,0 +1,44 @@
+//! Finds the mounts that follow their compose file, although their change waits. If they were missing,
+//! compose by hand would make empty folders in their place.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::reconcile::model::Model;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::source::path_owners::overlaps;
+use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::stack::Stack;
+use crate::state::Record;
+
+/// The tracked paths that a stack mounts, and that no container and no other service uses yet.
+pub fn of(
+    scope: RunScope<'_>,
+    stack: &Stack,
+    record: &Record,
+    unmoved: &Unmoved,
+) -> BTreeSet<String> {
+    let in_use = mounted_now(scope.top(), record);
+    let ownership = scope.cx.worktree.ownership();
+    let is_shared = |mount: &String| {
+        let below = unmoved.0.iter().filter(|path| Path::new(path).starts_with(mount));
+        below.chain([mount]).any(|path| !ownership.others(scope.name(), path).is_empty())
+    };
+    let mut mounts = stack.model().all_mounted(scope.top());
+    mounts.retain(|path| stack.resolved.sources.contains_key(path));
+    let (staying, mut new): (BTreeSet<_>, BTreeSet<_>) =
+        mounts.into_iter().partition(|path| overlaps(&in_use, path) || is_shared(path));
+    // A folder that stays is restored as a whole.
+    new.retain(|path| !overlaps(&staying, path));
+    new
+}
+
+/// The paths that the release, its orphans and unfinished changes mount, be they in git or not.
+fn mounted_now(top: &Path, record: &Record) -> BTreeSet<String> {
+    let projects = record.projects.values().chain(record.left.values());
+    let attempts = record.attempts.values().flatten().map(|(_, attempt)| &attempt.goal);
+    let versions = projects.flat_map(|project| project.services.values()).chain(attempts);
+    versions
+        .flat_map(|it| Model::new(&it.definition).mounted(&it.definition["service"], top))
+        .collect()
+}
