@@ -8,10 +8,11 @@
 //!
 //! docs/internals/testing.md says how to select cells.
 
+pub mod generator;
 mod histories;
 mod host;
 mod ledger;
-pub mod search;
+mod search;
 mod steps;
 mod table;
 

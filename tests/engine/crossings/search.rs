@@ -40,21 +40,3 @@ pub fn failures<T: Copy + Display + Send + Sync + 'static>(
     eprintln!("{} cases, of which {} failed", cases.len(), failed.len());
     failed
 }
-
-/// Drops each of the `steps` without which they `still_fail`, the last first.
-pub fn shorten<T: Clone>(mut steps: Vec<T>, mut still_fail: impl FnMut(&[T]) -> bool) -> Vec<T> {
-    for index in (0..steps.len()).rev() {
-        let mut fewer = steps.clone();
-        fewer.remove(index);
-        if still_fail(&fewer) {
-            steps = fewer;
-        }
-    }
-    steps
-}
-
-#[test]
-fn a_failure_keeps_only_the_steps_that_it_needs() {
-    let fails = |steps: &[u8]| steps.contains(&2) && steps.contains(&5);
-    assert_eq!(shorten((1..8).collect(), fails), [2, 5]);
-}

@@ -7,12 +7,11 @@ use std::fmt::Write;
 use serde_json::{Value, json};
 
 use super::shop::{Rows, Shop, advice, db, migration, sick, till, with, worker};
-use crate::chaos::{Call, Moment, Point, Route, Source, Traps, Victim};
-use crate::crossings::search;
+use crate::chaos::{Point, Traps};
+use crate::crossings::generator::{self, Breach, Checked, Stage};
 use crate::support::{Output, Random, label, text};
 
 const STEPS: usize = 8;
-const LANES: usize = 3;
 
 /// The parts that a stack may have beside `web`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -209,17 +208,18 @@ impl History {
         }
     }
 
-    fn open(&mut self, opening: Opening) {
+    fn fail_first(&mut self, opening: Opening) -> Checked {
         let mut tags = self.commits[0].clone();
         tags.extend(opening.tags.iter().map(|(name, tag)| (*name, (*tag).to_owned())));
         if opening.needs.contains(&Part::Variable) {
             self.add_variable();
         }
         self.push(tags);
-        self.run("sync", None);
+        self.run("sync", None).map(drop)
     }
 
-    fn step(&mut self) {
+    /// Draws a step that suits the state of the shop, and makes its push. Returns its command.
+    fn draw_step(&mut self) -> &'static str {
         use Step::{Command, Push, Revert};
         let (status, mut tags) = (self.shop.status(), self.commits[self.commits.len() - 1].clone());
         let mut steps = [[Push(""); 4], [Push("-bad"); 4]].concat();
@@ -235,7 +235,7 @@ impl History {
                 (!status[key].is_null()).then_some([Command(line); 14]).into_iter().flatten(),
             );
         }
-        let line = match self.random.of(&steps) {
+        match self.random.of(&steps) {
             Command(line) => line,
             Revert => {
                 self.push(self.commits[self.commits.len() - 2].clone());
@@ -256,22 +256,19 @@ impl History {
                 self.push(tags);
                 "sync"
             }
-        };
-        let (source, moment, victim) = self.random.of(&[
-            (Source::Engine, Moment::After, Victim::All),
-            (Source::Call(Call::Rename), Moment::Before, Victim::Renew),
-        ]);
-        let point =
-            Point { route: Route::Restore, source, nth: 1 + self.random.below(20), moment, victim };
-        let kill = (self.random.below(3) == 0 && line != "discard app").then_some(point);
-        self.run(line, kill);
-        if line == "resume app" || self.is_cut_off && self.random.below(2) == 0 {
-            self.run("sync", None);
+        }
+    }
+
+    fn check(&self, holds: bool, promise: &'static str, about: &str) -> Checked {
+        if holds {
+            Ok(())
+        } else {
+            Err(Breach { promise, evidence: format!("{}{about}", self.log) })
         }
     }
 
     /// Runs a command, and checks all that has to be true after it.
-    fn run(&mut self, line: &str, kill: Option<Point>) -> Output {
+    fn run(&mut self, line: &str, kill: Option<Point>) -> Checked<Output> {
         let History { shop, traps, .. } = &*self;
         let output = shop.with_customer(|| match kill {
             Some(point) => {
@@ -290,13 +287,13 @@ impl History {
         if line == "discard app" {
             self.discarded.extend(self.missing.clone());
         }
-        self.check_rows();
+        self.check_rows()?;
         if !self.is_cut_off {
             self.is_restore_ordered &= status["order"]["with_data"] == true;
-            self.check_images(&status);
-            self.check_service(&output);
+            self.check_images(&status)?;
+            self.check_service(&output)?;
         }
-        output
+        Ok(output)
     }
 
     /// The name, image id and image of each container that runs.
@@ -311,10 +308,14 @@ impl History {
         running.map(describe).collect()
     }
 
-    fn check_rows(&mut self) {
-        let (missing, log) = (self.shop.missing(), &self.log);
+    fn check_rows(&mut self) -> Checked {
+        let missing = self.shop.missing();
         let lost = &(&missing - &self.shop.in_copies()) - &self.discarded;
-        assert!(lost.is_empty(), "in no copy: {lost:?}\n{log}");
+        self.check(
+            lost.is_empty(),
+            "each row must be in the data or a copy",
+            &format!("{lost:?}"),
+        )?;
         let running: BTreeSet<String> =
             self.running().into_iter().map(|[.., image]| image).collect();
         // The promise has one limit here: a worker without a port that was updated with what failed.
@@ -322,64 +323,90 @@ impl History {
             image.ends_with("-bad") || image.starts_with("worker:") && !self.settled.contains(image)
         };
         for row in missing.difference(&self.missing).filter(|_| !self.is_restore_ordered) {
-            assert!(row.split(',').skip(1).any(is_excused), "{row} was set aside\n{log}");
+            self.check(
+                row.split(',').skip(1).any(is_excused),
+                "a good row must not be set aside",
+                row,
+            )?;
         }
         self.missing = missing;
         if !self.is_cut_off {
             self.settled = running;
         }
+        Ok(())
     }
 
-    fn check_images(&self, status: &Value) {
+    fn check_images(&self, status: &Value) -> Checked {
         for [name, id, image] in self.running() {
             let mut named = status["images"].as_array().into_iter().flatten();
             let is_it = |it: &Value| it["compose_service"] == name && text(it, "/running") == id;
-            assert!(named.any(is_it), "status does not name {image}\n{}", self.log);
+            self.check(named.any(is_it), "status must name the images that run", &image)?;
         }
+        Ok(())
     }
 
     /// A shop that no longer works has to come with advice, and a restore that is offered has to help.
-    fn check_service(&mut self, output: &Output) {
+    fn check_service(&mut self, output: &Output) -> Checked {
         let works = (0..3).any(|_| self.shop.try_order().is_some());
         if !std::mem::replace(&mut self.worked, works) || works {
-            return;
+            return Ok(());
         }
         let way_back = ["--with-data", "rollback", "restore"]
             .into_iter()
             .find_map(|word| advice(output, word));
         let Some(line) = way_back.filter(|_| output.code != 0) else {
-            panic!("down without advice\n{}", self.log)
+            return self.check(false, "an outage must come with advice", "");
         };
         if self.random.below(2) == 0 {
-            self.run(&line, None);
-            assert!(self.worked, "the advice does not help\n{}", self.log);
+            self.run(&line, None)?;
+            self.check(self.worked, "the advice must help", &line)?;
         }
+        Ok(())
+    }
+}
+
+impl Stage for History {
+    const NAME: &str = "data";
+    const N_EFFECTS: usize = 20;
+
+    /// The seed of a step, whose choices depend on the state of the shop.
+    type Step = u64;
+
+    fn draw_steps(seed: u64) -> Vec<u64> {
+        let mut random = Random(seed);
+        (0..STEPS).map(|_| random.below(1_000_000) as u64).collect()
     }
 
-    fn live(mut self) {
+    fn open(seed: u64) -> Option<History> {
+        History::draw(seed)
+    }
+
+    fn begin(&mut self) -> Checked {
         self.push(self.commits[0].clone());
-        self.run("sync", None).expect(0);
-        if let Some(opening) = self.opening {
-            self.open(opening);
+        self.run("sync", None)?.expect(0);
+        self.opening.map_or(Ok(()), |opening| self.fail_first(opening))
+    }
+
+    fn take(&mut self, seed: u64, kill: Option<Point>) -> Checked {
+        self.random = Random(seed);
+        let line = self.draw_step();
+        self.run(line, kill.filter(|_| line != "discard app"))?;
+        if line == "resume app" || self.is_cut_off && self.random.below(2) == 0 {
+            self.run("sync", None)?;
         }
-        (0..STEPS).for_each(|_| self.step());
+        Ok(())
+    }
+
+    fn end(&mut self) -> Checked {
         self.push(self.commits[0].keys().map(|name| (*name, "99".to_owned())).collect());
-        self.run("resume app", None);
-        let code = self.run("follow app", None).code;
+        self.run("resume app", None)?;
+        let code = self.run("follow app", None)?.code;
         let fixed = self.running().into_iter().filter(|[.., image]| image.ends_with(":99")).count();
-        assert!(
-            code == 0 && self.worked && fixed == self.commits[0].len(),
-            "the fix does not run\n{}",
-            self.log
-        );
+        self.check(code == 0 && self.worked && fixed == self.commits[0].len(), "a fix must run", "")
     }
 }
 
 #[test]
 fn no_history_loses_a_confirmed_write() {
-    if !crate::support::prerequisites::are_met() {
-        return;
-    }
-    let live = |seed| History::draw(seed).into_iter().for_each(History::live);
-    assert_eq!(search::failures(&search::seeds(&[1, 2, 3]), LANES, live), [""; 0]);
+    generator::assert_promises::<History>();
 }

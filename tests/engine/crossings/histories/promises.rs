@@ -1,17 +1,12 @@
 //! What has to be true in a history. It knows the promises, and nothing of how renew keeps them.
 
 use std::fs;
+use std::path::Path;
 
 use super::repository::Part;
-use super::world::{Quality, World};
+use super::world::{Quality, Wait, World};
+use crate::crossings::generator::{Breach, Checked};
 use crate::support::{label, text};
-
-pub struct Breach {
-    pub promise: &'static str,
-    pub evidence: String,
-}
-
-pub type Checked = Result<(), Breach>;
 
 impl World {
     pub fn check(&self, holds: bool, promise: &'static str) -> Checked {
@@ -70,6 +65,15 @@ impl World {
             has_cache || !app.settings.has_cache,
             "a container must keep what it depends on",
         )?;
+        if has_cache && !self.known[index].waits.contains(&Wait::Hold) {
+            self.known[index].versions_with_cache.insert(app.version);
+        }
+        self.check(
+            !has_cache
+                || app.settings.has_cache
+                || self.known[index].versions_with_cache.contains(&app.version),
+            "a rollback must remove what its release never had",
+        )?;
         if stack.has(Part::Twin) {
             let web = self.container(index, "web");
             let version = web.and_then(|it| label(it, "org.opencontainers.image.version"));
@@ -84,6 +88,9 @@ impl World {
         let in_tree = config.json()["services"].take();
         let has_token = in_tree["app"]["environment"]["TOKEN"] != "0";
         self.check(has_token, "the files of a stack must be of one commit")?;
+        let mut mounts = in_tree["app"]["volumes"].as_array().into_iter().flatten();
+        let has_sources = mounts.all(|mount| Path::new(text(mount, "/source")).exists());
+        self.check(has_sources, "compose by hand must find what it mounts")?;
         if !self.known[index].waits.is_empty() {
             return Ok(());
         }

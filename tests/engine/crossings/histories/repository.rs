@@ -5,9 +5,11 @@ use serde_json::{Value, json};
 use crate::crossings::host::compose_service;
 use crate::support::Random;
 
-/// The stand-in notes its start, and exits if the ledger's folder calls its image broken.
+/// The stand-in notes its start, and exits if the ledger's folder calls its image broken. With a mounted file
+/// that does not fit its definition it notes the level 0, which nothing declares.
 const PROGRAM: &str = r#"trap 'exit 0' TERM
 image=$(cat /VERSION); image=${image##* }
+[ ! -e /level ] || [ "$(cat /level)" = $LEVEL ] || LEVEL=0
 echo "$(busybox hostname) $STACK $image $LEVEL $TOKEN $CACHED" >>/ledger/starts
 [ -e /ledger/broken-$image ] && exit 1
 sleep 9999 & wait"#;
@@ -27,6 +29,8 @@ pub enum Part {
     SharedBase,
     /// It reads the data of the first stack.
     SharedData,
+    /// `app` mounts a file, which has another name for each level.
+    MountedFile,
     Approval,
     Snapshot,
 }
@@ -65,9 +69,7 @@ pub struct Settings {
 
 impl Repository {
     pub fn draw(random: &mut Random) -> Repository {
-        use Part::{
-            Approval, MovingTag, SharedBase, SharedData, SharedTag, SharedVariables, Snapshot, Twin,
-        };
+        use Part::*;
         let names = &["shop", "blog", "wiki"][..random.of(&[2, 2, 2, 3])];
         let mut draw = |chances: &[(Part, usize)]| {
             let drawn = chances.iter().filter(|(_, tenths)| random.below(10) < *tenths);
@@ -77,7 +79,8 @@ impl Repository {
             draw(&[(SharedTag, 3), (SharedVariables, 5), (SharedBase, 3), (SharedData, 3)]);
         let mut stacks = Vec::new();
         for name in names {
-            let mut parts = draw(&[(MovingTag, 3), (Twin, 4), (Approval, 5), (Snapshot, 2)]);
+            let mut parts =
+                draw(&[(MovingTag, 3), (Twin, 4), (Approval, 5), (Snapshot, 2), (MountedFile, 3)]);
             parts.extend(&shared);
             if shared.contains(&SharedTag) {
                 parts.push(MovingTag);
@@ -115,6 +118,7 @@ impl Repository {
             let variable = format!("TOKEN_{}={}\n", self.n_renames, stack.settings.token);
             files.push((format!("{folder}/.env"), variable));
             files.push((format!("{}/compose.yaml", stack.name), self.compose_file(stack)));
+            files.extend(stack.mounted_file());
         }
         files
     }
@@ -130,6 +134,7 @@ impl Repository {
         if stack.has(Part::SharedData) && *name != "shop" {
             volumes.push("../../data/shop:/shop:ro".to_owned());
         }
+        volumes.extend(stack.mounted_file().map(|(path, _)| format!("../{path}:/level:ro")));
         let mut app = with_image(PROGRAM, &stack.image());
         app["volumes"] = json!(volumes);
         app["labels"] = json!({ "level": settings.level.to_string() });
@@ -170,6 +175,13 @@ impl Stack {
             (false, true) => format!("{}/web:latest", self.name),
             (false, false) => format!("{}/web:{}", self.name, self.version),
         }
+    }
+
+    /// The path and the text of the file that `app` mounts.
+    pub fn mounted_file(&self) -> Option<(String, String)> {
+        let level = self.settings.level;
+        self.has(Part::MountedFile)
+            .then(|| (format!("{}/level-{level}", self.name), level.to_string()))
     }
 
     pub fn twin_image(&self) -> String {

@@ -1,13 +1,15 @@
 //! The steps of a history. One that makes no sense at its place does nothing, so that any can be dropped.
 
+use std::str::FromStr;
 use std::{fmt, fs};
 
 use serde_json::json;
 
-use super::promises::Checked;
 use super::repository::{Part, Version};
 use super::world::{Quality, Wait, World};
 use crate::change::asking::closed_window;
+use crate::chaos::Point;
+use crate::crossings::generator::Checked;
 use crate::crossings::table::axis;
 use crate::fixtures::shell;
 use crate::support::{Random, text};
@@ -46,7 +48,7 @@ axis! {
 #[derive(Clone, Copy)]
 pub struct Step {
     kind: Kind,
-    stack: usize,
+    pub stack: usize,
 }
 
 impl Step {
@@ -78,12 +80,15 @@ impl Step {
         }
         steps
     }
+}
 
-    /// The step that is displayed as `name`.
-    pub fn named(name: &str) -> Step {
+impl FromStr for Step {
+    type Err = ();
+
+    fn from_str(name: &str) -> Result<Step, ()> {
         let mut all =
             Kind::ALL.iter().flat_map(|&kind| (0..3).map(move |stack| Step { kind, stack }));
-        all.find(|step| step.to_string() == name).unwrap_or_else(|| panic!("{name} is no step"))
+        all.find(|step| step.to_string() == name).ok_or(())
     }
 }
 
@@ -94,7 +99,7 @@ impl fmt::Display for Step {
 }
 
 impl World {
-    pub fn take(&mut self, step: Step) -> Checked {
+    pub fn act(&mut self, step: Step) -> Checked {
         self.transcript += &format!("== {step}\n");
         let index = step.stack;
         let name = self.git.stacks[index].name;
@@ -103,7 +108,7 @@ impl World {
             Kind::Window => self.toggle(index, Wait::Window),
             Kind::Pause => self.toggle(index, Wait::Pause),
             Kind::Schedule => self.toggle(index, Wait::Schedule),
-            Kind::Hold | Kind::Approve | Kind::Retry if !self.has_runs(index) => return Ok(()),
+            Kind::Hold | Kind::Approve | Kind::Retry if !self.has_runs(index) => {}
             Kind::Hold => self.toggle(index, Wait::Hold),
             Kind::Approve => self.approve(index),
             Kind::Retry => {
@@ -119,7 +124,7 @@ impl World {
                 self.push();
             }
         }
-        self.sync()
+        Ok(())
     }
 
     fn change(&mut self, index: usize, kind: Kind) {
@@ -212,6 +217,9 @@ impl World {
         }
         let edited = self.sandbox.fill(&self.git.compose_file(&self.git.stacks[index]));
         fs::write(self.sandbox.host.join(name).join("compose.yaml"), edited).expect("an edit");
+        if let Some((path, text)) = self.git.stacks[index].mounted_file() {
+            fs::write(self.sandbox.host.join(path), text).expect("a new file");
+        }
         let fixed = self.target(index);
         self.known[index].started.insert(fixed);
         self.renew(&format!("compose {name} -- up -d"));
@@ -243,6 +251,29 @@ impl World {
             job.code == 0 && version == released,
             "the job must get the image of the release",
         )
+    }
+
+    /// Kills a sync of one stack. What that has started has no verdict, and so may start once more.
+    pub fn sync_until(&mut self, index: usize, point: Point) -> Checked {
+        if !self.has_runs(index) {
+            return Ok(());
+        }
+        self.check_starts()?;
+        let judged = self.known[index].started.clone();
+        let line = ["sync", self.git.stacks[index].name];
+        // Only this run goes through the proxy, which would drop the output of a job.
+        self.sandbox
+            .amend_config(|config| config["docker"] = json!({ "host": self.traps.engine() }));
+        let run = self.traps.run_with_fault(&self.sandbox, &line, point);
+        self.sandbox.amend_config(|config| config["docker"] = json!({}));
+        self.note(&format!("renew {}, until {point}", line.join(" ")), &run.output);
+        self.check_starts()?;
+        if run.fired {
+            self.known[index]
+                .started
+                .retain(|it| it.quality == Quality::Good || judged.contains(it));
+        }
+        Ok(())
     }
 
     /// Syncs the stacks that are due. Two things take a further run: the second try of a change beside a

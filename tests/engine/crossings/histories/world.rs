@@ -6,6 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::repository::{Part, Repository, Settings, Version};
+use crate::chaos::Traps;
 use crate::crossings::ledger::Ledger;
 use crate::fixtures::shell;
 use crate::support::{Output, Sandbox, label, run, text, wait_for};
@@ -44,6 +45,8 @@ pub struct Known {
     pub declared: BTreeSet<(Option<Version>, Settings)>,
     /// Its starts, without the failures before the last `retry`.
     pub started: BTreeSet<Start>,
+    /// The versions that have run beside `cache`, other than in a hold.
+    pub versions_with_cache: BTreeSet<Version>,
     pub approved_major: u32,
     /// The rows that its customer has written.
     pub rows: String,
@@ -51,6 +54,7 @@ pub struct Known {
 
 pub struct World {
     pub sandbox: Sandbox,
+    pub traps: Traps,
     pub git: Repository,
     pub known: Vec<Known>,
     /// The images in the order of their pushes, with their names and tags.
@@ -67,7 +71,7 @@ pub struct World {
 
 impl World {
     /// A host before its first sync.
-    pub fn open(git: Repository) -> World {
+    pub fn with(git: Repository) -> World {
         let sandbox = Sandbox::open().expect("a sandbox");
         shell(&sandbox, "mkdir ledger data; mkfifo ledger/starts");
         sandbox.config(git.stacks.iter().map(|stack| stack.entry()).collect());
@@ -78,6 +82,8 @@ impl World {
             }
         }
         let mut world = World {
+            transcript: format!("{git:?}\n"),
+            traps: Traps::install(&sandbox, None),
             ledger: Ledger::open(&sandbox.root().join("ledger/starts")),
             known: git
                 .stacks
@@ -90,7 +96,6 @@ impl World {
             n_lines_read: 0,
             running: Vec::new(),
             starts: BTreeMap::new(),
-            transcript: String::new(),
         };
         world.push_image("side:1".to_owned(), world.git.stacks[0].version, Quality::Good);
         for index in 0..world.known.len() {
@@ -146,6 +151,7 @@ impl World {
 
     pub fn push(&mut self) {
         self.declare();
+        shell(&self.sandbox, "rm -f author/*/level-*");
         let mut files = self.git.files();
         files.push(("README".to_owned(), self.transcript.len().to_string()));
         let files = Vec::from_iter(files.iter().map(|(path, text)| (path.as_str(), text.as_str())));
@@ -167,10 +173,14 @@ impl World {
 
     fn typed(&mut self, line: &str, command: Command) -> Output {
         let output = run(command);
-        let Output { code, stdout, stderr, .. } = &output;
+        self.note(line, &output);
+        output
+    }
+
+    /// Adds a command to the transcript.
+    pub fn note(&mut self, line: &str, Output { code, stdout, stderr, .. }: &Output) {
         let stdout = if line.ends_with("json") { "" } else { stdout };
         self.transcript += &format!("$ {line}\n{stderr}{stdout}(exit code {code})\n");
-        output
     }
 
     /// Looks at the engine. Returns the starts since the last look, each with the index of its stack.
