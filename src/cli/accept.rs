@@ -4,8 +4,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::audit::Actor;
-use super::command::{Args, Command, JSON, Operands, Usage};
+use super::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::signals::Signals;
+use super::way_on::{self, Standstill};
 use super::{load, verb};
 use crate::config::ConfigFile;
 use crate::decide::plan::Danger;
@@ -18,6 +19,7 @@ use crate::sys::stop::Stop;
 pub(super) const COMMAND: Command = Command {
     name: "accept",
     summary: "let the next run make a change that renew refuses",
+    task: Task::GoOn,
     help: HELP,
     options: &[JSON],
     operands: Operands::Service,
@@ -88,6 +90,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         lines.extend(has_any.then(|| "The next `renew sync` makes the change.".to_owned()));
         lines
     });
+    let code = way_on::name_others(file, args, Standstill::Refusal, code);
     Ok(signals.exit_code().unwrap_or(code))
 }
 

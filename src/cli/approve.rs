@@ -4,8 +4,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::audit::Actor;
-use super::command::{Args, Command, JSON, Operands, Usage};
+use super::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::signals::Signals;
+use super::way_on::{self, Standstill};
 use super::{load, verb};
 use crate::config::ConfigFile;
 use crate::problem::Problem;
@@ -17,6 +18,7 @@ use crate::sys::stop::Stop;
 pub(super) const COMMAND: Command = Command {
     name: "approve",
     summary: "let the next run make a change that waits for approval",
+    task: Task::GoOn,
     help: HELP,
     options: &[JSON],
     operands: Operands::Services,
@@ -64,6 +66,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
             .map(|it| format!("The next run makes the change, or `renew sync {}` now.", it.name));
         summary(all).into_iter().chain(next).collect()
     });
+    let code = way_on::name_others(file, args, Standstill::Approval, code);
     Ok(signals.exit_code().unwrap_or(code))
 }
 

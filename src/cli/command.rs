@@ -12,6 +12,8 @@ pub struct Command {
     pub name: &'static str,
     /// Its line in `renew --help`.
     pub summary: &'static str,
+    /// The group of that line.
+    pub task: Task,
     /// The text of `renew NAME --help` and of its part of the man page. A line `{options}` stands
     /// for the list of `options`.
     pub help: &'static str,
@@ -21,6 +23,17 @@ pub struct Command {
     pub operands: Operands,
     /// Runs the command with the configuration file, if one was named or found.
     pub run: fn(Option<&ConfigFile>, &Args) -> Usage<u8>,
+}
+
+/// What a command is for, in the order of `renew --help`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Task {
+    Everyday,
+    Intervene,
+    GoOn,
+    SetUp,
+    Daemon,
+    Fleet,
 }
 
 /// A value, or the message for a wrong command line. Commands check their arguments before acting.

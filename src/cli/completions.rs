@@ -1,7 +1,7 @@
 //! `renew completions`: prints a completion script, made from the table of commands. The fixed part
 //! of each script is in `completions/`.
 
-use super::command::{Args, Command, Flag, GLOBAL_OPTIONS, Operands, SERVICE, Usage};
+use super::command::{Args, Command, Flag, GLOBAL_OPTIONS, Operands, SERVICE, Task, Usage};
 use super::{help, output};
 use crate::config::ConfigFile;
 
@@ -9,6 +9,7 @@ use crate::config::ConfigFile;
 pub(super) const COMMAND: Command = Command {
     name: "completions",
     summary: "print the completions for bash, zsh or fish",
+    task: Task::SetUp,
     help: HELP,
     options: &[],
     operands: Operands::Keyword(&["bash", "zsh", "fish"]),

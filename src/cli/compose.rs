@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use super::clients::clients;
-use super::command::{Args, Command, Flag, Operands, Usage};
+use super::command::{Args, Command, Flag, Operands, Task, Usage};
 use super::{load, output};
 use crate::config::{Config, ConfigFile, Service};
 use crate::problem::{Cause, Problem};
@@ -18,6 +18,7 @@ use crate::sys::stop::Stop;
 pub(super) const COMMAND: Command = Command {
     name: "compose",
     summary: "run docker compose with the files and variables of a service",
+    task: Task::Everyday,
     help: HELP,
     options: &[STACK, AS_IT_IS],
     operands: Operands::ServiceAndArguments,

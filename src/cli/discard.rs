@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::clients::clients;
-use super::command::{Args, Command, JSON, Operands, Usage};
+use super::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
 use super::restore::COPY;
@@ -19,6 +19,7 @@ use crate::sys::stop::Stop;
 pub(super) const COMMAND: Command = Command {
     name: "discard",
     summary: "delete the data that a rollback has set aside",
+    task: Task::Intervene,
     help: HELP,
     options: &[COPY, JSON],
     operands: Operands::Service,

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::clients::{clients, default_clients};
-use super::command::{Args, Command, JSON, Operands, Usage, VERBOSE};
+use super::command::{Args, Command, JSON, Operands, Task, Usage, VERBOSE};
 use super::diagnostics::HOW_TO_SILENCE;
 use super::group::{Detail, Item, by_cause};
 use super::screen::{Screen, Tone};
@@ -21,6 +21,7 @@ use crate::sys::clock::SystemClock;
 pub(super) const COMMAND: Command = Command {
     name: "doctor",
     summary: "check this host, and say how to fix what is wrong",
+    task: Task::SetUp,
     help: HELP,
     options: &[JSON, VERBOSE],
     operands: Operands::None,

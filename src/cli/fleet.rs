@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 
-use super::command::{Args, Command, Flag, JSON, Operands, Usage};
+use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::output;
 use super::push::results::fail;
 use super::untrusted_text::one_line;
@@ -25,6 +25,7 @@ use crate::sys::env;
 pub(super) const COMMAND: Command = Command {
     name: "fleet",
     summary: "show the hosts of `renew push`, and enrol hosts and operators",
+    task: Task::Fleet,
     help: HELP,
     options: &[ADDRESS, SAN, INVITATION, KEY, OUT_DIR, JSON],
     operands: Operands::Keyword(&["init", "add", "status", "list", "check", "remove", "operator"]),

@@ -1,7 +1,7 @@
 //! `renew follow`: ends the hold of a service, then syncs it.
 
 use super::audit;
-use super::command::{Args, Command, JSON, Operands, Usage};
+use super::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
 use crate::reconcile;
@@ -11,6 +11,7 @@ use crate::state::{OrderStage, StateDir};
 pub(super) const COMMAND: Command = Command {
     name: "follow",
     summary: "end the hold of a rollback, and follow git again",
+    task: Task::GoOn,
     help: HELP,
     options: &[JSON],
     operands: Operands::Service,

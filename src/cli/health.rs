@@ -1,6 +1,6 @@
 //! `renew health`: asks the daemon whether it works. Starts no daemon.
 
-use super::command::{Command, Operands};
+use super::command::{Command, Operands, Task};
 use super::{load, output};
 use crate::config::ConfigFile;
 use crate::control;
@@ -10,6 +10,7 @@ use crate::problem::Problem;
 pub(super) const COMMAND: Command = Command {
     name: "health",
     summary: "ask the daemon whether it works, for a health check",
+    task: Task::Daemon,
     help: HELP,
     options: &[],
     operands: Operands::None,

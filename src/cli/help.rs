@@ -1,7 +1,9 @@
 //! The texts of `renew --help` and `renew COMMAND --help`. The prose about each command is in that
 //! command's file.
 
-use super::command::{Command, Flag, GLOBAL_OPTIONS};
+use std::collections::BTreeMap;
+
+use super::command::{Command, Flag, GLOBAL_OPTIONS, Task};
 use super::table::{WIDTH, wrap};
 
 /// The purpose of renew, in one line.
@@ -32,15 +34,40 @@ pub const OPTIONS_MARK: &str = "{options}";
 /// Lists the commands and the global options.
 pub fn overview(commands: &[Command]) -> String {
     format!(
-        "renew {}: {PURPOSE}\n\nUsage: {SYNOPSIS}\n\nCommands:{}\n\n{}\n\nWords:{}\n\n\
+        "renew {}: {PURPOSE}\n\nUsage: {SYNOPSIS}\n\n{}{}\n\nWords:{}\n\n\
          Environment: {ENVIRONMENT}\n\n{FIRST_STEPS}\n",
         env!("CARGO_PKG_VERSION"),
-        list(&summaries(commands)),
+        by_task(commands),
         options(GLOBAL_OPTIONS),
         list(
             &WORDS.iter().map(|(word, meaning)| ((*word).to_owned(), *meaning)).collect::<Vec<_>>()
         ),
     )
+}
+
+/// Lists the commands under a heading for each task.
+fn by_task(commands: &[Command]) -> String {
+    let rows = summaries(commands);
+    let width = widest_term(&rows);
+    let tasks = commands.iter().map(|command| command.task).chain([Task::Everyday]);
+    let mut groups: BTreeMap<Task, Vec<_>> = BTreeMap::new();
+    for (task, row) in tasks.zip(rows) {
+        groups.entry(task).or_default().push(row);
+    }
+    let group =
+        |(task, rows): (Task, Vec<_>)| format!("{}:{}\n\n", heading(task), line_up(&rows, width));
+    groups.into_iter().map(group).collect()
+}
+
+fn heading(task: Task) -> &'static str {
+    match task {
+        Task::Everyday => "Everyday commands",
+        Task::Intervene => "Step in",
+        Task::GoOn => "Let a service go on",
+        Task::SetUp => "Set up and check a host",
+        Task::Daemon => "Run and monitor the daemon",
+        Task::Fleet => "Work with several hosts",
+    }
 }
 
 /// The help of one command.
@@ -63,9 +90,16 @@ fn options(flags: &[Flag]) -> String {
     format!("Options:{}", list(&descriptions(flags)))
 }
 
-/// Lines up terms and their descriptions. Each line is preceded by its line break.
 fn list(rows: &[(String, &str)]) -> String {
-    let widest = rows.iter().map(|(term, _)| term.len()).max().unwrap_or(0);
+    line_up(rows, widest_term(rows))
+}
+
+fn widest_term(rows: &[(String, &str)]) -> usize {
+    rows.iter().map(|(term, _)| term.len()).max().unwrap_or(0)
+}
+
+/// Lines up terms and their descriptions. Each line is preceded by its line break.
+fn line_up(rows: &[(String, &str)], widest: usize) -> String {
     let mut text = String::new();
     for (term, description) in rows {
         let mut term = term.as_str();

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::command::{Command, JSON, Operands, SERVICE};
+use super::command::{Command, JSON, Operands, SERVICE, Task};
 use super::output::{self, EXIT_SETUP};
 use super::screen::Screen;
 use super::table::Table;
@@ -23,6 +23,7 @@ use crate::status::time::minute;
 pub(super) const COMMAND: Command = Command {
     name: "history",
     summary: "list past changes and their results",
+    task: Task::Everyday,
     help: HELP,
     options: &[SERVICE, JSON],
     operands: Operands::Services,

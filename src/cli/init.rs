@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::clients::default_clients;
-use super::command::{Args, Command, Flag, Operands, Usage};
+use super::command::{Args, Command, Flag, Operands, Task, Usage};
 use super::output;
 use super::screen::Screen;
 use super::signals::Signals;
@@ -20,6 +20,7 @@ use crate::text::sanitize::shell_word;
 pub(super) const COMMAND: Command = Command {
     name: "init",
     summary: "write a first renew.json, from what runs here or from git",
+    task: Task::SetUp,
     help: HELP,
     options: &[
         ONLY,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chrono::TimeDelta;
 
-use super::command::{Args, Command, Flag, Operands, Usage};
+use super::command::{Args, Command, Flag, Operands, Task, Usage};
 use super::{audit, load, output};
 use crate::config::value::duration;
 use crate::config::{Config, ConfigFile};
@@ -20,6 +20,7 @@ use crate::sys::env::hostname;
 pub(super) const COMMAND: Command = Command {
     name: "invite",
     summary: "let a fleet enrol this host, so that it can push here",
+    task: Task::Fleet,
     help: HELP,
     options: &[TTL],
     operands: Operands::None,

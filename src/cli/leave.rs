@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::clients::clients;
-use super::command::{Args, Command, Operands, Usage};
+use super::command::{Args, Command, Operands, Task, Usage};
 use super::screen::Screen;
 use super::signals::Signals;
 use super::{audit, load, output};
@@ -22,6 +22,7 @@ use crate::text::size::bytes;
 pub(super) const COMMAND: Command = Command {
     name: "leave",
     summary: "give services back to plain docker compose",
+    task: Task::SetUp,
     help: HELP,
     options: &[],
     operands: Operands::Service,

@@ -1,6 +1,6 @@
 //! `renew man`: prints the man page (man(7)), made from the table of commands.
 
-use super::command::{Command, GLOBAL_OPTIONS, Operands};
+use super::command::{Command, GLOBAL_OPTIONS, Operands, Task};
 use super::help::{self, ENVIRONMENT, FIRST_STEPS, OPTIONS_MARK, PURPOSE, SYNOPSIS};
 use super::output;
 
@@ -8,6 +8,7 @@ use super::output;
 pub(super) const COMMAND: Command = Command {
     name: "man",
     summary: "print the man page",
+    task: Task::SetUp,
     help: HELP,
     options: &[],
     operands: Operands::None,

@@ -1,6 +1,6 @@
 //! `renew metrics`: the status in the text format of Prometheus. Writes no file.
 
-use super::command::{Command, Operands};
+use super::command::{Command, Operands, Task};
 use super::{load, output, status};
 use crate::config::ConfigFile;
 use crate::status::metrics;
@@ -9,6 +9,7 @@ use crate::status::metrics;
 pub(super) const COMMAND: Command = Command {
     name: "metrics",
     summary: "print the state of each service for Prometheus",
+    task: Task::Daemon,
     help: HELP,
     options: &[],
     operands: Operands::None,

@@ -54,6 +54,7 @@ mod unlock;
 mod untrusted_text;
 pub mod validate;
 mod verb;
+mod way_on;
 mod why;
 
 use std::io::{self, IsTerminal, Write};
@@ -67,38 +68,38 @@ use output::{EXIT_USAGE, exit_after};
 use crate::config::{ConfigFile, hints};
 use crate::sys;
 
-/// All commands, in the order of `renew --help`. The first one is the default.
+/// All commands. The first one is the default. `renew --help` keeps their order within each task.
 const COMMANDS: &[Command] = &[
     run::COMMAND,
-    sync::COMMAND,
-    plan::COMMAND,
     status::COMMAND,
+    plan::COMMAND,
+    sync::COMMAND,
     why::COMMAND,
     history::COMMAND,
-    metrics::COMMAND,
+    compose::COMMAND,
     pause::COMMAND,
-    resume::COMMAND,
     rollback::COMMAND,
+    restore::COMMAND,
+    discard::COMMAND,
+    resume::COMMAND,
     follow::COMMAND,
     retry::COMMAND,
     accept::COMMAND,
     approve::COMMAND,
-    restore::COMMAND,
-    discard::COMMAND,
-    unlock::COMMAND,
+    init::COMMAND,
     validate::COMMAND,
+    doctor::COMMAND,
+    self_update::COMMAND,
+    leave::COMMAND,
+    completions::COMMAND,
+    man::COMMAND,
     reload::COMMAND,
     health::COMMAND,
-    doctor::COMMAND,
-    init::COMMAND,
-    compose::COMMAND,
-    leave::COMMAND,
+    metrics::COMMAND,
     push::COMMAND,
     fleet::COMMAND,
     invite::COMMAND,
-    self_update::COMMAND,
-    completions::COMMAND,
-    man::COMMAND,
+    unlock::COMMAND,
 ];
 
 /// Exit code of the exec helper if it cannot start its program, as in a shell (sh(1)).

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::audit::Actor;
-use super::command::{ALL, Args, Command, Flag, JSON, Operands, ServiceChoice, Usage};
+use super::command::{ALL, Args, Command, Flag, JSON, Operands, ServiceChoice, Task, Usage};
 use super::load::{self, UsableConfig};
 use super::verb;
 use crate::config::ConfigFile;
@@ -23,6 +23,7 @@ use crate::sys::clock::{Clock, SystemClock};
 pub(super) const COMMAND: Command = Command {
     name: "pause",
     summary: "leave a service alone for a while",
+    task: Task::Intervene,
     help: HELP,
     options: &[FOR, REASON, ALL, JSON],
     operands: Operands::Services,

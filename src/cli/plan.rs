@@ -1,6 +1,6 @@
 //! `renew plan`: a dry run of `renew sync`. Changes nothing.
 
-use super::command::{Args, Command, Flag, JSON, Operands, SERVICE, VERBOSE};
+use super::command::{Args, Command, Flag, JSON, Operands, SERVICE, Task, VERBOSE};
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
 
@@ -8,6 +8,7 @@ use super::sync::{self, SyncArgs};
 pub(super) const COMMAND: Command = Command {
     name: "plan",
     summary: "show what sync would do, and change nothing",
+    task: Task::Everyday,
     help: HELP,
     options: &[
         SERVICE,

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::command::{ALL, Args, Command, JSON, Operands, Usage};
+use super::command::{ALL, Args, Command, JSON, Operands, Task, Usage};
 use super::pause::{FOR, REASON};
 use super::signals::Signals;
 use super::unlock::HOLDER;
@@ -38,6 +38,7 @@ use flags::{BATCH, COMMIT, DRY_RUN, EXCEPT, EXIT_CODE, INCLUDE_SELF, PLAN, TIMEO
 pub(super) const COMMAND: Command = Command {
     name: "push",
     summary: "ship this working tree to enrolled hosts, and deploy it",
+    task: Task::Fleet,
     help: HELP,
     options: &[
         ALL.described("every enrolled host, in the order of their names"),

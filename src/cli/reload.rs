@@ -1,6 +1,6 @@
 //! `renew reload`: has the daemon load its configuration now. Starts no daemon.
 
-use super::command::{Command, Operands};
+use super::command::{Command, Operands, Task};
 use super::{load, output};
 use crate::config::ConfigFile;
 use crate::control;
@@ -10,6 +10,7 @@ use crate::problem::Problem;
 pub(super) const COMMAND: Command = Command {
     name: "reload",
     summary: "have the daemon load renew.json now",
+    task: Task::Daemon,
     help: HELP,
     options: &[],
     operands: Operands::None,

@@ -2,7 +2,7 @@
 
 use super::audit;
 use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, Operands, Usage};
+use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
 use crate::reconcile;
@@ -14,6 +14,7 @@ use crate::sys::stop::Stop;
 pub(super) const COMMAND: Command = Command {
     name: "restore",
     summary: "bring back the data that a rollback has set aside",
+    task: Task::Intervene,
     help: HELP,
     options: &[COPY, JSON],
     operands: Operands::Service,

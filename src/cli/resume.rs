@@ -4,10 +4,11 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::audit::Actor;
-use super::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Usage};
+use super::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Task, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
 use super::verb;
+use super::way_on::{self, Standstill};
 use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::state::pause;
@@ -17,6 +18,7 @@ use crate::sys::clock::{Clock, SystemClock};
 pub(super) const COMMAND: Command = Command {
     name: "resume",
     summary: "end a pause",
+    task: Task::GoOn,
     help: HELP,
     options: &[
         ALL.described("every paused service, even one that is no longer in renew.json"),
@@ -51,7 +53,8 @@ struct Resumed {
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let choice = args.service_or_all()?;
     let resumed = change_pauses(file, |usable| resume(usable, choice, Actor::Local));
-    Ok(verb::answer(args, resumed, describe))
+    let code = verb::answer(args, resumed, describe);
+    Ok(way_on::name_others(file, args, Standstill::Pause, code))
 }
 
 /// Carries the command out for an operator of the fleet.

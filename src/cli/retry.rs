@@ -1,17 +1,19 @@
 //! `renew retry`: lifts the quarantine and the hold of a service, then syncs it.
 
 use super::audit::Actor;
-use super::command::{Args, Command, Flag, JSON, Operands, Usage};
+use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::self_update;
 use super::verb::{Direction, record_and_sync};
 use crate::config::{Config, ConfigFile};
 use crate::problem::Problem;
 use crate::reconcile;
+use crate::state::StateDir;
 
 /// The `retry` command.
 pub(super) const COMMAND: Command = Command {
     name: "retry",
     summary: "try a failed change once more",
+    task: Task::GoOn,
     help: HELP,
     options: &[SELF, JSON],
     operands: Operands::Service,
@@ -48,10 +50,13 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 
 /// Lifts the quarantine and the hold, and says what that means.
 pub fn lift(config: &Config, name: &str, actor: Actor<'_>) -> Result<String, Problem> {
+    let hold = StateDir::at(&config.state_dir).record(name)?.hold;
     let lifted = reconcile::retry(config, name)?;
     actor.record(config, "retry", Some(name), "");
+    let ended =
+        hold.map(|it| format!("no longer held on release {}, as after `follow`; ", it.release));
     Ok(match lifted {
-        true => "goes to what git declares, even if that failed before".to_owned(),
-        false => "nothing kept it from following git".to_owned(),
+        true => ended.unwrap_or_default() + "goes to what git declares, even if that failed before",
+        false => "has no failed change or hold to end".to_owned(),
     })
 }

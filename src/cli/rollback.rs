@@ -2,7 +2,7 @@
 
 use super::audit;
 use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, Operands, Usage};
+use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::untrusted_text::one_line;
 use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
@@ -16,6 +16,7 @@ use crate::sys::stop::Stop;
 pub(super) const COMMAND: Command = Command {
     name: "rollback",
     summary: "go back to an earlier release, and stay there",
+    task: Task::Intervene,
     help: HELP,
     options: &[TO, WITH_DATA, JSON],
     operands: Operands::Service,

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use super::clients::clients;
-use super::command::{Args, Command, Flag, Operands, Usage};
+use super::command::{Args, Command, Flag, Operands, Task, Usage};
 use super::group::Detail;
 use super::pushed_sync::PushedSync;
 use super::signals::Signals;
@@ -33,6 +33,7 @@ use crate::update::process::Package;
 pub(super) const COMMAND: Command = Command {
     name: "run",
     summary: "the daemon: sync each service by its schedule",
+    task: Task::Daemon,
     help: HELP,
     options: &[SELF_UPDATE, SELF_UPDATE_INTERVAL],
     operands: Operands::None,

@@ -6,7 +6,7 @@ use semver::Version;
 use serde_json::json;
 
 use super::audit::Actor;
-use super::command::{Args, Command, Flag, JSON, Operands, Usage};
+use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::output::{self, EXIT_SETUP};
 use super::signals::Signals;
 use super::{audit, load, logging};
@@ -26,6 +26,7 @@ use crate::update::{Updater, poller, start, versions};
 pub(super) const COMMAND: Command = Command {
     name: "self-update",
     summary: "put a newer renew on trial, or go back to the one before",
+    task: Task::SetUp,
     help: HELP,
     options: &[CHECK, TO, BACK, JSON],
     operands: Operands::None,

@@ -8,7 +8,7 @@ mod text;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
-use super::command::{ALL, Args, Command, Flag, JSON, Operands, Usage, VERBOSE};
+use super::command::{ALL, Args, Command, Flag, JSON, Operands, Task, Usage, VERBOSE};
 use super::group::Detail;
 use super::load::{self, UsableConfig};
 use super::output::{self, EXIT_SETUP, EXIT_USAGE, exit_after};
@@ -24,6 +24,7 @@ use crate::sys::clock::{Clock, SystemClock};
 pub(super) const COMMAND: Command = Command {
     name: "status",
     summary: "show the state of each service, and what needs a human",
+    task: Task::Everyday,
     help: HELP,
     options: &[
         CHECK,

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, Operands, SERVICE, VERBOSE};
+use super::command::{Args, Command, Flag, JSON, Operands, SERVICE, Task, VERBOSE};
 use super::group::Detail;
 use super::load::{self, UsableConfig, problems_of};
 use super::output::{EXIT_SETUP, exit_after, print_json, print_text};
@@ -27,6 +27,7 @@ use crate::sys::container;
 pub(super) const COMMAND: Command = Command {
     name: "sync",
     summary: "bring the stacks in step with the repository, once",
+    task: Task::Everyday,
     help: HELP,
     options: &[
         SERVICE,

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::audit::Actor;
-use super::command::{Args, Command, Flag, JSON, Operands, Usage};
+use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::load::UsableConfig;
 use super::pause::change_pauses;
 use super::verb;
@@ -19,6 +19,7 @@ use crate::sys::exec::Cancel;
 pub(super) const COMMAND: Command = Command {
     name: "unlock",
     summary: "free a lease slot, so that other hosts may change",
+    task: Task::Fleet,
     help: HELP,
     options: &[HOLDER, JSON],
     operands: Operands::Service,

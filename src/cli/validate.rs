@@ -13,7 +13,7 @@ use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
 use serde::Serialize;
 
 use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, Operands, VERBOSE};
+use super::command::{Args, Command, Flag, JSON, Operands, Task, VERBOSE};
 use super::diagnostics::{HOW_TO_SILENCE, Paragraph, paragraphs};
 use super::group::{Detail, FEW, classes};
 use super::load::NO_CONFIG;
@@ -32,6 +32,7 @@ use crate::sys::{env, zone};
 pub(super) const COMMAND: Command = Command {
     name: "validate",
     summary: "check renew.json, offline",
+    task: Task::SetUp,
     help: HELP,
     options: &[JSON, SCHEMA, STACK_SCHEMA, VERBOSE],
     operands: Operands::Services,

@@ -10,13 +10,13 @@ use super::output::{self, EXIT_SETUP};
 use super::screen::Screen;
 use super::signals::Signals;
 use super::sync::{self, SyncArgs, incoming, load_config, pass_request};
+use super::way_on::Standstill;
 use crate::config::{Config, ConfigFile, Service};
 use crate::decide::plan::Step;
 use crate::problem::Problem;
 use crate::reconcile::{Clients, PassRequest, Report, Restart, short};
 use crate::state::history::StoredProblem;
-use crate::state::pause;
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 
 #[derive(Serialize)]
@@ -74,7 +74,7 @@ pub fn record_and_sync(
     let signals = Signals::listen();
     let args = SyncArgs { attended: true, trigger: Some(args.command), ..SyncArgs::from(args) };
     let recorded = load::load(file).and_then(|usable| {
-        check_and_record(&usable, name, record).map_err(|problem| vec![problem])
+        check_and_record(&usable, name, direction, record).map_err(|problem| vec![problem])
     });
     let mut code = 0;
     match recorded {
@@ -95,14 +95,15 @@ pub fn record_and_sync(
 fn check_and_record(
     usable: &UsableConfig,
     name: &str,
+    direction: Direction,
     record: impl FnOnce(&Config, &str) -> Result<String, Problem>,
 ) -> Result<Vec<String>, Problem> {
     usable.config.service_here(name)?;
     let state = usable.state()?;
     let mut lines = vec![format!("{name}: {}", record(&usable.config, name)?)];
-    if pause::active(&state, name, SystemClock::default().now())?.is_some() {
-        lines.push(format!("  -> {name} is paused: nothing is done until `renew resume {name}`"));
-    }
+    let mut standstills = Standstill::of(&state, name)?;
+    standstills.retain(|it| direction == Direction::Forward || *it == Standstill::Pause);
+    lines.extend(standstills.into_iter().map(|it| it.advice(name)));
     Ok(lines)
 }
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::clients::clients;
-use super::command::{Args, Command, JSON, Operands, Usage};
+use super::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::load::{self, UsableConfig};
 use super::output::{self, EXIT_SETUP};
 use super::screen::Screen;
@@ -27,6 +27,7 @@ use explanation::Explanation;
 pub(super) const COMMAND: Command = Command {
     name: "why",
     summary: "explain the last change of a service",
+    task: Task::Everyday,
     help: HELP,
     options: &[JSON],
     operands: Operands::Service,

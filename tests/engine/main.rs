@@ -31,6 +31,7 @@ mod change {
     pub mod oneshot;
     pub mod order;
     mod waiting;
+    mod way_on;
 }
 #[allow(dead_code, unused_imports, reason = "as above")]
 mod chaos;

@@ -38,8 +38,8 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
 /// Each command with the options that its help lists.
 fn commands() -> BTreeMap<String, BTreeSet<String>> {
     let overview = output(RENEW, &["--help"]);
-    let list =
-        between(&overview, "\nCommands:\n", "\n\n").lines().filter(|line| !line.starts_with("   "));
+    let lines = between(&overview, "\nEveryday commands:\n", "\nOptions:").lines();
+    let list = lines.filter(|line| line.starts_with("  ") && !line.starts_with("   "));
     let mut commands = BTreeMap::new();
     for name in
         list.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help")

@@ -79,8 +79,9 @@ fn help(args: &[&str]) -> String {
 fn commands() -> String {
     let overview = help(&["--help"]).replacen(concat!(" ", env!("CARGO_PKG_VERSION")), "", 1);
     let mut page = format!("# All commands\n\n```text\n{overview}```\n");
-    let lines = overview.lines().skip_while(|line| *line != "Commands:").skip(1);
-    for name in lines.map_while(|line| line.split_whitespace().next()).filter(|it| *it != "help") {
+    let lines = overview.lines().take_while(|line| *line != "Options:");
+    let rows = lines.filter(|line| line.starts_with("  "));
+    for name in rows.filter_map(|line| line.split_whitespace().next()).filter(|it| *it != "help") {
         page += &format!("\n## renew {name}\n\n```text\n{}```\n", help(&[name, "--help"]));
     }
     page

@@ -172,7 +172,10 @@ fn status_fits_the_screen_and_watch_redraws_it() {
     let low = sandbox.on_terminal((80, 9), "status", PLAIN).shows(&["1 of 1 services are ok"]);
     assert!(low.stdout.lines().count() < 9, "{low}");
     sandbox.on_terminal((80, 8), "status --all", PLAIN).shows(&["app/web"]);
-    sandbox.on_terminal((80, 24), "", PLAIN).expect(0).shows(&["Commands:", "`renew run`"]);
+    sandbox
+        .on_terminal((80, 24), "", PLAIN)
+        .expect(0)
+        .shows(&["Everyday commands:", "`renew run`"]);
     let twice = "status --watch & until [ $(grep -c '^Last run' screen) -ge 2 ]; do sleep 0.2; done; kill $!; wait $!";
     sandbox.on_terminal((80, 24), twice, &[("SCREEN", "screen")]).expect(0).shows(&["\u{1b}[2J"]);
 }
