@@ -1,5 +1,5 @@
 //! The history of a service: its current result, its last failure and its latest changes. It is
-//! for people; no run decides by it. A versioned format that is printed as it is stored.
+//! mainly for people. A versioned format that is printed as it is stored.
 
 mod evidence;
 mod sighting;

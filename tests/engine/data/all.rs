@@ -100,7 +100,7 @@ fn immich_gets_a_copy_of_its_database_that_only_a_person_restores() {
     );
     shop.push(&stack("2-bad"));
     let plan = shop.renew("plan").shows(&["only a part", "left out"]);
-    assert!(!plan.stdout.contains("held"), "{plan}");
+    assert!(!plan.stdout.contains("kept down"), "{plan}");
     let failed = shop.with_customer(|| sync(&shop.sandbox, 2, "failed"));
     shop.assert_data_stayed();
     assert_eq!(copied(&shop, "snapshot"), "data");

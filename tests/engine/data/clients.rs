@@ -15,8 +15,9 @@ fn a_worker_is_held_so_that_only_the_rows_of_the_failed_version_go_back() {
     let stack = |tag| json!({ "db": db("1"), "web": shop.web(tag), "worker": worker("worker:1") });
     shop.deploy(&stack("1"), "changed");
     shop.push(&stack("2-bad"));
-    shop.renew("plan").shows(&["held", "worker"]);
-    shop.with_customer(|| sync(&shop.sandbox, 2, "rolled_back")).shows(&["held", "depends_on"]);
+    shop.renew("plan").shows(&["kept down", "worker"]);
+    shop.with_customer(|| sync(&shop.sandbox, 2, "rolled_back"))
+        .shows(&["kept down", "depends_on"]);
     shop.sandbox.runs(&["db", "web", "worker"]);
     shop.assert_set_aside_only("web:2-bad");
 

@@ -67,7 +67,7 @@ fn orders_through_a_front_end_stay_and_the_site_is_not_held() {
 
     shop.push(&stack("api:1", "side:3"));
     let plan = shop.renew("plan").shows(&["the data stays"]);
-    assert!(!plan.stdout.contains("held"), "{plan}");
+    assert!(!plan.stdout.contains("kept down"), "{plan}");
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn a_client_that_a_tunnel_talks_to_is_not_held() {
     shop.order_through("tunnel:1,api:1,db:1");
     shop.push(&stack("side:2"));
     let plan = shop.renew("plan").shows(&["the data stays"]);
-    assert!(!plan.stdout.contains("held"), "{plan}");
+    assert!(!plan.stdout.contains("kept down"), "{plan}");
 }
 
 #[test]

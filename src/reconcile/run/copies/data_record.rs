@@ -207,7 +207,7 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
     let has_failed = applied.failed().keys().any(|key| !data.held.contains(key));
     if has_failed && !data.held.is_empty() {
         report.notes.push(format!(
-            "held down during the change: {}; if the new version needs one of them, say so with depends_on",
+            "kept down during the change: {}; if the new version needs one of them, say so with depends_on",
             names(&data.held)
         ));
     }

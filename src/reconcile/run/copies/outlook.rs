@@ -75,7 +75,7 @@ fn describe(
     let SnapshotPlan { circle, held, changed, .. } = snapshot;
     let mut notes = Vec::new();
     if !held.is_empty() {
-        notes.push(format!("held, and started again once the change is judged: {}", names(held)));
+        notes.push(format!("kept down until the change is judged: {}", names(held)));
     }
     if plan.snapshot.is_first_start {
         return Ok(notes);
