@@ -18,6 +18,10 @@ pub fn of(
     record: &Record,
     unmoved: &Unmoved,
 ) -> BTreeSet<String> {
+    // Without a release it is unknown what runs on these files, as after a rename.
+    if !record.is_release() {
+        return BTreeSet::new();
+    }
     let in_use = mounted_now(scope.top(), record);
     let ownership = scope.cx.worktree.ownership();
     let is_shared = |mount: &String| {
