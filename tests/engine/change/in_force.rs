@@ -176,20 +176,32 @@ fn a_rollback_by_hand_removes_what_was_added_since() {
         beside("queue", "3", "volumes: [/data], depends_on: [relay]"),
         beside("relay", "3", ""),
     ];
+    // The sandbox cannot find the anonymous volume of a container that renew has removed.
+    let spare_of = |name: &str| {
+        let container = sandbox.fill(&format!("SANDBOX-{name}-1"));
+        let names = "{{range .Mounts}}{{if eq .Type \"volume\"}}{{.Name}}{{end}}{{end}}";
+        sandbox.docker(["inspect", "-f", names, &container])
+    };
+    let mut spares = vec![spare_of("db")];
     push(&sandbox, &new.concat());
     sandbox.renew(["sync"]).expect(0);
     sandbox.shell_in("queue", "echo mail >/data/jobs");
+    spares.push(spare_of("renamed"));
 
     let back = sandbox.renew(["rollback", "app"]).expect(0);
     assert!(back.stderr.contains("queue is no part of release 1, but stays"), "{back}");
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["db", "queue", "relay", "web"]);
+    spares.push(spare_of("db"));
     sandbox.renew(["follow", "app"]).expect(0);
     assert_eq!(
         Vec::from_iter(sandbox.ids().into_keys()),
         ["proxy", "queue", "relay", "renamed", "web", "worker"]
     );
     assert_eq!(sandbox.shell_in("queue", "cat /data/jobs"), "mail");
+    for volume in spares {
+        sandbox.docker(["volume", "rm", &volume]);
+    }
     sandbox.settled();
 }
 
