@@ -25,7 +25,7 @@ const SECTIONS: [&str; 7] =
 pub struct Ceded {
     /// All of their paths, also those that git has reclaimed since.
     pub paths: BTreeSet<String>,
-    /// Those that were still in the index when the pass began.
+    /// Those that were still in the index when the pass began, or are in the commit that it stays on.
     pub leaving: BTreeSet<String>,
 }
 
@@ -35,7 +35,18 @@ impl Ceded {
         Ceded { paths: ceded_files::load(state).into_keys().collect(), leaving: BTreeSet::new() }
     }
 
-    /// The same, with those that `target` cedes. `accepted` is the last commit that could be deployed.
+    /// The same for the commit before a target with these `differences`, which the tree could not reach.
+    /// That commit may still track what the target has ceded by now, and must not reclaim it.
+    pub fn short_of_target(state: &StateDir, differences: &[Move]) -> Ceded {
+        let mut files = ceded_files::load(state);
+        let paths = files.keys().cloned().collect();
+        files.retain(|path, file| {
+            file.saved_in.is_none() && differences.iter().all(|it| it.path != *path)
+        });
+        Ceded { paths, leaving: files.into_keys().collect() }
+    }
+
+    /// The stored files, with those that `target` cedes. `accepted` is the last commit that could be deployed.
     ///
     /// # Errors
     /// When git fails.

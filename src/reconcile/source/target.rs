@@ -46,7 +46,10 @@ impl TargetChoice {
     /// # Errors
     /// Returns `refused` if there is no fallback.
     pub fn fall_back(&self, state: &StateDir, refused: Problem) -> Result<TargetChoice, Problem> {
-        TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refused)
+        let choice =
+            TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refused)?;
+        let Some(differences) = &self.differences else { return Ok(choice) };
+        Ok(TargetChoice { ceded: Arc::new(Ceded::short_of_target(state, differences)), ..choice })
     }
 
     fn from_fallback(
