@@ -213,3 +213,25 @@ fn a_commit_holds_its_tied_changes_and_a_tag_only_images() {
         );
     }
 }
+
+#[test]
+fn no_change_goes_ahead_without_the_new_compose_service_that_it_needs() {
+    // The tag of `app` waits, and git lets it depend on `new`.
+    for (beside_images, same_image, whole, images) in
+        [("app new", "", "", "app"), ("app new", "app", "app new", ""), ("new", "", "app new", "")]
+    {
+        let mut changes = TiedChanges {
+            new_images: keys("app new"),
+            moved_tags: keys("app"),
+            added: keys("new"),
+            beside_images: keys(beside_images),
+            ..TiedChanges::default()
+        };
+        changes.ties.entry(key("app")).or_default().needs = keys("new");
+        changes.ties.entry(key("new")).or_default().shares_with = keys(same_image);
+        let mut expected = Vec::from_iter(keys(whole).into_iter().map(Waiter::ComposeService));
+        expected.extend(keys(images).into_iter().map(Waiter::ImageOf));
+        let waiters = changes.waiters(&keys("app"), &keys(""));
+        assert_eq!(waiters, expected, "{beside_images}, {same_image}");
+    }
+}

@@ -21,6 +21,8 @@ pub(crate) struct TiedChanges {
     pub new_images: Keys,
     /// Those of them that have their old reference, and could keep their image.
     pub moved_tags: Keys,
+    /// Those that the release does not have.
+    pub added: Keys,
     /// Those that would be due even if these tags had stayed.
     pub beside_images: Keys,
     /// Those that only follow a container which is replaced.
@@ -40,11 +42,15 @@ impl TiedChanges {
 
         // Nothing of these can go ahead, and neither can what is replaced together with them.
         let mut whole = self.of_same_commits(in_git);
-        whole.extend(&(&self.new_images & &tied) - &self.moved_tags);
+        let images = &self.new_images & &tied;
+        let needed = self.needed_additions(&images, &whole);
+        whole.extend(&(&images - &self.moved_tags) - &needed);
         let whole = self.closure(whole, |one, other| {
+            let would_lack = self.added.contains(other) && !self.rotations.contains_key(one);
             self.ties[one].bound_to.contains(other)
                 || self.ties[other].bound_to.contains(one)
-                || self.dependents.contains(one) && self.ties[one].needs.contains(other)
+                || (would_lack || self.dependents.contains(one))
+                    && self.ties[one].needs.contains(other)
         });
 
         let mut waiters = Vec::new();
@@ -56,6 +62,22 @@ impl TiedChanges {
             }
         }
         waiters
+    }
+
+    /// The new compose services that go ahead for a change which needs them. One that uses or needs any
+    /// of the other `images` may be the migration of that version, and stays.
+    fn needed_additions(&self, images: &Keys, whole: &Keys) -> Keys {
+        let held = self.closure(&(images - &self.added) | whole, |one, other| {
+            let own = &self.ties[one];
+            self.added.contains(one)
+                && (own.needs.contains(other) || own.shares_with.contains(other))
+        });
+        let free = &self.added - &held;
+        let ahead = &(&self.beside_images - whole) - &(images - &self.moved_tags);
+        let ahead = self.closure(ahead, |one, other| {
+            free.contains(one) && self.ties[other].needs.contains(one)
+        });
+        &ahead & &free
     }
 
     /// The changes with a tie to the `roots`, without the rotations that came after all of them. One

@@ -102,6 +102,9 @@ fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
         if at.has_new_image(action) {
             changes.new_images.insert(key.clone());
         }
+        if action.makes() && record.service(&key).is_none() {
+            changes.added.insert(key.clone());
+        }
         if action.reason == Reason::Dependent {
             changes.dependents.insert(key.clone());
         }
