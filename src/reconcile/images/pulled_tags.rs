@@ -78,7 +78,7 @@ pub fn may_go_back(
     let mut is_own = has_put(record, reference, tagged);
     for other in cx.config.here().filter(|other| other.name.as_str() != service) {
         let Ok(theirs) = cx.state.record(other.name.as_str()) else { return false };
-        if needs(&theirs, reference, tagged) {
+        if needs(&theirs, reference, tagged) || has_stopped_for(&theirs, reference, tagged) {
             return false;
         }
         is_own |= has_put(&theirs, reference, tagged);
@@ -98,6 +98,18 @@ fn needs(record: &Record, reference: &str, tagged: &str) -> bool {
         || attempts.any(|attempt| {
             listed(&attempt.goal.image) == name && ["", tagged].contains(&&*attempt.goal.image_id)
         })
+}
+
+/// Returns true if a user of the tag is down for a snapshot. Its plan counts on the `tagged` image, but
+/// its attempt is stored only after the copy.
+fn has_stopped_for(record: &Record, reference: &str, tagged: &str) -> bool {
+    record.data.stopped.iter().any(|key| {
+        let past = record.service(key).filter(|past| !past.completed);
+        let failure = record.last_quarantine(key).filter(|entry| entry.holds());
+        past.is_some_and(|past| listed(&past.image) == listed(reference))
+            && record.attempt(key).is_none()
+            && failure.is_none_or(|entry| entry.target.image_id != tagged)
+    })
 }
 
 /// Gives a tag back to the image `in_force`. The newer image waits under its private name again.
