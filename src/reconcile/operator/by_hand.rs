@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use super::held_back::HeldBack;
-use super::typed_files::{complete_older_files, copy_local_edits, shared_paths};
+use super::typed_files::{complete_older_files, copy_local_edits, shared_files};
 use crate::config::{Config, Service};
 use crate::docker::compose::{Compose, Scope};
 use crate::problem::{Cause, Problem};
@@ -72,9 +72,9 @@ impl ByHand {
         let mut by_hand = ByHand { scopes: in_tree, files: Vec::new(), held_back: Vec::new() };
         let state = StateDir::at(&config.state_dir);
         let held_back = HeldBack::find(clients, service, record)?;
-        let shared = shared_paths(config, &state, service, record);
+        let shared = shared_files(config, &state, service, record);
         let may_differ = held_back.has_any()
-            || !shared.is_empty()
+            || !shared.paths.is_empty()
             || record.is_release() && fetches(&state, service);
         if !service.has_env_program() && !may_differ {
             return Ok(by_hand);

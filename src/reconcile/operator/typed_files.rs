@@ -5,6 +5,8 @@ use std::path::Path;
 
 use super::held_back::HeldBack;
 use crate::config::{Config, Service, tree_top};
+use crate::git::Git;
+use crate::git::fast_forward::is_ancestor;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::env_file::BYTES_MAX;
@@ -53,37 +55,70 @@ fn defining_paths(record: &Record) -> BTreeSet<String> {
     &record.paths - &record.services().flat_map(|(_, past)| past.files.keys().cloned()).collect()
 }
 
-/// Those of them that another service uses too, or has removed.
-pub fn shared_paths(
+/// The files of a release that other services may move.
+pub struct SharedFiles {
+    pub paths: BTreeSet<String>,
+    /// The commits at which their other users may keep them.
+    commits: BTreeSet<String>,
+}
+
+impl SharedFiles {
+    /// Returns true if another service has moved a file from an `older` commit to this `content`.
+    fn is_moved_to(
+        &self,
+        git: &Git<'_>,
+        older: &str,
+        path: &str,
+        content: &[u8],
+    ) -> Result<bool, Problem> {
+        for commit in self.commits.iter().filter(|_| self.paths.contains(path)) {
+            if is_ancestor(git, older, commit)?
+                && git.content_at(commit, path)?.as_deref() == Some(content)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Finds the defining files that another service uses too, or has removed.
+pub fn shared_files(
     config: &Config,
     state: &StateDir,
     service: &Service,
     record: &Record,
-) -> BTreeSet<String> {
+) -> SharedFiles {
+    let mut commits = BTreeSet::new();
     let mut paths = if service.is_observed() { BTreeSet::new() } else { defining_paths(record) };
     if !paths.is_empty() {
         let others = config.here().filter(|other| other.name != service.name);
         let records = others.filter_map(|other| state.record(other.name.as_str()).ok());
-        let used = BTreeSet::from_iter(records.flat_map(|theirs| theirs.paths));
+        let mut used = BTreeSet::new();
+        for theirs in records.filter(|theirs| !theirs.paths.is_disjoint(&paths)) {
+            used.extend(theirs.paths);
+            commits.insert(theirs.commit);
+            commits.extend(theirs.pending.files.into_values().map(|files| files.commit));
+        }
         let top = tree_top(&config.repo.dir);
         paths.retain(|path| used.contains(path) || !top.join(path).exists());
     }
-    paths
+    SharedFiles { paths, commits }
 }
 
-/// Another service may have moved the `shared` files to `head` while this one had no run, as in a pause.
+/// Another service may have moved the `shared` files towards `head` while this one had no run, as in a pause.
 /// The export then gets the older ones back, unless its own files or containers have followed. Returns true
 /// if it does.
 pub fn complete_older_files(
     resolver: &Resolver<'_>,
     head: &str,
     (record, held_back): (&Record, &HeldBack<'_>),
-    shared: &BTreeSet<String>,
+    shared: &SharedFiles,
 ) -> Result<bool, Problem> {
     let git = resolver.git();
     let kept = record.pending.files.values().find(|files| files.release <= record.release);
     let older = kept.map_or(&record.commit, |files| &files.commit);
-    if shared.is_empty() || older == head || git.commit(older)?.is_none() {
+    if shared.paths.is_empty() || older == head || git.commit(older)?.is_none() {
         return Ok(false);
     }
     let mut moved = Vec::new();
@@ -95,13 +130,17 @@ pub fn complete_older_files(
             continue;
         }
         let new = git.content_at(head, &path)?;
-        let Some(old) = git.content_at(older, &path)?.filter(|old| Some(old) != new.as_ref())
-        else {
+        let Some(old) = git.content_at(older, &path)? else { continue };
+        let present = read_bounded(&in_tree, BYTES_MAX).ok();
+        if let Some(content) = present.as_ref().filter(|it| **it != old && present != new)
+            && shared.is_moved_to(git, older, &path, content)?
+        {
+            moved.push((path, old));
+        } else if Some(&old) == new.as_ref() {
             continue;
-        };
-        if read_bounded(&in_tree, BYTES_MAX).ok() != new {
+        } else if present != new {
             has_older_file = true;
-        } else if shared.contains(&path) {
+        } else if shared.paths.contains(&path) {
             moved.push((path, old));
         } else {
             has_followed = true;
