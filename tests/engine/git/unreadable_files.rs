@@ -79,7 +79,7 @@ fn holds_up_only_its_service(taking: &str, is_readable: bool) {
     );
 
     commit(&[("SANDBOX-a/config/app.ini", "2")]);
-    for fault in [&["kill"][..], &["rm", "-f"], &["top"]] {
+    for fault in [&["kill"][..], &["rm", "-f"], &["inspect"]] {
         sandbox.docker([fault, &[&sandbox.ids()["owner"][0]]].concat());
         let synced = sandbox.plan_then_sync(1);
         let named = ["config/app.ini", "user 911", "-a-owner-1"];
@@ -141,6 +141,6 @@ fn a_full_disk_blocks_the_healing_of_no_service() {
     }
     sandbox.only_changed(&before, &[]);
     shell(&sandbox, "rm SANDBOX/filler");
-    sandbox.renew(["sync"]).expect(0);
-    assert_eq!(read_in(&sandbox, "owner", "/config/app.ini"), "2");
+    let output = sandbox.renew(["sync"]).expect(0);
+    assert_eq!(read_in(&sandbox, "owner", "/config/app.ini"), "2", "{output}");
 }
