@@ -142,6 +142,7 @@ deny:
 # Installs the tools of all tests, or only those of `make test-rest` or `make test`.
 setup: setup-rest
 	scripts/setup all
+	@scripts/gitea || echo "setup: the test with a real Gitea cannot run"
 
 setup-rest:
 	scripts/setup rest
