@@ -11,6 +11,7 @@
     allow(clippy::disallowed_methods, reason = "tests lay out files as anybody would")
 )]
 
+mod answers;
 pub mod cli;
 pub mod config;
 pub mod control;

@@ -20,6 +20,7 @@ groups:
         expr: >-
           renew_service_failing == 1
           unless ignoring (state) renew_service_state{state=~"quarantined|rolled_back"} == 1
+          unless (renew_quarantined > 0 and ignoring (state) renew_service_state{state="unverified"} == 1)
         for: 15m
         labels: {severity: critical}
         annotations:

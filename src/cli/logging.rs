@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use log::{Level, LevelFilter};
 
+use super::live_line;
 use super::render::LoggedDetail;
 use super::untrusted_text::one_line;
 use crate::config::hints;
@@ -95,7 +96,7 @@ pub fn start(table: FinalTable) {
                     Some((step, _reason)) if record.target() == STEP_LOG => step,
                     _ => &text,
                 };
-                writeln!(line, "{}{}", prefix(level), one_line(progress))
+                writeln!(line, "{}{}{}", live_line::eraser(), prefix(level), one_line(progress))
             }
             Destination::Journal => {
                 let text = if json { json_line(level, &text) } else { one_line(&text) };

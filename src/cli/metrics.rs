@@ -19,7 +19,7 @@ pub(super) const COMMAND: Command = Command {
 const HELP: &str = "Usage: renew [--config PATH] metrics
 
 Prints the status as Prometheus metrics, for the textfile directory of
-node_exporter. It needs no daemon, and asks neither docker nor git. A daemon
+node_exporter. It needs no daemon, and asks docker but not git. A daemon
 serves the same and more with `listen.metrics`; see docs/monitoring.md.
 
 Exit codes: 0, also if the metrics report trouble; 1 if there is no usable
@@ -31,8 +31,9 @@ Example:
 ";
 
 fn run(file: Option<&ConfigFile>) -> u8 {
-    output::print_result(
-        load::load(file)
-            .and_then(|usable| Ok(metrics::text(&usable.config, &status::read(&usable, &[])?))),
-    )
+    output::print_result(load::load(file).and_then(|usable| {
+        let mut status = status::read(&usable, &[])?;
+        status::engine::add_health(&mut status, &usable.config);
+        Ok(metrics::text(&usable.config, &status))
+    }))
 }

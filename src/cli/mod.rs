@@ -23,6 +23,7 @@ mod invite;
 mod last_output;
 mod launcher;
 mod leave;
+mod live_line;
 mod load;
 mod logging;
 mod man;
@@ -31,6 +32,7 @@ mod notices;
 mod output;
 mod pause;
 mod plan;
+mod progress;
 mod push;
 mod pushed_sync;
 mod quiet;
@@ -54,6 +56,7 @@ mod unlock;
 mod untrusted_text;
 pub mod validate;
 mod verb;
+mod wait;
 mod way_on;
 mod why;
 
@@ -74,6 +77,7 @@ const COMMANDS: &[Command] = &[
     status::COMMAND,
     plan::COMMAND,
     sync::COMMAND,
+    wait::COMMAND,
     why::COMMAND,
     history::COMMAND,
     compose::COMMAND,

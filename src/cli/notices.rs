@@ -9,9 +9,10 @@ use std::thread;
 use std::time::Duration;
 
 use super::{clients, load, logging};
+use crate::answers;
 use crate::config::{Config, ConfigFile};
 use crate::events::{self, Audience, EventLine, EventName, Novelty};
-use crate::notices::{Outbox, is_behind, is_wanted, keeps_state};
+use crate::notices::{Outbox, is_behind, is_forge, is_wanted, keeps_state};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::container::{self, Lifetime};
 use crate::sys::env;
@@ -37,6 +38,11 @@ static SENDER: Mutex<Option<Detached>> = Mutex::new(None);
 pub fn around_daemon<T>(daemon: impl FnOnce() -> T) -> T {
     let outbox = Outbox::new(Arc::new(SystemClock::default()));
     let (shared, latest) = (Arc::clone(&outbox), Arc::new(Mutex::new(None)));
+    let (for_forges, in_use) = (Arc::clone(&outbox), Arc::clone(&latest));
+    answers::listen(move |_| {
+        let config: Option<Arc<Config>> = Option::clone(&locked(&in_use));
+        config.inspect(|config| for_forges.wake_forges(config));
+    });
     events::subscribe(move |config, line, novelty| {
         if is_news(line, novelty) {
             shared.post(config, line);
@@ -101,6 +107,13 @@ pub fn around_command<T>(command: impl FnOnce() -> T) -> T {
             log::warn!("cannot send a notice of event {}: {cause}", line.seq);
         }
     });
+    answers::listen(|config| {
+        if config.notify.iter().any(is_forge)
+            && let Err(cause) = hand_over(config, "")
+        {
+            log::warn!("cannot send the status of the commit: {cause}");
+        }
+    });
     let result = command();
     if let Some(sender) = locked(&SENDER).take() {
         let timeout =
@@ -119,17 +132,19 @@ pub fn serve_if_asked(mut args: impl Iterator<Item = OsString>) -> bool {
     clients::learn_own_container();
     let Ok(usable) = load::load(Some(&ConfigFile::named(path))) else { return true };
     let outbox = Outbox::new(Arc::new(SystemClock::default()));
+    let config = Arc::new(usable.config);
     for text in io::stdin().lock().lines().map_while(Result::ok) {
-        if let Ok(line) = serde_json::from_str(&text) {
-            outbox.post(&usable.config, &line);
+        match serde_json::from_str(&text) {
+            Ok(line) => outbox.post(&config, &line),
+            Err(_) => outbox.wake_forges(&config),
         }
     }
-    outbox.catch_up(&Arc::new(usable.config));
+    outbox.catch_up(&config);
     outbox.close(SENDER_TIMEOUT);
     true
 }
 
-/// Passes a line on. After a failure the next line starts a new process.
+/// Passes a line on; an empty one says that the state has changed. After a failure the next line starts a new process.
 fn hand_over(config: &Config, line: &str) -> io::Result<()> {
     let mut slot = locked(&SENDER);
     let mut sender = match slot.take() {

@@ -69,6 +69,7 @@ impl PushPasses for PushedSync {
         let mut host = status::read(&usable, &names)
             .unwrap_or_else(|problems| HostStatus { problems, ..HostStatus::default() });
         if service.is_some() {
+            status::engine::add_health(&mut host, config);
             return Ok(why::remote(&usable, &host));
         }
         status::outages::add(&mut host, usable.config);

@@ -167,7 +167,10 @@ fn start_daemon(
         clock: Arc::new(*CLOCK),
         inbox,
     };
-    let ended = daemon::run(setup);
+    let ended = daemon::run_with(setup, |config| {
+        let sight = reconcile::look_at_health(&clients(&CLOCK, config, Stop::default()), config);
+        sight.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default()
+    });
     download.end();
     ended.map_err(|problem| {
         if problem.cause == Cause::AlreadyRunning {

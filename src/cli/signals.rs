@@ -18,6 +18,8 @@ use crate::sys::stop::{Stop, is_ignored};
 /// finds none if an earlier call has forwarded the signal already.
 const FLAG_POLL: Duration = Duration::from_millis(20);
 const FLAG_POLLS_MAX: u32 = 50;
+/// Interval between two checks for Ctrl-C.
+const CANCEL_POLL: Duration = Duration::from_millis(100);
 
 /// The signals of this process.
 #[derive(Debug, Clone, Default)]
@@ -95,6 +97,15 @@ impl Signals {
                 log::warn!("cannot tell signals apart: {cause}");
             }
         }
+    }
+
+    /// Sleeps for some time. Returns false as soon as a signal has come.
+    pub fn sleep(&self, time: Duration) -> bool {
+        let clock = SystemClock::default();
+        while !self.stop.is_asked() && clock.monotonic() < time {
+            clock.sleep(CANCEL_POLL.min(time.saturating_sub(clock.monotonic())));
+        }
+        !self.stop.is_asked()
     }
 
     /// 128 plus the number of the signal, as a shell reports it; `None` if no signal came.

@@ -11,10 +11,7 @@ use crate::decide::scheduler::Trigger;
 use crate::reconcile::{self, PassRequest, Report, Synced};
 use crate::state::last_run::Runner;
 use crate::state::{History, StateDir};
-use crate::sys::clock::{Clock, SystemClock};
-
-/// The interval between two checks for a signal.
-const CANCEL_POLL: Duration = Duration::from_millis(100);
+use crate::sys::clock::SystemClock;
 
 /// The time for which this process has to put its fetch off; `None` if there is none, or no
 /// schedule has started it.
@@ -38,14 +35,5 @@ pub(super) fn heal(mut request: PassRequest<'_>, signals: &Signals) -> Option<Re
             Some(report)
         }
         Synced::Done(_) | Synced::ConfigMoved(_) | Synced::FoldersChanged(_) => None,
-    }
-}
-
-/// Sleeps for `delay`, or until a signal comes.
-pub(super) fn wait(delay: Duration, signals: &Signals) {
-    let clock = SystemClock::default();
-    let end = clock.monotonic() + delay;
-    while clock.monotonic() < end && !signals.stop.is_asked() {
-        clock.sleep(CANCEL_POLL);
     }
 }

@@ -1,6 +1,8 @@
-//! `renew status`: the state of each service after its last run, and the problems that need a
-//! human. Reads stored state and asks the daemon, or else the engine; waits for no run.
+//! `renew status`: whether each service matches git and works, and the problems that need a human.
+//! Reads stored state and asks the daemon and the engine; waits for no run.
 
+pub mod answers;
+pub mod engine;
 mod headline;
 pub mod outages;
 mod text;
@@ -45,11 +47,11 @@ const HELP: &str = "Usage: renew [--config PATH] status [NAME]... [--check] [--a
                              [--json]
        renew [--config PATH] status [NAME]... --watch
 
-Shows when renew last ran, and each service as that run left it: its state, the
-commit and images that run, and the changes that are pending. Then it lists the
-problems that need a human, each with its remedy: under \"Can wait\" if the
-version before a failed change was seen running. It asks the daemon, if one is
-running, and else docker; never git or the network.
+Shows whether the newest commit runs: for each compose service, whether it
+matches git and whether it works. Then come the result of each last run, the
+images, the pending changes, and the problems that need a human with their
+remedies: under \"Can wait\" if the version before a failed change still runs.
+It asks the daemon and docker; never git or the network.
 
 {options}
 
@@ -58,7 +60,7 @@ States:
   rolled back  a change failed, and was undone
   quarantined  the same, later: that change is not tried again by itself
   failed       something could not be done; the service may be down
-  unverified   it was changed, and is not yet known to be healthy
+  unverified   a change has begun, and is not yet known to be good
   deferred     a change waits for its window, or for `renew approve`
   refused      a change would not be safe now
   observed     it differs from git, and its `mode` is to change nothing
@@ -75,8 +77,6 @@ const EXIT_NEEDS_HUMAN: u8 = 2;
 const LINES_MAX: usize = 30;
 /// Interval between two screens of `--watch`.
 const REFRESH: Duration = Duration::from_secs(2);
-/// Interval between two checks for Ctrl-C.
-const CANCEL_POLL: Duration = Duration::from_millis(100);
 /// Clears a terminal and goes to its first line (ECMA-48, `ED` and `CUP`).
 const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 
@@ -118,7 +118,6 @@ fn watch(file: Option<&ConfigFile>, args: &Args, signals: &Signals) -> u8 {
         let written = writeln!(io::stderr(), "renew: status --watch needs a terminal");
         return exit_after(written, EXIT_USAGE);
     }
-    let clock = SystemClock::default();
     loop {
         let status = load_and_read(file, &args.operands);
         let text = shown(&status, args);
@@ -127,12 +126,8 @@ fn watch(file: Option<&ConfigFile>, args: &Args, signals: &Signals) -> u8 {
         if written.is_err() {
             return exit_after(written, code);
         }
-        let end = clock.monotonic() + REFRESH;
-        while clock.monotonic() < end {
-            if signals.stop.cancel().is_set() {
-                return 0;
-            }
-            clock.sleep(CANCEL_POLL);
+        if !signals.sleep(REFRESH) {
+            return 0;
         }
     }
 }

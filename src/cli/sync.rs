@@ -11,7 +11,7 @@ use super::load::{self, UsableConfig, problems_of};
 use super::output::{EXIT_SETUP, exit_after, print_json, print_text};
 use super::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::signals::Signals;
-use super::{diagnostics, logging, notices, render, self_update, splay, starter};
+use super::{diagnostics, logging, notices, progress, render, self_update, splay, starter};
 use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::events::{self, Event};
@@ -190,7 +190,7 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
         if let Some(report) = healed.filter(|_| !args.json) {
             print(&report, Some(&first.config.state_dir), exit_code(&report), args);
         }
-        splay::wait(delay, signals);
+        signals.sleep(delay);
         first = load()?;
     }
     sys::temp::sweep_shared();
@@ -206,7 +206,9 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
     match args.dry_run {
         true => plan(&clients, first, args),
         false => {
-            sync(&clients, first, file, args).inspect_err(|_| self_update::excuse_mistake(file))
+            let state = StateDir::at(&first.config.state_dir);
+            progress::around(&state, || sync(&clients, first, file, args))
+                .inspect_err(|_| self_update::excuse_mistake(file))
         }
     }
 }

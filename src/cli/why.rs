@@ -77,7 +77,12 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         ))
     });
     let code = match read {
-        Ok((host, usable)) => print(args, explanation(&usable, &host, &signals.stop), &host),
+        Ok((mut host, usable)) => {
+            if args.has(JSON) {
+                status::engine::add_health(&mut host, &usable.config);
+            }
+            print(args, explanation(&usable, &host, &signals.stop), &host)
+        }
         Err(problems) => print(args, None, &HostStatus { problems, ..HostStatus::default() }),
     };
     Ok(signals.exit_code().unwrap_or(code))

@@ -6,6 +6,7 @@ mod config_watch;
 mod discovery;
 mod handlers;
 mod healing;
+mod health_look;
 mod heartbeat;
 mod listener;
 mod log_lines;
@@ -49,6 +50,7 @@ use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
 use component_events::ComponentEvents;
 use discovery::Newcomers;
+use health_look::LookAtEngine;
 use listener::WebListener;
 use pace::PublishPace;
 use pool::WorkerPool;
@@ -112,12 +114,20 @@ impl Setup<'_> {
 /// # Errors
 /// Fails if another daemon listens on the control socket, or if no worker thread can be started.
 pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
+    run_with(setup, |_| BTreeMap::new())
+}
+
+/// The same, with a way to find the health of containers, which is otherwise unknown.
+pub(crate) fn run_with(
+    setup: Setup<'_>,
+    look: LookAtEngine,
+) -> Result<Option<Succession>, Problem> {
     let Setup { clock, inbox: (sender, inbox), .. } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
     let first = View::initial(&config, setup.path, since);
     let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
-    let queries = Queries::new(&shared, &clock);
+    let queries = Queries::new(&shared, &clock, look);
     let listener = WebListener::new(&queries, &sender);
     let handler = requests::handler(Arc::clone(&queries), sender.clone());
     listen(&mut supervisor, &config, handler)?;

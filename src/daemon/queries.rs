@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use chrono::{DateTime, Utc};
 
+use super::health_look::{HealthLook, LookAtEngine};
 use super::view::SharedStatus;
 use crate::config::Config;
 use crate::state::history::ProblemSince;
@@ -21,6 +22,7 @@ pub struct Queries {
     pub shared: Arc<SharedStatus>,
     /// The source of time.
     pub clock: Arc<dyn Clock>,
+    engine: Arc<HealthLook>,
     status: SharedAnswer,
     metrics: SharedAnswer,
     page: SharedAnswer,
@@ -29,10 +31,15 @@ pub struct Queries {
 
 impl Queries {
     /// Creates the reading side.
-    pub fn new(shared: &Arc<SharedStatus>, clock: &Arc<dyn Clock>) -> Arc<Queries> {
+    pub(super) fn new(
+        shared: &Arc<SharedStatus>,
+        clock: &Arc<dyn Clock>,
+        look: LookAtEngine,
+    ) -> Arc<Queries> {
+        let engine = HealthLook::new(look, Arc::clone(clock));
         let (status, metrics, page, summary) = Default::default();
         let (shared, clock) = (Arc::clone(shared), Arc::clone(clock));
-        Arc::new(Queries { shared, clock, status, metrics, page, summary })
+        Arc::new(Queries { shared, clock, engine, status, metrics, page, summary })
     }
 
     /// The time since which the daemon has been healthy or unhealthy, and the reason if unhealthy.
@@ -81,8 +88,15 @@ impl Queries {
         locked(&self.shared.counters)
     }
 
-    fn read(&self, config: &Config) -> HostStatus {
-        HostStatus::read(config, self.clock.now(), Some(self.shared.live()))
+    fn read(&self, config: &Arc<Config>) -> HostStatus {
+        let mut status = HostStatus::read(config, self.clock.now(), Some(self.shared.live()));
+        let last_change = status
+            .services
+            .iter()
+            .filter_map(|it| it.record.at.max(it.last_change().map(|entry| entry.last_at)))
+            .max();
+        status.add_health(&self.engine.get(config, last_change));
+        status
     }
 }
 

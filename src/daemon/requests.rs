@@ -144,7 +144,7 @@ mod tests {
         let first = View::initial(&config, &path, start);
         let shared =
             Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
-        let queries = super::Queries::new(&shared, &clock);
+        let queries = super::Queries::new(&shared, &clock, |_| Default::default());
         let heartbeats_tried = || {
             let (_, ended) = crate::sys::stoppable_wait::ending().unwrap();
             heartbeat::beat(config.heartbeat.as_ref().unwrap(), &queries, &ended).unwrap();

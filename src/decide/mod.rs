@@ -1,6 +1,7 @@
 //! Pure decisions, from values to values. Nothing here uses a file, process, network, thread or
 //! clock, so every decision can be replayed in a test.
 
+pub(crate) mod answers;
 pub mod backoff;
 pub(crate) mod data;
 pub mod debounce;

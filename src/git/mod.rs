@@ -59,6 +59,7 @@ pub mod tree;
 mod trust;
 mod unreachable;
 mod unsupported;
+pub(crate) mod web;
 pub mod worktree_hash;
 pub(crate) mod write_out;
 

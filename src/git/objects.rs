@@ -5,6 +5,8 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
+use chrono::{DateTime, Utc};
+
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry};
 use crate::problem::Problem;
@@ -120,11 +122,18 @@ impl Git<'_> {
     /// # Errors
     /// When git cannot read it.
     pub fn author_and_subject(&self, commit: &str) -> Result<(String, String), Problem> {
-        let done =
-            self.check(&["show", "-s", "--no-show-signature", "--format=%an%x00%s", commit])?;
-        let text = String::from_utf8_lossy(&done.stdout);
-        let (author, subject) = text.trim_end().split_once('\0').unwrap_or_default();
-        Ok((author.to_owned(), subject.to_owned()))
+        self.caption(commit).map(|caption| (caption.author, caption.subject))
+    }
+
+    /// The same, with the time of the commit.
+    pub(crate) fn caption(&self, commit: &str) -> Result<Caption, Problem> {
+        // `git show` looks for renames, for which a partial clone downloads files.
+        let args = ["log", "-1", "--no-show-signature", "--format=%ct%x00%an%x00%s", commit, "--"];
+        let text = self.check(&args)?.text();
+        let mut parts = text.trim_end().splitn(3, '\0').map(str::to_owned);
+        let [seconds, author, subject] = std::array::from_fn(|_| parts.next().unwrap_or_default());
+        let at = seconds.parse().ok().and_then(|seconds| DateTime::from_timestamp(seconds, 0));
+        Ok(Caption { author, subject, at })
     }
 
     /// The last commits up to this one, or of a range, that changed any of these paths, newest first.
@@ -242,6 +251,14 @@ impl Git<'_> {
             _ => Ok(None),
         }
     }
+}
+
+/// What people know a commit by.
+#[derive(Default)]
+pub(crate) struct Caption {
+    pub author: String,
+    pub subject: String,
+    pub at: Option<DateTime<Utc>>,
 }
 
 /// Records of `<oid> <type> <size>\n<content>\n`; a missing object is `<oid> missing\n`.

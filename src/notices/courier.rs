@@ -2,7 +2,7 @@
 
 use super::deliver::{Miss, Post};
 use super::preset::Notice;
-use super::{alerts, forge};
+use super::{alerts, forge, host_status};
 use crate::config::notify::HeaderSource;
 use crate::config::{Config, Notify, NotifyKind, NotifyTarget};
 use crate::state::StateDir;
@@ -32,6 +32,11 @@ pub(crate) fn keeps_state(receiver: &Notify) -> bool {
     keeps(receiver) != Keeps::Nothing
 }
 
+/// Returns true if a receiver takes the statuses of commits.
+pub(crate) fn is_forge(receiver: &Notify) -> bool {
+    keeps(receiver) == Keeps::Statuses
+}
+
 /// Returns true if a catch-up has anything to send to a receiver.
 pub(crate) fn is_behind(config: &Config, receiver: &Notify, clock: &dyn Clock) -> bool {
     match keeps(receiver) {
@@ -42,7 +47,11 @@ pub(crate) fn is_behind(config: &Config, receiver: &Notify, clock: &dyn Clock) -
             all.iter().any(|alert| alerts::is_due(alert, receiver))
         }
         Keeps::Statuses => {
-            load(config, receiver).pending.iter().any(|it| forge::outcome(it, config).is_some())
+            let own = load(config, receiver);
+            let present = host_status::present(config, clock.now());
+            present.is_some_and(|present| {
+                host_status::is_due(own.host.as_ref(), &present, clock.now())
+            }) || own.pending.iter().any(|it| forge::outcome(it, config).is_some())
         }
     }
 }
@@ -58,7 +67,14 @@ pub(super) fn deliver(
         Keeps::Alerts => send_alerts(config, post, |own| alerts::note(&mut own.alerts, notice)),
         Keeps::Statuses => {
             let status = forge::status_of(notice, &StateDir::at(&config.state_dir))?;
-            with_state(config, post, |own| forge::send(&mut own.pending, post, notice, status))
+            with_state(config, post, |own| {
+                // The host goes first, or the success of one service would turn the commit green.
+                let of_host = send_host_status(config, post, own);
+                if own.host.is_some() && config.here().count() == 1 {
+                    return of_host;
+                }
+                of_host.and(forge::send(&mut own.pending, post, notice, status))
+            })
         }
     })
 }
@@ -71,9 +87,15 @@ pub(super) fn catch_up(config: &Config, post: &Post<'_>) -> Result<(), Miss> {
             alerts::align(&mut own.alerts, config, post.receiver, post.clock.now());
         }),
         Keeps::Statuses => with_state(config, post, |own| {
-            forge::end(&mut own.pending, post, |status| forge::outcome(status, config))
+            let of_host = send_host_status(config, post, own);
+            of_host.and(forge::end(&mut own.pending, post, |status| forge::outcome(status, config)))
         }),
     }
+}
+
+fn send_host_status(config: &Config, post: &Post<'_>, own: &mut ReceiverState) -> Result<(), Miss> {
+    let Some(present) = host_status::present(config, post.clock.now()) else { return Ok(()) };
+    host_status::send(own, post, &present, |own| save(config, post.receiver, own))
 }
 
 fn send_alerts(

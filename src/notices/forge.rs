@@ -30,8 +30,7 @@ pub(super) fn status_of<'n>(
     let (Some(commit), Some(Known(result))) = (&notice.line.commit, &notice.line.result) else {
         return None;
     };
-    // A forge would reject a commit that came by `renew push`.
-    if matches!(pushed::load(state), Ok(Some(push)) if !push.in_branch && push.commit == *commit) {
+    if is_unknown_to_forge(state, commit) {
         return None;
     }
     let status = match result {
@@ -43,6 +42,11 @@ pub(super) fn status_of<'n>(
         Outcome::Held | Outcome::Paused | Outcome::Skipped => return None,
     };
     Some((commit, status))
+}
+
+/// A forge would reject a commit that came by `renew push`.
+pub(super) fn is_unknown_to_forge(state: &StateDir, commit: &str) -> bool {
+    matches!(pushed::load(state), Ok(Some(push)) if !push.in_branch && push.commit == commit)
 }
 
 /// Sends the status of an event, and ends the `pending` ones that it overtakes.
@@ -94,7 +98,12 @@ pub(super) fn end(
     Ok(())
 }
 
-fn message(kind: NotifyKind, status: &PendingStatus, state: CommitState, text: &str) -> Message {
+pub(super) fn message(
+    kind: NotifyKind,
+    status: &PendingStatus,
+    state: CommitState,
+    text: &str,
+) -> Message {
     let word = match (state, kind) {
         (CommitState::Success, _) => "success",
         (CommitState::Pending, _) => "pending",

@@ -2,21 +2,22 @@
 //! waits for a receiver.
 //!
 //! In reading order: `select` decides who hears of a line; `text` words it, and `markup` disarms it;
-//! `preset` builds the bodies and addresses; `deliver` sends them; `alerts` and `forge` serve the
-//! receivers that keep state, and `courier` chooses among the three; `outbox` queues the jobs, with a
-//! thread per busy receiver.
+//! `preset` builds the bodies and addresses; `deliver` sends them; `alerts`, `forge` and
+//! `host_status` serve the receivers that keep state, and `courier` chooses among them; `outbox` queues
+//! the jobs, with a thread per busy receiver.
 
 mod alerts;
 mod courier;
 mod deliver;
 mod forge;
+mod host_status;
 mod markup;
 mod outbox;
 mod preset;
 mod select;
 mod text;
 
-pub(crate) use courier::{is_behind, keeps_state};
+pub(crate) use courier::{is_behind, is_forge, keeps_state};
 pub use outbox::Outbox;
 pub use select::is_wanted;
 

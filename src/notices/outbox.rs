@@ -99,6 +99,13 @@ impl Outbox {
         }
     }
 
+    /// The same for the forges, whose own threads find out if anything is due.
+    pub(crate) fn wake_forges(self: &Arc<Self>, config: &Arc<Config>) {
+        for (index, _) in config.notify.iter().enumerate().filter(|(_, it)| courier::is_forge(it)) {
+            self.enqueue(index, config, |queue| queue.catches_up = true);
+        }
+    }
+
     /// Waits at most `timeout` for the queues, then gives up the rest. For the end of the process.
     pub fn close(&self, timeout: Duration) {
         self.wait(timeout);

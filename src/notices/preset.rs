@@ -15,6 +15,9 @@ use crate::text::sanitize::one_line;
 /// The flag of a Discord message that turns the previews of links off.
 const SUPPRESS_EMBEDS: u8 = 4;
 
+/// The longest description of a status that GitHub takes.
+pub(super) const STATUS_BYTES_MAX: usize = 140;
+
 const JSON: &str = "application/json";
 
 /// One line for one receiver.
@@ -156,7 +159,9 @@ impl Notice {
             NotifyKind::Telegram => (whole, 4096),
             NotifyKind::Slack | NotifyKind::Matrix => (whole, 16_000),
             NotifyKind::Pagerduty => (format!("{title}: {first}"), 1024),
-            NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => (first.to_owned(), 140),
+            NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => {
+                (first.to_owned(), STATUS_BYTES_MAX)
+            }
             NotifyKind::Json
             | NotifyKind::Gotify
             | NotifyKind::Teams

@@ -8,6 +8,7 @@ mod lookup_failure;
 pub mod process_cache;
 mod registries;
 pub mod remote;
+pub(crate) mod tracker;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ use fallback::Fallback;
 use freshness::{Freshness, Sharing};
 use process_cache::ProcessCache;
 use remote::RemoteRequests;
+use tracker::{Doing, Tracker};
 
 pub(crate) use fallback::Patience;
 pub use lookup_failure::{LookupFailure, LookupFailureKind};
@@ -167,6 +169,8 @@ pub struct Clients<'a> {
     pub(crate) sees_processes: Cell<bool>,
     /// The download size of each reference that this pass has asked about.
     pub(crate) sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
+    /// The tracker of the run whose turn it is.
+    pub(crate) tracker: RefCell<Option<Tracker>>,
 }
 
 impl<'a> Clients<'a> {
@@ -209,6 +213,14 @@ impl<'a> Clients<'a> {
             copied_files: RefCell::default(),
             sees_processes: Cell::new(false),
             sizes: RefCell::default(),
+            tracker: RefCell::default(),
+        }
+    }
+
+    /// Shows what the present run is doing.
+    pub(crate) fn show(&self, doing: Doing) {
+        if let Some(tracker) = &mut *self.tracker.borrow_mut() {
+            tracker.show(doing, self.clock);
         }
     }
 

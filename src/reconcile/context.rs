@@ -22,6 +22,7 @@ use crate::reconcile::source::folders::Folders;
 use crate::reconcile::source::worktree::{TreeMemory, Worktree};
 use crate::reconcile::stack::Stack;
 use crate::state::StateDir;
+use crate::state::head::Head;
 use crate::sys;
 use run_queue::RunQueue;
 use shared_projects::SharedProjects;
@@ -54,6 +55,8 @@ pub struct Context<'a> {
     pub declared: RefCell<BTreeMap<String, DeclaredStacks>>,
     /// Cache of [`Context::directories`].
     pub directories: OnceCell<Arc<BTreeSet<String>>>,
+    /// The newest commit, in a pass that has noted it.
+    pub(crate) head: Option<Arc<Head>>,
     /// The configuration of this pass.
     pub config: &'a Config,
     /// The working tree.
@@ -70,6 +73,7 @@ pub struct ContextMemory {
     queue: RunQueue,
     declared: RefCell<BTreeMap<String, DeclaredStacks>>,
     directories: OnceCell<Arc<BTreeSet<String>>>,
+    head: Option<Arc<Head>>,
 }
 
 impl<'a> Context<'a> {
@@ -97,6 +101,7 @@ impl<'a> Context<'a> {
             previews_partner: Cell::new(false),
             declared: RefCell::default(),
             directories: OnceCell::new(),
+            head: None,
             config,
             worktree,
             replaced: RefCell::default(),
@@ -106,21 +111,31 @@ impl<'a> Context<'a> {
     /// Ends the borrows, and keeps what has been learned. The export of the target takes disk space
     /// and memory, so it is kept only for runs that have yet to begin.
     pub fn into_memory(self) -> ContextMemory {
-        let Context { shared_projects, provided, queue, declared, directories, .. } = self;
+        let Context { shared_projects, provided, queue, declared, directories, head, .. } = self;
         let (tree, mut resolver) = (self.worktree.into_memory(), self.resolver.memory);
         if queue.is_empty() {
             resolver.remove_export();
         }
-        ContextMemory { tree, resolver, shared_projects, provided, queue, declared, directories }
+        ContextMemory {
+            tree,
+            resolver,
+            shared_projects,
+            provided,
+            queue,
+            declared,
+            directories,
+            head,
+        }
     }
 
     /// Continues where an earlier context of the same pass ended.
     #[must_use]
     pub fn recall(mut self, memory: ContextMemory) -> Context<'a> {
-        let ContextMemory { shared_projects, provided, queue, declared, directories, .. } = memory;
+        let ContextMemory { shared_projects, provided, queue, declared, directories, head, .. } =
+            memory;
         self.worktree.recall(memory.tree);
         self.resolver.memory = memory.resolver;
-        Context { shared_projects, provided, queue, declared, directories, ..self }
+        Context { shared_projects, provided, queue, declared, directories, head, ..self }
     }
 
     /// Returns the commit at the start of the pass and the target commit.

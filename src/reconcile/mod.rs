@@ -57,6 +57,7 @@ pub(crate) use data::cover::Cover;
 pub(crate) use data::places::unmounted_entries;
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
+pub(crate) use observe::health::look_at_health;
 pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub(crate) use observe::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};

@@ -10,6 +10,7 @@ mod down;
 pub mod elsewhere;
 pub mod engine_outage;
 pub mod extra_networks;
+pub mod health;
 pub mod hooks;
 mod images;
 pub mod incidents;

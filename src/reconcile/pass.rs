@@ -1,6 +1,7 @@
 //! One pass over services: the repository is fetched once, paths that no service uses follow the
 //! branch, then each service has its run.
 
+mod head;
 mod left_running;
 pub mod removed_services;
 pub mod round;

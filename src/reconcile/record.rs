@@ -2,6 +2,7 @@
 //! A compose service that is neither settled nor acted on keeps its old record.
 
 pub mod attempt;
+pub mod compared;
 mod deployment;
 pub mod downtime;
 mod elsewhere;

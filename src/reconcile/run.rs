@@ -30,16 +30,19 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use crate::answers;
 use crate::config::Service;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::blind;
+use crate::reconcile::clients::tracker::Tracker;
 use crate::reconcile::context::Context;
 use crate::reconcile::data::traffic::Traffic;
-use crate::reconcile::record::history;
+use crate::reconcile::record::{compared, history};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::stack::secrets::of_service;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::secrets::{self, RunSecrets};
+use crate::state::compared::Compared;
 use crate::state::{Record, ServiceLock, commits, skipped};
 use crate::sys::child_record::ChildRecord;
 use admit::{Admission, handover};
@@ -161,6 +164,9 @@ fn advance(
             |it| Arc::clone(&it.plan.target.service),
         );
         let scope = scope.with(&service);
+        if let Some(progress) = run {
+            progress.track(scope, record);
+        }
         match (reconcile(scope, record, run), run.as_mut()) {
             (Err(Halt::Failed(problem)), Some(progress)) => progress.fail(scope, record, problem),
             (stepped, _) => stepped?,
@@ -184,11 +190,14 @@ pub struct Run {
 
 /// A run that has the lock of its service.
 struct Locked {
+    /// The clients have it during a turn. It is dropped before the lock.
+    tracker: Option<Tracker>,
     lock: ServiceLock,
     began: DateTime<Utc>,
     record: Record,
     state: State,
     traffic: RefCell<Traffic>,
+    compared: RefCell<Option<Compared>>,
 }
 
 impl Run {
@@ -224,8 +233,13 @@ impl Run {
                 return Ok(None);
             }
         };
-        if let Some(locked) = self.locked.take().filter(|_| !cx.queue.is_postponed(name)) {
+        if let Some(mut locked) = self.locked.take().filter(|_| !cx.queue.is_postponed(name)) {
+            let is_news = compared::store(cx, &locked.lock, locked.compared.take(), &report);
             history::publish(cx, &locked.lock, &report, locked.began);
+            let has_worked = locked.tracker.take().is_some_and(|tracker| tracker.has_steps());
+            if is_news || has_worked {
+                answers::announce_change(cx.config);
+            }
         }
         Ok(Some(report))
     }
@@ -250,8 +264,10 @@ impl Run {
         if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, clock) {
             log::warn!("{name}: stopped a process that a killed run had left behind");
         }
-        let (record, traffic) = Default::default();
-        let locked = Locked { lock, began: clock.now(), record, state: None, traffic };
+        let (record, traffic, compared) = Default::default();
+        let tracker = Some(Tracker::new(&cx.state, name, &cx.target.tree));
+        let locked =
+            Locked { tracker, lock, began: clock.now(), record, state: None, traffic, compared };
         let locked = self.locked.insert(Box::new(locked));
         cx.clients.round.begin_run(cx.state.last_written(name), clock);
         let record = RunScope::sync(cx, service, &locked.lock).load_record();
@@ -276,9 +292,13 @@ impl Run {
 impl Locked {
     fn advance(&mut self, cx: &Context<'_>, service: &Service) -> Resumable<ServiceReport> {
         self.traffic.get_mut().keep_up(cx.clients);
-        let traffic = Some(&self.traffic);
-        let scope = RunScope { traffic, ..RunScope::sync(cx, service, &self.lock) };
-        advance(scope, &mut LockedRecord::new(scope, &self.lock, &mut self.record), &mut self.state)
+        let (traffic, compared) = (Some(&self.traffic), Some(&self.compared));
+        let scope = RunScope { traffic, compared, ..RunScope::sync(cx, service, &self.lock) };
+        let mut record = LockedRecord::new(scope, &self.lock, &mut self.record);
+        cx.clients.tracker.replace(self.tracker.take());
+        let turn = advance(scope, &mut record, &mut self.state);
+        self.tracker = cx.clients.tracker.take();
+        turn
     }
 }
 

@@ -7,10 +7,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::config::Service;
+use crate::decide::answers::Phase;
 use crate::decide::plan::{Action, Observed};
 use crate::docker::reference::Reference;
 use crate::git::{EntryKind, Unsupported};
 use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Outcome;
 use crate::reconcile::source::target::short;
@@ -130,6 +132,7 @@ impl<'a> Scripts<'a> {
         // The script may print secrets from the files beside it.
         stacks.keep_secret(self.cx.git.top(), self.cx.resolver.export()?.root());
         log::info!("{}: running {key} {}", self.service.name.as_str(), path.display());
+        self.cx.clients.show(Doing::new(Phase::Running, key));
         let mut job = Job::new(&program, self.service.timeouts.script);
         job.cwd = Some(self.cx.git.top().join(self.cx.git.base()));
         job.output = Output::Together;

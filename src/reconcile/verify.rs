@@ -14,12 +14,14 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::config::value::duration::show;
+use crate::decide::answers::Phase;
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::{Period, Ruling, STEADY, Sign, judge};
 use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
 use neighbours::Neighbours;
@@ -90,7 +92,7 @@ impl Watch {
         {
             *verdict = self.inspector.check_service(clients, subject, Period::Verification)?;
         }
-        if self.is_waiting() { Err(look_again(clients, POLL_INTERVAL)) } else { Ok(()) }
+        if self.is_waiting() { Err(self.await_verdict(clients)) } else { Ok(()) }
     }
 
     /// Watches verified containers until all have been well for `time`, or one fails. If none has a
@@ -108,7 +110,7 @@ impl Watch {
         }
         if self.is_waiting() {
             self.quiet_since = now;
-            return Err(look_again(clients, POLL_INTERVAL));
+            return Err(self.await_verdict(clients));
         }
         let verified = if self.inspector.has_health_checks { Duration::ZERO } else { STEADY };
         let left = time.saturating_sub(verified + (now - self.quiet_since));
@@ -116,6 +118,10 @@ impl Watch {
         if left.is_zero() || self.subjects.is_empty() {
             Ok(())
         } else {
+            let names =
+                Vec::from_iter(self.subjects.iter().map(|(it, _)| &*it.setting.key.service));
+            clients
+                .show(Doing { left: Some(left), ..Doing::new(Phase::Watching, names.join(", ")) });
             let is_suspect = self.inspector.tracks.values().any(|track| track.has_reopened);
             let pause = if is_suspect { POLL_INTERVAL } else { PAUSE_MAX };
             Err(look_again(clients, left.min(pause)))
@@ -137,6 +143,20 @@ impl Watch {
         self.subjects.iter().map(|(subject, verdict)| {
             (subject.setting.key.clone(), verdict.clone().unwrap_or(Verdict::Starting))
         })
+    }
+
+    /// Shows how the subject without a verdict fares that has restarted most, and waits for the next look.
+    fn await_verdict(&self, clients: &Clients<'_>) -> Halt {
+        let mut open = Vec::new();
+        for (subject, _) in self.subjects.iter().filter(|(_, verdict)| verdict.is_none()) {
+            let tracks = subject.containers.iter().filter_map(|id| self.inspector.tracks.get(id));
+            open.extend(tracks.map(|track| (subject, track)));
+        }
+        if let Some((subject, track)) = open.into_iter().max_by_key(|(_, it)| it.all_restarts()) {
+            let verifying = Doing::new(Phase::Verifying, &subject.setting.key.service);
+            clients.show(Doing { detail: track.describe(), left: track.time_left, ..verifying });
+        }
+        look_again(clients, POLL_INTERVAL)
     }
 
     fn is_waiting(&self) -> bool {
@@ -211,6 +231,15 @@ impl Inspector {
         });
         let neighbours = neighbours.transpose()?;
         let (excuse, by) = neighbours.as_ref().and_then(|n| n.excuse(run)).unzip();
+        match sign {
+            _ if neighbours.is_some() => track.awaited = by.map(str::to_owned),
+            Sign::NotListening(port) => track.awaited = Some(format!("port {port}")),
+            Sign::Starting | Sign::NotYetHealthy if seen.restart_count == 0 => {
+                let what = if seen.health.is_some() { "its health check" } else { "its end" };
+                track.awaited = Some(what.to_owned());
+            }
+            _ => {}
+        }
         Ok(match (judge(period, sign, excuse, time), sign) {
             (Ruling::Good, _) => Some(Verdict::Good),
             (Ruling::Wait, _) => None,

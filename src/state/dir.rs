@@ -209,6 +209,10 @@ impl StateDir {
         self.file_of("cache", service).with_extension("folders.json")
     }
 
+    pub(super) fn compared_path(&self, service: &str) -> PathBuf {
+        self.file_of("cache", service).with_extension("compared")
+    }
+
     /// The file of a service in one of the folders.
     pub(super) fn file_of(&self, folder: &str, service: &str) -> PathBuf {
         self.root.join(folder).join(format!("{}.json", self.stored_name(service)))

@@ -158,7 +158,7 @@ fn uses_all(state: &StateDir, service: &str, files: &BTreeSet<String>) -> bool {
 /// Lists the files that a service may have, the record last.
 fn files_of(state: &StateDir, service: &str) -> Vec<PathBuf> {
     let cached = (0..STACKS_MAX).map(|stack| state.cache_path(service, stack));
-    let cached = cached.chain([state.folder_files_path(service)]);
+    let cached = cached.chain([state.folder_files_path(service), state.compared_path(service)]);
     cached.chain(FOLDERS.iter().map(|folder| state.file_of(folder, service))).collect()
 }
 

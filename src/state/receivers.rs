@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
 use super::file::{FileFormat, StateFile, not_written};
+use super::stored_key::StoredKey;
+use crate::decide::answers::CommitResult;
 use crate::problem::Problem;
 use crate::sys::files::Files;
 
@@ -21,6 +23,24 @@ pub(crate) struct ReceiverState {
     pub alerts: Vec<Alert>,
     /// The commits whose status is pending, the newest last.
     pub pending: Vec<PendingStatus>,
+    /// The status of the whole host on the newest commit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<SentStatus>,
+}
+
+/// The status of a commit that was last sent, or is being sent.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SentStatus {
+    /// The name of the status.
+    pub context: String,
+    pub commit: String,
+    pub result: StoredKey<CommitResult>,
+    pub text: String,
+    /// True once the forge has taken it.
+    pub is_confirmed: bool,
+    /// The time at which the forge has refused it, as for a revoked token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_at: Option<DateTime<Utc>>,
 }
 
 /// The identity of an alert.
@@ -65,12 +85,13 @@ pub(crate) struct PendingStatus {
     /// The name of the status.
     pub context: String,
     pub commit: String,
+    /// Empty for a status of the whole host, which a later commit has overtaken.
     pub service: String,
 }
 
 impl StateFile for ReceiverState {
     fn is_needed(&self) -> bool {
-        !self.alerts.is_empty() || !self.pending.is_empty()
+        !self.alerts.is_empty() || !self.pending.is_empty() || self.host.is_some()
     }
 }
 
@@ -109,7 +130,11 @@ mod tests {
 
     #[test]
     fn the_format_is_pinned() {
-        let text = include_bytes!("../../tests/golden/receiver-v1.json");
-        assert_eq!(render(&ReceiverState::parse(text, "f".as_ref()).unwrap()), text);
+        for text in [
+            &include_bytes!("../../tests/golden/receiver-v1.json")[..],
+            include_bytes!("../../tests/golden/receiver-v1-host.json"),
+        ] {
+            assert_eq!(render(&ReceiverState::parse(text, "f".as_ref()).unwrap()), text);
+        }
     }
 }

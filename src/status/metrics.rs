@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Local, Utc};
 
 use super::{HostStatus, Live, ServiceStatus};
+use crate::answers::ComposeAnswer;
 use crate::config::{Config, Service};
+use crate::decide::answers::CommitResult;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
 use crate::decide::supervisor::SupervisedState;
@@ -88,6 +90,7 @@ pub fn text(config: &Config, status: &HostStatus) -> String {
         all.push(Facts { service, stored, host: status, totals });
     }
     services(&mut out, &all);
+    answers(&mut out, status);
     if let Some(live) = &status.live {
         daemon(&mut out, live);
     }
@@ -152,6 +155,36 @@ fn services(out: &mut Exposition, all: &[Facts<'_>]) {
             if let Some(value) = value(facts) {
                 out.sample(&[("service", &facts.stored.name)], value);
             }
+        }
+    }
+}
+
+fn answers(out: &mut Exposition, status: &HostStatus) {
+    out.family("head_info", "The newest commit that a run has seen.");
+    status.head().inspect(|head| out.sample(&[("commit", &head.commit)], 1));
+    out.family("head_result", "1 for the answer whether that commit runs, 0 for the others.");
+    let result = status.answer().result;
+    for other in CommitResult::ALL {
+        out.sample(&[("result", other.name())], u8::from(*other == result));
+    }
+    out.family("compose_service_git", "1 for the answer of a compose service against git.");
+    by_compose_service(out, status, |answer| ("git", answer.git.name()));
+    out.family("compose_service_health", "1 for the health of a compose service.");
+    by_compose_service(out, status, |answer| ("health", answer.health.name()));
+}
+
+/// Adds a sample for each compose service, with one more `label`.
+fn by_compose_service(
+    out: &mut Exposition,
+    status: &HostStatus,
+    label: fn(&ComposeAnswer<'_>) -> (&'static str, &'static str),
+) {
+    for ServiceStatus { name, answers, .. } in &status.services {
+        for answer in answers.all() {
+            let Some(key) = answer.key else { continue };
+            let (project, member) =
+                (("project", &*key.project), ("compose_service", &*key.service));
+            out.sample(&[("service", name), project, member, label(&answer)], 1);
         }
     }
 }

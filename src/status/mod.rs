@@ -1,8 +1,8 @@
 //! The status document that `renew status --json` prints and the control socket serves. It is built
-//! from stored state and the free space: no request, no lock, no write.
+//! from stored state and the free space: no request, no lock, no write. Callers add a look at the engine.
 
+mod answer_parts;
 mod data;
-
 pub mod leases;
 mod left_down;
 mod live;
@@ -18,15 +18,19 @@ mod stray_copies;
 pub(crate) mod summary;
 pub mod time;
 mod unmanaged;
+mod warnings;
 
 use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
+use crate::answers::{CommitAnswer, EngineSight, Scope};
 use crate::config::{Config, risks};
 use crate::events::{self, Concern, OpenProblem};
 use crate::problem::{Cause, MEND_DISK, Problem, free_space};
+use crate::state::head::Head;
 use crate::state::history::ProblemSince;
 use crate::state::last_run::LastRun;
 use crate::state::slot_dir::SlotDir;
@@ -36,6 +40,7 @@ use crate::sys::fs::is_full;
 use crate::sys::mount_table::is_read_only;
 use crate::sys::{marks, zone};
 
+pub(crate) use answer_parts::{AnswersPart, HeadPart};
 pub(crate) use data::DataPart;
 pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, LiveWorkers};
 pub use needs_human::Attention;
@@ -82,12 +87,17 @@ pub struct Document<'s> {
     timer: Option<&'s str>,
     /// The last run of any service since the boot.
     last_run: Option<LastRun>,
+    /// The newest commit that a run has seen: the head of the branch, or a push.
+    head: Option<HeadPart>,
+    /// Whether it runs and works, as [`renew wait`](monitoring.md#wait-for-a-commit) says: `success`, `pending`
+    /// or `failure`.
+    result: &'static str,
     /// One entry for each service of this host, or for those that were named.
     services: Vec<ServicePart<'s>>,
     /// What somebody should look at.
     needs_human: &'s [Attention],
-    /// What can wait, such as `service_removed`, `new_stack`, and the risks `exposes_repository`,
-    /// `remote_unprotected` and `env_file_open`. Mounts are those that the last run saw.
+    /// What can wait, such as `service_removed`, `new_stack`, `orphan`, `volume_differs`, and the risks
+    /// `exposes_repository`, `remote_unprotected` and `env_file_open`. Mounts are those that the last run saw.
     warnings: &'s [Attention],
     /// The [local work](rules/drift.md#local-work-and-untracked-files) that syncs have saved, the oldest
     /// first.
@@ -152,28 +162,95 @@ impl HostStatus {
             }
         }
         let state = state.under_former_names(&former.renamed);
-        for service in config.here() {
-            let name = service.name.as_str();
-            let overdue = skipped::overdue(&state, name, service.longest_wait(), now);
-            status.add_stored(Some(name), overdue);
-            match ServiceStatus::read(&state, service, now) {
-                Ok(stored) => {
-                    status.needs_human.extend(needs_human::of_service(&stored, now));
-                    status.warnings.extend(stack_warnings(&stored));
-                    let seen = stored.last_run.map(|run| run.at).or(stored.since());
-                    status.add_left_down(name, &stored.record.left_down, seen.unwrap_or(now));
-                    status.services.push(stored);
-                }
-                Err(problem) => status.problems.push(problem),
-            }
-        }
-        status.warnings.extend(shared_tag_warnings(&status.services));
+        status.add_services(config, &state);
+        status.warnings.extend(warnings::of_shared_tags(&status.services));
         status.add_unmanaged(config, &state);
         if status.live.is_none() {
             status.add_runner(config);
         }
         status.warnings.retain(|it| !config.acknowledges_key(it.service.as_deref(), &it.reason));
+        status.withhold_remedies();
         status
+    }
+
+    fn add_services(&mut self, config: &Config, state: &StateDir) {
+        let (head, now) = (Head::load(state, &config.path).map(Arc::new), self.at);
+        for service in config.here() {
+            let name = service.name.as_str();
+            let overdue = skipped::overdue(state, name, service.longest_wait(), now);
+            self.add_stored(Some(name), overdue);
+            match ServiceStatus::read(state, service, head.clone(), now) {
+                Ok(stored) => {
+                    self.needs_human.extend(needs_human::of_service(&stored, now));
+                    self.warnings.extend(warnings::of_stacks(&stored));
+                    let seen = stored.last_run.map(|run| run.at).or(stored.since());
+                    self.add_left_down(name, &stored.record.left_down, seen.unwrap_or(now));
+                    self.services.push(stored);
+                }
+                Err(problem) => self.problems.push(problem),
+            }
+        }
+    }
+
+    /// The advice of an earlier run may be just what the present one is doing, or get in its way.
+    fn withhold_remedies(&mut self) {
+        for service in self.services.iter().filter(|it| it.answers.is_deploying()) {
+            let parts = self.needs_human.iter_mut().chain(&mut self.warnings);
+            for part in parts.filter(|part| part.service.as_ref() == Some(&service.name)) {
+                part.resolution =
+                    format!("a run is at work; `renew wait {}` follows it", service.name);
+            }
+        }
+    }
+
+    /// Adds what the engine shows. The health of a service that the `sight` lacks stays unknown.
+    pub(crate) fn add_health(&mut self, sight: &EngineSight) {
+        for ServiceStatus { name, answers, .. } in &mut self.services {
+            answers.sight = sight.get(name).cloned();
+            if !answers.is_deploying() {
+                self.warnings.extend(warnings::of_leftovers(answers));
+            }
+            let parts = self.needs_human.iter_mut().filter(|it| it.service.as_ref() == Some(name));
+            parts.filter(|_| answers.health().is_bad()).for_each(|part| part.meanwhile = None);
+        }
+    }
+
+    /// The newest commit that a run has seen.
+    pub(crate) fn head(&self) -> Option<&Head> {
+        self.services.first()?.answers.head.as_deref()
+    }
+
+    /// Describes it without secrets, which the pass did not know when it noted the commit.
+    pub(crate) fn head_part(&self) -> Option<HeadPart> {
+        let Head { commit, subject, author, at, .. } = self.head()?;
+        let [subject, author] = [subject, author].map(|text| {
+            self.services.iter().fold(text.clone(), |text, it| it.record.hide_secrets(&text))
+        });
+        Some(HeadPart {
+            url: self.page_of(commit),
+            commit: commit.clone(),
+            subject,
+            author,
+            at: *at,
+        })
+    }
+
+    /// The page of a commit at the forge.
+    pub(crate) fn page_of(&self, commit: &str) -> Option<String> {
+        let is_pushed = self.pushed.as_ref().is_some_and(|push| push.commit == commit);
+        let pages = self.head()?.commit_pages.as_ref().filter(|_| !is_pushed)?;
+        Some(format!("{pages}{commit}"))
+    }
+
+    /// Says whether the newest commit runs and works.
+    pub(crate) fn answer(&self) -> CommitAnswer {
+        let is_selection = self.services.iter().any(|service| service.is_named);
+        let services = Vec::from_iter(self.services.iter().map(|service| &service.answers));
+        CommitAnswer::of(
+            self.head(),
+            &services,
+            if is_selection { Scope::Named } else { Scope::Host },
+        )
     }
 
     /// Looks for a timer, and reports the services whose runs have stopped.
@@ -197,6 +274,7 @@ impl HostStatus {
     /// Keeps only the named services, and the conditions that concern them or the whole host.
     pub fn select(&mut self, names: &[String]) {
         self.services.retain(|service| names.contains(&service.name));
+        self.services.iter_mut().for_each(|service| service.is_named = true);
         self.leases.retain(|slot| names.contains(&slot.service));
         for parts in [&mut self.needs_human, &mut self.warnings] {
             parts.retain(|part| part.service.as_ref().is_none_or(|name| names.contains(name)));
@@ -243,6 +321,8 @@ impl HostStatus {
             daemon: self.live.as_ref(),
             timer: self.timer.as_deref(),
             last_run: self.last_run(),
+            head: self.head_part(),
+            result: self.answer().result.name(),
             services: services.collect(),
             needs_human: &self.needs_human,
             warnings: &self.warnings,
@@ -305,34 +385,4 @@ fn delivery_warnings(config: &Config, state: &StateDir) -> Vec<Attention> {
         warnings.push(Attention { since: Some(problem.since), ..warning });
     }
     warnings
-}
-
-/// Warns the services whose tags another has moved, unless a run of their own has done so.
-fn shared_tag_warnings(services: &[ServiceStatus]) -> Vec<Attention> {
-    let tags = Vec::from_iter(services.iter().flat_map(|it| it.record.pending.shared_tags.clone()));
-    let mut warnings = Vec::new();
-    for ServiceStatus { name, record, history, .. } in services {
-        if let Some(warning) = record.warning_of(name, &tags)
-            && !history.warnings.iter().any(|it| Cause::from_key(&it.reason) == warning.cause)
-        {
-            warnings.push(Attention { service: Some(name.clone()), ..warning.into() });
-        }
-    }
-    warnings
-}
-
-/// Lists the warnings that the last run had about the stacks of a service.
-fn stack_warnings(
-    ServiceStatus { name, history, .. }: &ServiceStatus,
-) -> impl Iterator<Item = Attention> {
-    let exposures = history
-        .exposures
-        .iter()
-        .map(|it| Attention::new(Some(name), "exposes_repository", it, risks::MOUNT_LESS));
-    exposures.chain(
-        history
-            .warnings
-            .iter()
-            .map(|it| Attention::new(Some(name), &it.reason, &it.message, &it.resolution)),
-    )
 }

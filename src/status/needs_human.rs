@@ -141,7 +141,7 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
     }
     let troubled = status.history.last.as_ref().and_then(|last| trouble(name, last));
     if let Some(mut part) = troubled {
-        part.since = status.since();
+        part.since = status.result_since();
         if let Some(seen) = seen_after_rollback(status) {
             for ServiceKey { service: member, .. } in &seen.down {
                 part.message.push_str(&format!("; {member} is down"));

@@ -1,11 +1,14 @@
 //! The stored status of one service, and its part of the status document.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
+use super::answer_parts::AnswersPart;
 use super::data::{DataPart, OrderPart, ShownCopies};
+use crate::answers::ServiceAnswers;
 use crate::config::Service;
 use crate::config::value::name::ServiceName;
 use crate::decide::outcome::{Gate, Outcome};
@@ -14,6 +17,7 @@ use crate::decide::version::{VersionChange, name_and_tag};
 use crate::decide::window::{self, Opening};
 use crate::problem::Problem;
 use crate::state::approvals::ApprovalRequest;
+use crate::state::head::Head;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
@@ -50,6 +54,10 @@ pub struct ServiceStatus {
     pub(crate) removal: Option<String>,
     /// Its snapshots, and the data that was set aside.
     pub(crate) copies: ShownCopies,
+    /// Whether it matches git, and whether it works.
+    pub(crate) answers: ServiceAnswers,
+    /// True if somebody has asked for it by name.
+    pub(super) is_named: bool,
 }
 
 /// A service in the document.
@@ -61,6 +69,8 @@ pub struct ServicePart<'s> {
     state: String,
     /// The beginning of that state, if it is known.
     since: Option<DateTime<Utc>>,
+    #[serde(flatten)]
+    answers: AnswersPart<'s>,
     /// What is wrong.
     error: Option<ProblemSince>,
     /// The decision of [the gate](reference/reasons.md#the-gate).
@@ -216,20 +226,23 @@ impl ServiceStatus {
     pub(super) fn read(
         state: &StateDir,
         service: &Service,
+        head: Option<Arc<Head>>,
         now: DateTime<Utc>,
     ) -> Result<ServiceStatus, Problem> {
         let name = service.name.to_string();
         let last_runs = last_run::load(state.root(), &name);
-        let record = state.record(&name)?;
+        let (answers, record) = ServiceAnswers::read(state, &name, head, now)?;
         let windows = service.with_settings(&record.settings.latest).windows;
         let history = History::read(state, &name)?;
         Ok(ServiceStatus {
             copies: ShownCopies::of(state, &name, &record, &history),
             history,
             record,
+            answers,
             is_unattended: pass_problems::is_halted(state),
             building: RunningBuild::of(state, &name),
             removal: None,
+            is_named: false,
             paused: pause::active(state, &name, now)?,
             schedule: service.schedule_text.clone(),
             is_outside_windows: window::opening(&windows, now, &Local) != Opening::Open,
@@ -259,12 +272,14 @@ impl ServiceStatus {
         })
     }
 
-    /// Returns `removed`, `paused`, `never_run`, or the result of the last run.
+    /// Returns `removed`, `paused`, `unverified` while a change is open, `never_run`, or the result of the
+    /// last run.
     pub fn state(&self) -> String {
         match (&self.paused, &self.history.last) {
             _ if self.removal.is_some() => "removed".to_owned(),
             (Some(_), _) => Outcome::Paused.to_string(),
             (None, Some(_)) if self.is_unattended => Outcome::Failed.to_string(),
+            _ if self.open_since().is_some() => Outcome::Unverified.to_string(),
             (None, Some(last)) => last.result.to_string(),
             (None, None) => "never_run".to_owned(),
         }
@@ -273,7 +288,21 @@ impl ServiceStatus {
     /// Returns the time at which the service entered that state.
     pub fn since(&self) -> Option<DateTime<Utc>> {
         let paused = self.paused.as_ref().map(|pause| pause.since);
-        paused.or_else(|| self.history.last.as_ref().map(|last| last.since))
+        paused.or(self.open_since()).or(self.result_since())
+    }
+
+    /// The end of the first run with the present result.
+    pub(super) fn result_since(&self) -> Option<DateTime<Utc>> {
+        self.history.last.as_ref().map(|last| last.since)
+    }
+
+    /// The beginning of a change that no run has brought to a result.
+    fn open_since(&self) -> Option<DateTime<Utc>> {
+        let running = self.answers.change.as_ref().filter(|change| change.has_begun());
+        let running = running.and_then(|change| Some(change.steps.first()?.since));
+        let attempts = self.record.attempts.values().flat_map(|project| project.values());
+        let begun = attempts.filter(|attempt| !attempt.ended).filter_map(|attempt| attempt.began);
+        running.or(begun.filter(|began| Some(*began) > self.result_since()).min())
     }
 
     /// Returns the problem of the last run, unless the service is paused.
@@ -390,7 +419,8 @@ impl ServiceStatus {
             name: &self.name,
             state: self.state(),
             since: self.since(),
-            error: self.error().zip(self.since()).map(with_since),
+            answers: AnswersPart::of(&self.answers),
+            error: self.error().zip(self.result_since()).map(with_since),
             gate: self.history.last.as_ref().map(|last| &last.gate),
             waits: self.history.last.as_ref().map_or(&[], |last| &last.waits),
             unasked: &self.history.unasked,

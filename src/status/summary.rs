@@ -10,9 +10,15 @@ use crate::decide::outcome::Outcome;
 pub(crate) struct Summary {
     /// `needs_human` if a service or the host does, else `waiting` if a service is, else `ok`.
     state: &'static str,
+    /// The newest commit that a run has seen.
+    commit: Option<String>,
+    /// Whether it runs and works now: `success`, `pending` or `failure`.
+    result: &'static str,
     /// The number of services of this host.
     total: usize,
-    /// Those that run as git declares.
+    /// Those that match that commit, and work.
+    running: usize,
+    /// Those whose last run found or left them as git declares.
     ok: usize,
     /// Those with a change that waits, as for a window or an approval.
     waiting: usize,
@@ -28,6 +34,10 @@ struct ServiceSummary {
     name: String,
     /// As in `renew status`.
     state: String,
+    /// Its [answer against git](monitoring.md#two-answers).
+    git: &'static str,
+    /// Its health.
+    health: &'static str,
     /// The versions or else the tags of its images, separated by commas.
     version: String,
     /// The same, each after the name of its compose service, and the application first.
@@ -53,11 +63,16 @@ impl Summary {
         let services = status.services.iter().map(|it| ServiceSummary {
             name: it.name.clone(),
             state: it.state(),
+            git: it.answers.git().name(),
+            health: it.answers.health().name(),
             version: it.version(),
             versions: it.named_versions(),
         });
         Summary {
             state,
+            commit: status.head().map(|head| head.commit.clone()),
+            result: status.answer().result.name(),
+            running: status.services.iter().filter(|it| it.answers.is_green()).count(),
             total: status.services.len(),
             ok,
             waiting: others.len() - ok,

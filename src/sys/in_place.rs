@@ -34,6 +34,17 @@ pub fn overwrite(path: &Path, mut content: Vec<u8>) -> io::Result<()> {
     file.sync_data()
 }
 
+/// Like [`overwrite`], but creates or extends the file, and does not wait for the disk.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub(crate) fn jot(path: &Path, mut content: Vec<u8>) -> io::Result<()> {
+    let file = open_plain(OpenOptions::new().write(true).create(true).mode(0o600), path)?;
+    let length = usize::try_from(file.metadata()?.len()).unwrap_or_default();
+    content.resize(content.len().max(length), b' ');
+    file.write_all_at(&content, 0)
+}
+
 /// Returns true if `path` is a regular file that begins with `start`.
 pub fn starts_with(path: &Path, start: &[u8]) -> bool {
     if !path.symlink_metadata().is_ok_and(|meta| meta.is_file()) {

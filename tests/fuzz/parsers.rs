@@ -134,6 +134,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "state/cache.rs",
             "state/departed.rs",
             "state/running_build.rs",
+            "state/running_change.rs",
             "state/slot_dir.rs",
             "sys/child_record.rs",
             "update/trial.rs",

@@ -1,5 +1,7 @@
 //! `renew fleet status`: all hosts on one screen, and below them what needs a human, by cause.
 
+use std::str::FromStr;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -11,6 +13,7 @@ use crate::cli::screen::{Screen, Tone};
 use crate::cli::sync::EXIT_ENGINE;
 use crate::cli::table::Table;
 use crate::cli::untrusted_text::one_line;
+use crate::decide::answers::{AgainstGit, CommitResult, Health};
 use crate::decide::outcome::Outcome;
 use crate::problem::{Cause, Problem};
 use crate::push::sender::fleet::Fleet;
@@ -25,6 +28,10 @@ struct HostPart {
     name: String,
     /// Its state, as in the table.
     state: String,
+    /// The gravest [answer against git](monitoring.md#two-answers) of its services; `None` if it gives none.
+    git: Option<&'static str>,
+    /// Their gravest health.
+    health: Option<&'static str>,
     /// Its commit.
     commit: Option<String>,
     /// Its version of renew.
@@ -83,12 +90,20 @@ fn ask(host: FleetMember<'_>) -> HostPart {
     HostPart {
         name: host.name.to_owned(),
         state: state.to_owned(),
+        git: answers(&status, "git").min().map(AgainstGit::name),
+        health: Health::gravest(answers(&status, "health")).map(Health::name),
         commit,
         version,
         needs_human,
         error,
         status,
     }
+}
+
+/// The answers of a host's services under a `key`. One that this version does not know is not good.
+fn answers<T: FromStr + Default>(status: &Value, key: &str) -> impl Iterator<Item = T> {
+    let services = status["services"].as_array().into_iter().flatten();
+    services.filter_map(move |service| Some(service[key].as_str()?.parse().unwrap_or_default()))
 }
 
 /// The worst state of a host's services.
@@ -104,22 +119,29 @@ fn state(status: &Value, needs: &[Need]) -> &'static str {
 }
 
 fn table(hosts: &[HostPart], screen: Screen) -> String {
-    let mut table = Table::new(&["HOST", "STATE", "COMMIT", "VERSION"]);
-    for HostPart { name, state, commit, version, .. } in hosts {
+    let mut table = Table::new(&["HOST", "STATE", "COMMIT", "VERSION", "GIT", "HEALTH"]);
+    for HostPart { name, state, commit, version, git, health, .. } in hosts {
         let (commit, version) =
             (commit.as_deref().map_or("-", short), version.as_deref().unwrap_or("-"));
-        table.row(&[name, &state.replace('_', " "), commit, version].map(one_line));
+        let [git, health] = [git, health].map(|answer| answer.unwrap_or("-").replace('_', " "));
+        table.row(&[name, &state.replace('_', " "), commit, version, &git, &health].map(one_line));
     }
     let mut blocks = table.blocks(screen.width);
     for (block, host) in blocks.iter_mut().skip(1).zip(hosts) {
-        let tone = match host.state.parse() {
+        let tone = match (host.state.parse(), result(host)) {
+            (_, Some(CommitResult::Failure)) => Tone::Bad,
             _ if !host.needs_human.is_empty() => Tone::Bad,
-            Ok(Outcome::Ok) => Tone::Good,
+            (Ok(Outcome::Ok), None | Some(CommitResult::Success)) => Tone::Good,
             _ => Tone::Waiting,
         };
         *block = screen.paint(block, tone);
     }
     blocks.concat()
+}
+
+/// Whether the newest commit runs on a host. An earlier renew does not say.
+fn result(host: &HostPart) -> Option<CommitResult> {
+    Some(host.status["result"].as_str()?.parse().unwrap_or(CommitResult::Pending))
 }
 
 /// Lists each cause once, with the words of the first host that has it.
@@ -141,7 +163,8 @@ fn needs(fleet: &Fleet, hosts: &[HostPart], screen: Screen) -> String {
         }
     }
     if groups.is_empty() {
-        return screen.paint("Nothing needs a human.\n", Tone::Good);
+        let fails = hosts.iter().any(|host| result(host) == Some(CommitResult::Failure));
+        return screen.paint(if fails { "" } else { "Nothing needs a human.\n" }, Tone::Good);
     }
     let mut lines = Vec::new();
     for (Need { service, problem }, names) in groups {

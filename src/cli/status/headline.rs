@@ -61,6 +61,9 @@ fn daemon(live: &Live, now: DateTime<Utc>) -> String {
     let Live { version, pid, workers: LiveWorkers { size, busy, waiting }, .. } = live;
     let doing = match (live.stopping, busy, waiting) {
         (true, ..) => "stopping".to_owned(),
+        (false, 0, 0) if live.services.iter().any(|it| it.running.is_some()) => {
+            "at work".to_owned()
+        }
         (false, 0, 0) => "idle".to_owned(),
         (false, _, 0) => format!("{busy} of {size} workers busy"),
         (false, ..) => format!("{busy} of {size} workers busy, {waiting} waiting"),

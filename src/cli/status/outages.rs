@@ -1,39 +1,29 @@
-//! Adds the containers that are down to the stored status. Without a daemon nobody has looked at
-//! them since the last run, so the engine is asked. Does not wait long for it.
+//! Adds the health of the containers to the stored status. Without a daemon nobody heals one that is down,
+//! so that may need a human.
 
-use std::collections::BTreeSet;
-use std::sync::mpsc;
-use std::thread;
-use std::time::Duration;
-
-use crate::cli::clients::clients;
+use super::engine::{self, DEADLINE};
 use crate::config::Config;
+use crate::decide::answers::Health;
 use crate::decide::outcome::Outcome;
-use crate::docker::engine::State;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{Incident, IncidentKind, find_incidents};
 use crate::state::Record;
 use crate::status::{Attention, HostStatus, ServiceStatus};
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
-
-/// After this time the stored status is shown, with a warning.
-const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Adds the containers that are down now, and takes back the assurance that their service runs.
 pub fn add(status: &mut HostStatus, config: Config) {
-    let services = status.services.iter().filter(|service| is_believed_to_run(service));
-    let records: Vec<_> = services.map(|one| (one.name.clone(), one.record.clone())).collect();
-    if status.live.is_some() || records.is_empty() {
-        for (name, record) in &records {
-            recorded_stops(record).for_each(|stop| report(status, name, &stop));
+    let silence = engine::add_health(status, &config);
+    let services = Vec::from_iter(status.services.iter().filter(|it| is_believed_to_run(it)));
+    let names = Vec::from_iter(services.iter().map(|service| service.name.clone()));
+    if status.live.is_some() || services.is_empty() {
+        let stops =
+            Vec::from_iter(services.iter().map(|it| Vec::from_iter(recorded_stops(&it.record))));
+        for (name, stops) in names.iter().zip(stops) {
+            stops.iter().for_each(|stop| report(status, name, stop));
         }
         return;
     }
-    let names: Vec<String> = records.iter().map(|(name, _)| name.clone()).collect();
-    let (sender, receiver) = mpsc::sync_channel(1);
-    thread::spawn(move || drop(sender.send(find(&config, &records))));
-    let problem = match receiver.recv_timeout(DEADLINE).unwrap_or_else(|_| Err(silence())) {
+    let problem = match silence.map_or_else(|| find(&config, &services), Err) {
         Ok(found) => return names.iter().for_each(|name| report_all(status, name, &found)),
         Err(problem) => problem,
     };
@@ -56,41 +46,37 @@ fn recorded_stops(record: &Record) -> impl Iterator<Item = Incident> {
     })
 }
 
-fn silence() -> Problem {
-    let limit = DEADLINE.as_secs();
-    let message = format!("the engine gave no answer in {limit} s, so no container was checked");
-    Problem::engine(Cause::Engine, message, "check `docker ps` and `journalctl -u docker`")
-}
-
 fn is_believed_to_run(service: &ServiceStatus) -> bool {
     let mut attempts = service.record.attempts.values().flatten();
     !service.record.projects.is_empty()
+        && service.answers.change.is_none()
         && attempts.all(|(_, attempt)| attempt.ended)
         && !matches!(service.state().parse(), Ok(Outcome::Failed | Outcome::Paused))
 }
 
-/// Lists the incidents with the names of their services. One request is enough if all containers run.
-fn find(config: &Config, records: &[(String, Record)]) -> Result<Vec<(String, Incident)>, Problem> {
-    let clock = SystemClock::default();
-    let clients = clients(&clock, config, Stop::default());
-    let listed = clients.engine()?.running_containers()?.into_iter();
-    let running: BTreeSet<_> =
-        listed.filter(|one| one.state == State::Running).map(|one| one.id.0).collect();
-    let mut found = Vec::new();
-    for (name, record) in records {
-        let mut suspects = BTreeSet::new();
-        for (member, known) in record.projects.values().flat_map(|project| &project.services) {
-            if !known.completed && !known.containers.is_subset(&running) {
-                suspects.insert(member);
+/// Lists the incidents with the names of their services. Asks only about those that do not simply run.
+fn find(config: &Config, services: &[&ServiceStatus]) -> Result<Vec<(String, Incident)>, Problem> {
+    let mut suspects = Vec::new();
+    for ServiceStatus { name, record, answers, .. } in services {
+        let mut members = Vec::new();
+        for (key, health) in answers.sight.iter().flat_map(|sight| &sight.health) {
+            let runs = matches!(health, Health::Healthy | Health::Running | Health::Starting);
+            // One of several replicas may be stopped beside those that run.
+            if record.service(key).is_some_and(|it| !it.completed && (!runs || it.replicas > 1)) {
+                members.push(key.service.clone());
             }
         }
-        if !suspects.is_empty() {
-            let mut incidents = find_incidents(&clients, record)?;
-            incidents.retain(|incident| suspects.contains(&incident.compose_service));
+        suspects.extend((!members.is_empty()).then(|| (name.clone(), record.clone(), members)));
+    }
+    engine::ask(config, DEADLINE, |clients, _| {
+        let mut found = Vec::new();
+        for (name, record, members) in suspects {
+            let mut incidents = find_incidents(clients, &record)?;
+            incidents.retain(|incident| members.contains(&incident.compose_service));
             found.extend(incidents.into_iter().map(|incident| (name.clone(), incident)));
         }
-    }
-    Ok(found)
+        Ok(found)
+    })
 }
 
 /// Reports the incidents of one service. The stop of a tool is no outage.

@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::headline;
+use super::{answers, headline};
 use crate::cli::group::Detail;
 use crate::cli::render::subject;
 use crate::cli::screen::{Screen, Tone};
@@ -14,7 +14,6 @@ use crate::problem::Cause;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::StoredKey::Known;
 use crate::state::pending::Pending;
-use crate::state::running_build::RunningBuild;
 use crate::state::{DataCopy, SavedWorkEntry};
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus, UpdateStatus};
@@ -66,9 +65,16 @@ fn page(
     let is_unreadable = status.services.is_empty() && !status.problems.is_empty();
     let omission = omission.map(|omission| format!("{omission}: `renew status --all`"));
     let (later, urgent): (Vec<_>, Vec<_>) = status.needs_human.iter().partition(|it| it.can_wait());
+    let mut with_answers = rows.to_vec();
+    with_answers.retain(|service| omission.is_none() || !service.answers.is_green());
     let mut parts = vec![
-        if is_unreadable { String::new() } else { screen.say(&headline::lines(status)) },
+        if is_unreadable {
+            String::new()
+        } else {
+            screen.say(&headline::lines(status)) + &answers::head(status, screen)
+        },
         table(status, rows, screen),
+        answers::table(&with_answers, screen),
         images(with_images, screen) + &screen.say(omission.as_slice()),
         screen.say(status.pushed.as_ref().map(pushed).as_slice()),
         screen.say(&status.self_update.as_ref().map(UpdateStatus::lines).unwrap_or_default()),
@@ -89,6 +95,7 @@ fn page(
     if status.needs_human.is_empty()
         && status.problems.is_empty()
         && !awaits_build
+        && !status.services.iter().any(|service| service.answers.health().is_bad())
         && status.services.iter().all(|it| it.record.approvals.request.is_none())
     {
         parts.push(screen.paint("Nothing needs a human.\n", Tone::Good));
@@ -105,7 +112,8 @@ fn tone(status: &HostStatus, service: &ServiceStatus) -> Tone {
     let needs_human =
         status.needs_human.iter().any(|part| part.service.as_ref() == Some(&service.name));
     match service.state().parse() {
-        Ok(Outcome::Ok) if !needs_human => Tone::Good,
+        _ if service.answers.health().is_bad() => Tone::Bad,
+        Ok(Outcome::Ok) if !needs_human && service.answers.is_green() => Tone::Good,
         _ if service.error().is_some() => Tone::Bad,
         _ => Tone::Waiting,
     }
@@ -217,11 +225,9 @@ fn pending(status: &HostStatus) -> Vec<String> {
             lines.extend(unmoved_files(service));
             continue;
         }
-        if let Some(RunningBuild { compose_service, since }) = &service.building {
-            lines.push(format!(
-                "  {name}/{compose_service} (building): the build began {}",
-                ago(*since, status.at)
-            ));
+        if service.answers.is_deploying() {
+            // What the last run left pending may be under way.
+            continue;
         }
         let waits = history.last.as_ref().map_or(&[][..], |last| &last.waits);
         if let Some(request) = &record.approvals.request {

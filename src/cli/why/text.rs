@@ -109,6 +109,7 @@ fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<Strin
     lines.extend(
         record.order.iter().map(|order| format!("{name}: {} is ordered", order.describe())),
     );
+    lines.extend(service.answers.progress().map(|progress| format!("{name}: {progress}")));
     if let Some(removal) = &service.removal {
         return lines.push(format!("{name}: removed: {removal}"));
     }

@@ -335,6 +335,18 @@ impl Engine {
         Ok(options.get("device").filter(|_| binds).map(|device| Path::new("/").join(device)))
     }
 
+    /// The `driver` and each of the `driver_opts` of all volumes, by name, under their keys in a compose file.
+    pub(crate) fn volume_settings(
+        &self,
+    ) -> Result<BTreeMap<String, BTreeMap<String, String>>, EngineError> {
+        let volumes = self.read::<wire::Volumes>("/volumes")?.volumes.into_iter().map(|volume| {
+            let options = volume.options.into_iter();
+            let options = options.map(|(key, value)| (format!("driver_opts.{key}"), value));
+            (volume.name, options.chain([("driver".to_owned(), volume.driver)]).collect())
+        });
+        Ok(volumes.collect())
+    }
+
     /// The `device` of each volume that has one, read as a path of the host.
     pub(crate) fn bound_paths(&self) -> Result<BTreeMap<String, PathBuf>, EngineError> {
         let mut paths = BTreeMap::new();

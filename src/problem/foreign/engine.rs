@@ -34,6 +34,11 @@ pub(crate) fn shows_health(status: &str) -> bool {
     status.contains("(healthy)")
 }
 
+/// Returns true if the `status` of a container states that it has exited with 0.
+pub(crate) fn shows_success(status: &str) -> bool {
+    status.starts_with("Exited (0)")
+}
+
 /// Returns the container name that the engine reports as already in use.
 pub fn taken_name(message: &str) -> Option<&str> {
     let (before, _) = message.split_once("is already in use by container")?;

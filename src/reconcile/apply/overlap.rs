@@ -9,9 +9,11 @@ use super::drain::Draining;
 use super::remove::stop_and_remove;
 use super::restart::watching;
 use super::work::{StackWork, subject};
+use crate::decide::answers;
 use crate::decide::plan::{Changes, Lifetime, Sequence};
 use crate::docker::engine::{Container, EngineError, Outgoing, State};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::outgoing::is_outgoing;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::report::{Order, STEP_LOG};
@@ -148,6 +150,7 @@ fn ask_url(work: &StackWork<'_>, since: Duration) -> Result<Option<Problem>, Hal
 fn begin_drain(work: &StackWork<'_>, name: &str, old: &[Container]) -> Result<Phase, Problem> {
     let apply = work.apply;
     log::info!(target: STEP_LOG, "{}: drain the replaced {name} (its successor is good)", apply.service.name);
+    apply.clients.show(Doing::new(answers::Phase::Removing, format!("the old {name}")));
     let (engine, mut running) = (apply.clients.engine()?, Vec::new());
     for container in old {
         let Some(now) = engine.inspect(&container.id)? else { continue };

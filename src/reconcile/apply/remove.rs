@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use super::work::Apply;
+use crate::decide::answers::Phase;
 use crate::decide::plan::{Action, Reason, Sequence};
 use crate::docker::engine::{Container, ContainerId, Engine, EngineError};
 use crate::problem::Problem;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::preflight::claimed;
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::stack::declared;
@@ -62,6 +64,7 @@ pub(super) fn remove(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> 
             apply.service.name.as_str(),
             action.detail
         );
+        apply.clients.show(Doing::new(Phase::Removing, name));
         stop_and_remove(apply.clients.engine()?, &ContainerId(id.clone()), grace)?;
     }
     Ok(())

@@ -9,11 +9,13 @@ use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
 use super::{compose_up, networks, outgoing, restart, signal, start};
 use crate::config::value::choice::OnFailure;
+use crate::decide::answers::Phase;
 use crate::decide::plan::{Action, Reason, Sequence, Step};
 use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
 use crate::docker::engine::Container;
 use crate::problem::{Blame, Problem, Trouble};
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::model::addresses::fixes_an_address;
 use crate::reconcile::observe::hooks;
 use crate::reconcile::preflight::Preflight;
@@ -78,6 +80,11 @@ impl StartedWave {
 
     fn carry_out(&mut self, work: &StackWork<'_>, wave: &Wave<'_>) -> Result<(), Problem> {
         let (engine, model) = (work.apply.clients.engine()?, work.stack.model());
+        let acting =
+            Vec::from_iter(wave.iter().filter(|(_, it)| it.is_some()).map(|(name, _)| *name));
+        if !acting.is_empty() {
+            work.apply.clients.show(Doing::new(Phase::Starting, acting.join(", ")));
+        }
         let running_hooks = hooks::running(engine, work.stack.project())?;
         let mut by_compose: BTreeMap<&str, (&Action, Existing)> = BTreeMap::new();
         // Fixed addresses come first: the engine gives the other containers any free address.

@@ -9,10 +9,12 @@ pub use super::build_model::OwnBases;
 use super::build_model::{Workspace, root_in, unwritable};
 use super::disk_space::check_floor;
 use crate::config::Service;
+use crate::decide::answers::Phase;
 use crate::docker::engine::{ContainerId, ImageId};
 use crate::problem::foreign::build::{last_container, last_lines};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::local_image::local_id;
 use crate::reconcile::report::PROGRESS_LOG;
@@ -86,6 +88,7 @@ impl Build {
             let message = format!("cannot attend the build of {name}: {cause}");
             Problem::setup(Cause::Threads, message, "see the limits of renew's unit")
         })?;
+        cx.clients.show(Doing::new(Phase::Building, name));
         let notice = BuildNotice::post(&cx.state, service.name.as_str(), name, began_at);
         Ok(Build {
             compose,

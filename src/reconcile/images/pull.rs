@@ -8,15 +8,14 @@ use super::disk_space::{Expected, add_disk_details, check_room, expect, spare_by
 use super::pull_job::{Naming, PullJob, PullJobs};
 use super::pull_permits::{PullPermit, count_download};
 use super::tags::tag;
+use crate::decide::answers::Phase;
 use crate::docker::engine::{ImageId, ImagePull, PullProgress};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::local_image::{is_here, local_id, suits};
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
-
-/// The time between two log lines about one pull.
-const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// The pulls of one run.
 pub struct Pulls {
@@ -43,7 +42,6 @@ struct Running {
     /// The image that gets its tag back, after a private pull that had to go by the tag.
     keeps_tag: Option<ImageId>,
     began: Duration,
-    logged_at: Duration,
     /// The count of all downloads at the last poll.
     downloads: u64,
     /// The space above `disk_floor` at the beginning, while the size of the pull is only a guess.
@@ -110,6 +108,8 @@ impl PullState {
             if matches!(self, PullState::NotBegun) {
                 *self = PullState::Queued { began, local: local_id(clients, reference)?, size };
             }
+            let detail = "waiting for other pulls".to_owned();
+            clients.show(Doing { detail, ..Doing::new(Phase::Pulling, reference) });
             return Err(Halt::keep_waiting(clients.clock, began, WaitReason::Pull));
         };
         // Another run may have pulled the same image meanwhile.
@@ -143,7 +143,6 @@ impl Running {
             keeps_tag,
             pull: ImagePull::start_for(clients.engine()?, &image, platform, auth.as_ref(), began)?,
             began,
-            logged_at: began,
             downloads: count_download(0),
             spare_for_guess: None,
             _permit: permit,
@@ -167,10 +166,8 @@ impl Running {
             check_room(cx, job, Expected::ask(cx, job))?;
         }
         self.downloads = count_download(progress.bytes.saturating_sub(before.bytes));
-        if progress != before && now - self.logged_at >= LOG_EVERY {
-            self.logged_at = now;
-            log::info!("pulling {reference}: {}", describe_progress(&progress));
-        }
+        let detail = describe_progress(&progress);
+        clients.show(Doing { detail, ..Doing::new(Phase::Pulling, reference) });
         Err(Halt::keep_waiting(clients.clock, self.began, WaitReason::Pull))
     }
 }
@@ -193,6 +190,9 @@ fn name_image(
 }
 
 fn describe_progress(progress: &PullProgress) -> String {
+    if progress.layers_total == 0 {
+        return "asking the registry".to_owned();
+    }
     format!(
         "{} of {} MB, {} of {} layers",
         progress.bytes / 1_000_000,

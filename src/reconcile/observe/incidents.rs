@@ -146,7 +146,7 @@ fn incident(
 }
 
 /// Returns true if an exited container is a one-shot that succeeded.
-fn is_done(inspected: &Inspected) -> bool {
+pub(super) fn is_done(inspected: &Inspected) -> bool {
     let lasting = matches!(
         inspected.restart_policy,
         RestartPolicy::Always | RestartPolicy::UnlessStopped | RestartPolicy::Unknown(_)

@@ -26,6 +26,7 @@ use crate::reconcile::source::path_owners::Ownership;
 use crate::reconcile::source::target::TargetChoice;
 use crate::reconcile::source::worktree::Worktree;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason, Wakeup};
+use crate::state::head::Head;
 use crate::state::{StateDir, commits};
 use crate::sys::mutex::{Turnstile, locked};
 
@@ -111,6 +112,7 @@ struct RepositoryLook {
     directories: Arc<BTreeSet<String>>,
     /// The footprints of the cached models that hold for the target.
     unchanged: Arc<BTreeSet<String>>,
+    head: Option<Arc<Head>>,
 }
 
 impl RepositoryLook {
@@ -195,7 +197,8 @@ impl Round {
         let compose = look.compose.with_exec(&sharing.no_programs);
         let ownership = look.ownership.narrowed_to(name);
         let worktree = Worktree::read_only(clients, config, &state, &git, &look.choice, ownership);
-        let cx = Context::new(worktree, &compose);
+        let mut cx = Context::new(worktree, &compose);
+        cx.head.clone_from(&look.head);
         cx.directories.get_or_init(|| Arc::clone(&look.directories));
         cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&look.unchanged));
         let mut report = cx.report(look.fetch_error.clone());
@@ -248,6 +251,7 @@ impl Round {
             ownership: cx.worktree.ownership().clone(),
             directories: cx.directories(),
             unchanged: reuse::unchanged(&cx.resolver, None),
+            head: cx.head.clone(),
         };
         if let (Some(report), Ok(FetchOutcome::Fetched)) = (&self.on_touched, &fetched.outcome) {
             let names = cx.config.here().map(|service| service.name.to_string());

@@ -4,7 +4,9 @@
 use std::sync::atomic::Ordering;
 
 use super::runs::Runs;
-use super::{PassRequest, Restart, Synced, git_deadline, removed_services, repository, stopped};
+use super::{
+    PassRequest, Restart, Synced, git_deadline, head, removed_services, repository, stopped,
+};
 use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::Git;
@@ -269,6 +271,8 @@ impl Pass {
         let newer = cx.folders().store(&lock)?;
         let has_folders = newer.is_none();
         cx.resolver.memory.newer_folders = newer.unwrap_or_default().folders;
+        let has_services = has_folders && !(config_moved && request.restart == Restart::Allowed);
+        cx.head = has_services.then(|| head::note(&cx, &lock));
         match &request.round {
             Some(round) if config_moved || !has_folders || !barred.is_empty() => round.withdraw(),
             Some(round) => round.publish(&cx, &compose, &fetched, locked_at),
@@ -281,17 +285,28 @@ impl Pass {
             Restart::Allowed => return Ok(Synced::FoldersChanged(cx.commits())),
             Restart::Done => barred.extend(removed_services::postpone_removals(config)),
         }
-        let mut running = Box::new(Running {
+        let running = Running {
             git: kept_git,
             compose: compose.with_exec(NoPrograms::unobserved()),
             choice: cx.worktree.choice.clone(),
             runs: Runs::new(&cx, &request.services, barred),
             report: cx.report(fetched.outcome.clone().err()),
             silent: silent_registries::load(&state),
-        });
+        };
+        publish_poll(clients, config, &choice, &fetched, &running.report);
+        self.begin_runs(cx, request, Box::new(running))
+    }
+
+    /// Gives the runs their first turn, unless other services go first.
+    fn begin_runs(
+        &mut self,
+        cx: Context<'_>,
+        request: &PassRequest<'_>,
+        mut running: Box<Running>,
+    ) -> Resumable<Synced> {
+        let clients = cx.clients;
         // The list of all files can be large, and is rarely needed after the first turn.
         running.choice.listing = None;
-        publish_poll(clients, config, &choice, &fetched, &running.report);
         clients.remember_silence(running.silent.clone());
         if let (Some(round), [service]) = (&request.round, &request.services[..])
             && let Err(halt) = round.give_way(clients, service)

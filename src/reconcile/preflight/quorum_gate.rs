@@ -5,12 +5,14 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use crate::config::Service;
+use crate::decide::answers::Phase;
 use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use crate::decide::plan::{Action, Gist, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
 use crate::health::{GateQuery, HealthUrl, Prober, UrlHistory, with_prober};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::checks::runs_unchecked;
 use crate::reconcile::report::Gate;
@@ -258,6 +260,7 @@ impl<'a> QuorumGate<'a> {
             return Ok(OwnUrl::Unknown);
         }
         if waited < patience {
+            self.clients.show(Doing::new(Phase::Verifying, "health.local_url"));
             return Err(Halt::wait(self.clients.clock, ASK_EVERY, WaitReason::Watch));
         }
         let waited_s = patience.as_secs();

@@ -1,5 +1,6 @@
 //! The record and clean-up steps of a run.
 
+mod against_git;
 mod conduct;
 mod dependents;
 mod failures;

@@ -1,5 +1,6 @@
 //! The state of a run between its steps. It borrows nothing, so a run can wait without a thread.
 
+use std::cell::LazyCell;
 use std::collections::VecDeque;
 
 use super::admit::running_hooks::HookWait;
@@ -17,7 +18,10 @@ use super::rollback::{self, Reversal, forward};
 use super::scope::{LockedRecord, RunScope};
 use super::verify::failure::{self, Consequences, Failure};
 use super::verify::{Verifying, soak};
+use crate::decide::answers::Phase;
+use crate::decide::plan::{Action, Step, is_change};
 use crate::problem::Problem;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::Record;
 
@@ -60,6 +64,30 @@ pub enum Stage {
 }
 
 impl Progress {
+    /// Tells the tracker what the next step is about.
+    pub fn track(&self, scope: RunScope<'_>, record: &Record) {
+        let clients = scope.cx.clients;
+        let Some(tracker) = &mut *clients.tracker.borrow_mut() else { return };
+        tracker.is_rollback = scope.is_rollback();
+        let Plan { target, actions, observation, .. } = &self.plan;
+        match self.stage {
+            Stage::Admit(_) if tracker.has_steps() && !scope.is_inner() => {
+                tracker.show(Doing::new(Phase::Checking, "the change"), clients.clock);
+            }
+            Stage::AwaitHooks(_) | Stage::Build(..) | Stage::Snapshot(_) if !scope.is_inner() => {
+                let memory = LazyCell::new(|| record.memory());
+                let changes = |action: &&Action| {
+                    action.step != Step::Nothing
+                        && (!record.is_release() || is_change(action, &target.desired, &memory))
+                };
+                tracker.changing = actions.iter().filter(changes).map(Action::key).collect();
+                let is_open = |key: &&_| record.attempt(key).is_some_and(|attempt| !attempt.ended);
+                tracker.changing.extend(observation.unproven.iter().filter(is_open).cloned());
+            }
+            _ => {}
+        }
+    }
+
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         if self.applied.vacated.is_some() || !record.data.held.is_empty() {

@@ -10,6 +10,7 @@ use crate::config::Service;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::data::traffic::Traffic;
+use crate::state::compared::Compared;
 use crate::state::{Record, ServiceLock, StateDir};
 use RunKind::*;
 
@@ -28,6 +29,8 @@ pub struct RunScope<'a> {
     pub kind: RunKind,
     /// What the run and those that it starts have seen since a snapshot. A preview takes none.
     pub traffic: Option<&'a RefCell<Traffic>>,
+    /// How the last of those runs has left the compose services against git.
+    pub(crate) compared: Option<&'a RefCell<Option<Compared>>>,
 }
 
 /// The purpose of a run.
@@ -50,12 +53,20 @@ pub enum RunKind {
 impl<'a> RunScope<'a> {
     /// The scope of a run that may change the service.
     pub fn sync(cx: &'a Context<'a>, service: &'a Service, lock: &'a ServiceLock) -> Self {
-        RunScope { cx, service, configured: service, lock: Some(lock), kind: Sync, traffic: None }
+        RunScope { lock: Some(lock), kind: Sync, ..RunScope::preview(cx, service) }
     }
 
     /// The scope of a run that only plans.
     pub fn preview(cx: &'a Context<'a>, service: &'a Service) -> Self {
-        RunScope { cx, service, configured: service, lock: None, kind: Plan, traffic: None }
+        RunScope {
+            cx,
+            service,
+            configured: service,
+            lock: None,
+            kind: Plan,
+            traffic: None,
+            compared: None,
+        }
     }
 
     /// The same run under other settings.

@@ -48,6 +48,10 @@ pub(super) struct Track {
     /// True once it has closed one of them. A supervisor may start a program again and again that listens
     /// before it crashes, and only frequent looks see the gaps.
     pub has_reopened: bool,
+    /// What it was last seen to wait for, in words.
+    pub awaited: Option<String>,
+    /// The rest of its time at the last look at which it was not well.
+    pub time_left: Option<Duration>,
 }
 
 /// The run of a container that has outlived the soak, and ended with 0.
@@ -87,6 +91,8 @@ impl Track {
             planned_exit: None,
             sockets: None,
             has_reopened: false,
+            awaited: None,
+            time_left: None,
         }
     }
 
@@ -142,13 +148,15 @@ impl Track {
             return Ok((Sign::Well, Time::Left));
         }
         let waited = now - *self.unwell_since.get_or_insert(now);
-        let is_up = if sign == Sign::Starting {
+        let limit = if sign == Sign::Starting {
             let to_fail = seen.healthcheck.as_ref().map(time_to_fail).unwrap_or_default();
             let to_fail = if seen.is_healthy() { to_fail.min(NEXT_CHECK_MAX) } else { to_fail };
-            waited >= subject.timeout.max(to_fail)
+            subject.timeout.max(to_fail)
         } else {
-            waited + self.head_start >= subject.timeout
+            subject.timeout.saturating_sub(self.head_start)
         };
+        self.time_left = Some(limit.saturating_sub(waited));
+        let is_up = waited >= limit;
         // Each start resets the health check, which then never fails. That of the old version has passed.
         let evades_check =
             self.planned_exit.is_some() && subject.setting.times.well_since.is_some();
@@ -179,6 +187,22 @@ impl Track {
             self.forgive();
         }
         Ok(())
+    }
+
+    /// Its restarts, with those before a last try.
+    pub fn all_restarts(&self) -> u64 {
+        self.before_last_try + self.restarts
+    }
+
+    /// Says how it fares, as in "9 restarts, waiting for redis".
+    pub fn describe(&self) -> String {
+        let restarts = match self.all_restarts() {
+            0 => None,
+            1 => Some("1 restart".to_owned()),
+            more => Some(format!("{more} restarts")),
+        };
+        let awaited = self.awaited.as_ref().map(|what| format!("waiting for {what}"));
+        Vec::from_iter(restarts.into_iter().chain(awaited)).join(", ")
     }
 
     /// Takes the restarts so far as no evidence.
@@ -213,7 +237,7 @@ impl Track {
             _ if has_ended => Sign::Exited,
             (State::Paused, _) => Sign::Stopped,
             _ if has_restarted => Sign::Restarted {
-                times: self.before_last_try + self.restarts,
+                times: self.all_restarts(),
                 // A signal is not meant to end a container even once.
                 unexcused: match subject.origin {
                     Watched::Signal => RESTARTS_MAX,

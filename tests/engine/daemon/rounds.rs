@@ -133,7 +133,7 @@ fn the_daemon_compares_all_stacks_with_a_commit_once() {
     daemon.terminate();
     daemon.finish().expect(0);
     assert_eq!(sandbox.started(), []);
-    let calls = fs::read_to_string(gits).unwrap();
+    let calls = fs::read_to_string(gits).unwrap().replace("ls-remote --get-url", "");
     for verb in [" ls-remote ", " ls-tree "] {
         assert_eq!(calls.matches(verb).count(), 1, "{calls}");
     }

@@ -67,7 +67,9 @@ fn services_share_one_fetch_and_one_look_that_are_newer_than_the_request() {
     sandbox.commit(&[("README", "Other words")], "Nothing that a stack reads");
     fs::write(&log, "").expect("an empty log");
     host.deliver("1");
-    assert_eq!([" ls-remote ", " fetch ", " ls-tree ", " status "].map(count), [1, 1, 1, 0]);
+    // With `--get-url`, git only reads its configuration.
+    assert_eq!(count(" ls-remote ") - count(" ls-remote --get-url "), 1);
+    assert_eq!([" fetch ", " ls-tree ", " status "].map(count), [1, 1, 0]);
 
     // All that the first request has seen is seconds old, and none of it holds any more.
     push(sandbox, LAST, "network_mode: bridge");

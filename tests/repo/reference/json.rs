@@ -10,6 +10,7 @@ use crate::tidy::sources;
 const DOCUMENTS: &[(&str, &str, &str)] = &[
     ("sync and plan", "cli/render.rs", "Document"),
     ("status", "status/mod.rs", "Document"),
+    ("wait", "cli/wait.rs", "Document"),
     ("history", "cli/history.rs", "Document"),
     ("why", "cli/why.rs", "Document"),
     ("doctor", "cli/doctor.rs", "Document"),

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::{Launched, Launcher, PreStart, Version, not_started};
+use crate::decide::answers::Phase;
 use crate::docker::compose::Launch;
 use crate::docker::engine::{
     Aliases, Container, ContainerId, Engine, EngineError, HOOK, Inspected, NewHook, State,
@@ -18,6 +19,7 @@ use crate::docker::engine::{
 };
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::model::hooks;
 use crate::reconcile::observe::engine_outage::is_up_since;
 use crate::reconcile::observe::hooks::{is_overdue, still_running};
@@ -51,6 +53,7 @@ impl Launcher<'_> {
             }
             let Some(hook) = found else {
                 log::info!(target: STEP_LOG, "{}: run pre_start[{index}] of {service} ({name})", self.service.name);
+                self.clients.show(Doing::new(Phase::Running, format!("pre_start of {service}")));
                 let new = NewHook { name, aliases };
                 let Some(id) = self.create_hook(container, version, declared, &new)? else {
                     return Ok(Some(self.leave_to_compose(container, version, &all[index..])?));

@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::decide::answers::Phase;
 use crate::decide::plan::Step;
 use crate::docker::engine::Container;
 use crate::problem::Problem;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::hooks::{is_disturbed_by, is_overdue, running};
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::run::plan::Plan;
@@ -29,6 +31,7 @@ impl HookWait {
         let now = scope.cx.clients.clock.monotonic();
         Ok(in_the_way(scope, plan)?.first().map(|Container { compose_service, name, .. }| {
             log::info!(target: STEP_LOG, "{}: wait for the pre_start of {compose_service} ({name})", scope.name());
+scope.cx.clients.show(Doing::new(Phase::Running, format!("pre_start of {compose_service}")));
             HookWait { began: now, last_seen: now }
         }))
     }

@@ -4,11 +4,13 @@
 use chrono::{DateTime, Utc};
 
 use super::{evidence, revival};
+use crate::decide::answers::Phase;
 use crate::decide::data::Keys;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Container, State};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::apply::vacate;
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::data::copy::{self, Copying};
 use crate::reconcile::data::members::is_of_release;
 use crate::reconcile::data::traffic::Traffic;
@@ -192,6 +194,7 @@ fn stop(
     applied.outset = plan.outset(scope, record, &actions)?;
     applied.stopped.clone_from(stopping);
     applied.vacated = Some((ties.clone(), stopping.clone()));
+    scope.cx.clients.show(Doing::new(Phase::Copying, "the data"));
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());
     let unchanged_owners = &ties.owners(&snapshot.circle.places) - &snapshot.changed;
     vacate::stop(clients, record, stopping, &unchanged_owners)?

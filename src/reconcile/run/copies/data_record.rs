@@ -6,11 +6,13 @@ use std::path::PathBuf;
 
 use super::data_back::{self, Change, Served};
 use super::snapshot_need::names;
+use crate::decide::answers::Phase;
 use crate::decide::data::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::own_container::require_exchange;
 use crate::events::Event;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::data::places::contexts_with_copies;
 use crate::reconcile::data::unattended::{has_served, new_containers};
 use crate::reconcile::data::{delete_unused, restore};
@@ -44,6 +46,7 @@ pub fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), 
     }
     scope.cx.clients.round.end_engine_look();
     log::info!(target: STEP_LOG, "{}: restore the data (from its snapshot)", scope.name());
+    scope.cx.clients.show(Doing::new(Phase::Restoring, "the data"));
     restore::finish(scope.cx.clients, scope.name(), record)?;
     record.store()
 }

@@ -236,7 +236,7 @@ fn is_release(declared: &Declaration, record: &Record) -> bool {
     })
 }
 
-fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
+pub fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
     let Some(declared) = plan.target.desired.service(key) else { return false };
     let Some(image) = plan.observation.observed.images.get(&declared.image) else { return false };
     let past = plan.observation.record.service(key);
@@ -246,7 +246,11 @@ fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
 }
 
 /// The mounted paths of a compose service that have other content in git. No record has that of a ceded file.
-fn changed_mounts<'p>(scope: RunScope<'_>, plan: &'p Plan, key: &ServiceKey) -> Vec<&'p String> {
+pub fn changed_mounts<'p>(
+    scope: RunScope<'_>,
+    plan: &'p Plan,
+    key: &ServiceKey,
+) -> Vec<&'p String> {
     let versions = plan.observation.record.service(key).zip(plan.target.desired.service(key));
     let Some((past, declared)) = versions else { return Vec::new() };
     let changed = declared.files.iter().filter(|(path, id)| match past.files.get(*path) {

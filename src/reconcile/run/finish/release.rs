@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::{pending, quarantine, shared_tags};
+use super::{against_git, pending, quarantine, shared_tags};
 use crate::decide::in_force::Decision;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
@@ -90,20 +90,33 @@ pub fn store(
     }
     tidy_images(scope, plan, old, &mut new);
 
-    let mut stored = scope.cx.state.store(old.lock, &new);
-    if stored.is_ok() && new.release != old.release {
-        stored = releases::trim(&scope.cx.state, old.lock, n_kept);
-    }
-    // Copies are deleted after the record is stored, or a kill would leave half of one as a snapshot.
-    if stored.is_ok()
-        && (delete_unused(&mut new.data)
-            | opened_files::tidy(scope.cx, scope.name(), &target.stacks, &mut new, old))
-    {
-        stored = scope.cx.state.store(old.lock, &new);
+    let stored = write(scope, plan, (old, n_kept), &mut new);
+    if stored.is_ok() {
+        against_git::note(scope, plan, (applied, decision), &new);
     }
     scope.cx.worktree.add_parents(scope.name(), &new);
     shared_files::tell_others(scope, &new);
     stored
+}
+
+/// Writes the `new` record, and then deletes the releases, copies and files that it does not need.
+fn write(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    (old, n_kept): (&LockedRecord<'_>, usize),
+    new: &mut Record,
+) -> Result<(), Problem> {
+    scope.cx.state.store(old.lock, new)?;
+    if new.release != old.release {
+        releases::trim(&scope.cx.state, old.lock, n_kept)?;
+    }
+    // Copies are deleted after the record is stored, or a kill would leave half of one as a snapshot.
+    if delete_unused(&mut new.data)
+        | opened_files::tidy(scope.cx, scope.name(), &plan.target.stacks, new, old)
+    {
+        scope.cx.state.store(old.lock, new)?;
+    }
+    Ok(())
 }
 
 /// The verdicts on the planned `actions`. After a failed snapshot the old container starts again, and its

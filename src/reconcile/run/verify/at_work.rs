@@ -8,10 +8,12 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::failure::Failure;
+use crate::decide::answers::Phase;
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::model::hosts::calls;
 use crate::reconcile::observe::checks::{name_of, overlook};
 use crate::reconcile::run::applied::Applied;
@@ -125,6 +127,7 @@ impl WorkCheck {
             }
         }
         if !is_over {
+            clients.show(Doing::new(Phase::Verifying, "whether the new containers are at work"));
             return Err(look_again(clients, PAUSE_MAX));
         }
         for (key, (work, worker)) in self.busiest(scope)? {

@@ -1,0 +1,32 @@
+//! The one model behind "does my commit run?". It says for each compose service whether it matches git and
+//! whether it works, and sums that up for the commit. Every view and the forge show it.
+//!
+//! Runs store what they have found, and a look at the engine adds the health. This layer only reads.
+
+mod commit;
+mod service;
+#[cfg(test)]
+mod tests;
+
+use std::sync::OnceLock;
+
+use crate::config::Config;
+
+pub(crate) use commit::{CommitAnswer, Scope};
+pub(crate) use service::{ComposeAnswer, EngineSight, ServiceAnswers, ServiceSight};
+
+type Listener = dyn Fn(&Config) + Send + Sync;
+
+static LISTENER: OnceLock<Box<Listener>> = OnceLock::new();
+
+/// Sets the one who hears of this process's changes to the model. It must not wait.
+pub(crate) fn listen(listener: impl Fn(&Config) + Send + Sync + 'static) {
+    LISTENER.get_or_init(|| Box::new(listener));
+}
+
+/// Says that a new head or comparison was stored.
+pub(crate) fn announce_change(config: &Config) {
+    if let Some(listener) = LISTENER.get() {
+        listener(config);
+    }
+}

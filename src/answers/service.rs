@@ -1,0 +1,285 @@
+//! Both answers for the compose services of one service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use chrono::{DateTime, Utc};
+
+use crate::decide::answers::{AgainstGit, Health, WaitsFor};
+use crate::decide::plan::ServiceKey;
+use crate::problem::Problem;
+use crate::state::StoredKey::{self, Known};
+use crate::state::compared::{Compared, Position, Prospect};
+use crate::state::head::Head;
+use crate::state::running_change::RunningChange;
+use crate::state::{Attempt, Pause, Record, ServiceRecord, StateDir, pause};
+
+/// What the engine shows of each service, by name.
+pub(crate) type EngineSight = BTreeMap<String, ServiceSight>;
+
+/// What the engine shows of one service.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ServiceSight {
+    /// The compose services that have containers, or are part of the release.
+    pub health: BTreeMap<ServiceKey, Health>,
+    /// The volumes that were made otherwise than they are declared, each with the keys that differ.
+    pub volumes: BTreeMap<String, Vec<String>>,
+}
+
+/// The answers for one service.
+#[derive(Debug, Default)]
+pub(crate) struct ServiceAnswers {
+    pub name: String,
+    /// The commit that they are about.
+    pub head: Option<Arc<Head>>,
+    /// The time at which they were read.
+    pub at: DateTime<Utc>,
+    /// What a run is doing.
+    pub change: Option<RunningChange>,
+    /// `None` if the engine was not asked, or has not answered.
+    pub sight: Option<ServiceSight>,
+    /// The compose services that git has dropped, and that are kept.
+    orphans: BTreeSet<ServiceKey>,
+    /// Those that may stay stopped.
+    may_rest: BTreeSet<ServiceKey>,
+    /// What holds for each compose service that has no entry of its own; `None` if it is not compared.
+    of_all: Option<Position>,
+    positions: BTreeMap<ServiceKey, Option<Position>>,
+}
+
+/// The answers for one compose service.
+#[derive(Debug)]
+pub(crate) struct ComposeAnswer<'a> {
+    /// `None` for a service of which no compose service is known.
+    pub key: Option<&'a ServiceKey>,
+    pub git: AgainstGit,
+    pub health: Health,
+    /// True if that health is good. A stop that renew will undo is not.
+    pub works: bool,
+    /// What is true apart from a running change; `None` if it is not compared.
+    pub position: Option<&'a Position>,
+}
+
+/// What is stored about a service.
+pub(super) struct Stored<'a> {
+    pub record: &'a Record,
+    pub pause: Option<Pause>,
+    pub compared: Option<Compared>,
+    pub change: Option<RunningChange>,
+}
+
+impl ServiceAnswers {
+    /// Reads the answers against git, and returns the record that they rest on too.
+    ///
+    /// # Errors
+    /// Fails if the record or the pause cannot be read.
+    pub fn read(
+        state: &StateDir,
+        name: &str,
+        head: Option<Arc<Head>>,
+        now: DateTime<Utc>,
+    ) -> Result<(ServiceAnswers, Record), Problem> {
+        // A run stores the other files before it ends, so this order never shows half of its end.
+        let change = RunningChange::of(state, name);
+        let record = state.record(name)?;
+        let compared = Compared::of(state, name);
+        let pause = pause::active(state, name, now)?;
+        let answers =
+            ServiceAnswers::of(name, head, Stored { record: &record, pause, compared, change });
+        Ok((ServiceAnswers { at: now, ..answers }, record))
+    }
+
+    pub(super) fn of(name: &str, head: Option<Arc<Head>>, stored: Stored<'_>) -> ServiceAnswers {
+        let Stored { record, pause, compared, change } = stored;
+        let compared = compared.unwrap_or_default();
+        // Another release was left by a run that was killed at its very end, or by an older renew.
+        // A run that an even newer commit has overtaken may be deploying just what that one reverts.
+        let is_of_release = match change.as_ref().filter(|change| !change.changing.is_empty()) {
+            Some(change) => {
+                change.tree == compared.tree
+                    || head.as_ref().is_some_and(|it| it.tree == change.tree)
+            }
+            None => compared.release == record.release || change.is_some(),
+        };
+        let valid_at = head.as_deref().filter(|it| is_of_release && it.upholds(name, &compared));
+        let update = |position: Option<&Position>| {
+            let current = valid_at.zip(position).map(|(head, it)| at(head, &compared, record, it));
+            paused(current, pause.as_ref())
+        };
+
+        let of_all = update(Some(compared.of_all.as_ref().unwrap_or(&Position::Matches)));
+        let mut positions = BTreeMap::new();
+        if valid_at.is_none() || compared.of_all.is_some() {
+            positions.extend(record.services().map(|(key, _)| (key, of_all.clone())));
+        }
+        for (key, own) in &compared.positions {
+            positions.insert(key.clone(), update(compared.of_all.as_ref().or(Some(own))));
+        }
+        for key in open_changes(record) {
+            let position = positions.entry(key).or_default();
+            if !matches!(position, Some(Position::Failed(..))) {
+                *position = paused(Some(Position::waits(WaitsFor::Verification)), pause.as_ref());
+            }
+        }
+        for key in change.iter().flat_map(|change| &change.changing) {
+            positions.entry(key.clone()).or_default();
+        }
+        let (name, orphans) = (name.to_owned(), compared.orphans);
+        ServiceAnswers {
+            name,
+            head,
+            change,
+            orphans,
+            may_rest: compared.may_rest,
+            of_all,
+            positions,
+            ..ServiceAnswers::default()
+        }
+    }
+
+    /// The answers for its compose services. There is always at least one.
+    pub fn all(&self) -> Vec<ComposeAnswer<'_>> {
+        let known = self.positions.iter().map(|(key, position)| (Some(key), position));
+        let unknown = self.positions.is_empty().then_some((None, &self.of_all));
+        known.chain(unknown).map(|(key, position)| self.answer(key, position.as_ref())).collect()
+    }
+
+    fn answer<'a>(
+        &self,
+        key: Option<&'a ServiceKey>,
+        position: Option<&'a Position>,
+    ) -> ComposeAnswer<'a> {
+        let is_changing =
+            |change: &RunningChange| key.is_some_and(|it| change.changing.contains(it));
+        let git = match position {
+            _ if self.change.as_ref().is_some_and(is_changing) => AgainstGit::Deploying,
+            None if self.is_deploying() => AgainstGit::Deploying,
+            None => AgainstGit::NotCompared,
+            Some(Position::Waits(_)) => AgainstGit::Waiting,
+            Some(Position::Failed(..)) => AgainstGit::Failed,
+            Some(_) => AgainstGit::Matches,
+        };
+        let health = match (&self.sight, key) {
+            (Some(sight), Some(key)) => sight.health.get(key).copied().unwrap_or(Health::Down),
+            // Git declares no container.
+            (Some(_), None) if git == AgainstGit::Matches => Health::Stopped,
+            _ => Health::Unknown,
+        };
+        let is_missed =
+            health == Health::Stopped && key.is_some_and(|it| !self.may_rest.contains(it));
+        ComposeAnswer { key, git, health, works: health.is_well() && !is_missed, position }
+    }
+
+    /// Returns true if a run is changing it, and not merely healing.
+    pub fn is_deploying(&self) -> bool {
+        self.change.as_ref().is_some_and(|change| !change.changing.is_empty())
+    }
+
+    /// Says what a run is doing.
+    pub fn progress(&self) -> Option<String> {
+        self.change.as_ref().map(|change| change.line(self.at))
+    }
+
+    /// The answer against git that stands for the service.
+    pub fn git(&self) -> AgainstGit {
+        self.all().iter().map(|it| it.git).min().unwrap_or_default()
+    }
+
+    /// The health that stands for the service. Nobody misses a compose service that has never run.
+    pub fn health(&self) -> Health {
+        let all = self.all();
+        let has_run = |it: &&ComposeAnswer<'_>| {
+            self.sight
+                .as_ref()
+                .zip(it.key)
+                .is_none_or(|(sight, key)| sight.health.contains_key(key))
+        };
+        Health::gravest(all.iter().filter(has_run).map(|it| it.health)).unwrap_or(Health::Down)
+    }
+
+    /// Returns true if it runs the commit, and works.
+    pub fn is_green(&self) -> bool {
+        self.all().iter().all(ComposeAnswer::is_green)
+    }
+
+    /// The compose services that git has dropped, and that may still have containers.
+    pub fn orphans(&self) -> impl Iterator<Item = &ServiceKey> {
+        let sight = self.sight.as_ref();
+        self.orphans.iter().filter(move |key| sight.is_none_or(|it| it.health.contains_key(key)))
+    }
+}
+
+impl ComposeAnswer<'_> {
+    pub fn is_green(&self) -> bool {
+        let is_broken = matches!(self.position, Some(Position::Broken(_)));
+        self.git == AgainstGit::Matches && self.works && !is_broken
+    }
+
+    /// Its name with that of its `service`, as in `shop/web`.
+    pub fn name_in(&self, service: &str) -> String {
+        self.key.map_or_else(|| service.to_owned(), |key| format!("{service}/{}", key.service))
+    }
+
+    pub fn waits_for(&self) -> Option<&StoredKey<WaitsFor>> {
+        match self.position {
+            Some(Position::Waits(what)) if self.git == AgainstGit::Waiting => Some(what),
+            _ => None,
+        }
+    }
+
+    /// Explains the answer against git, if that needs it.
+    pub fn detail(&self, service: &str) -> Option<String> {
+        match self.position.filter(|_| self.git != AgainstGit::Deploying)? {
+            Position::Matches => None,
+            Position::Waits(Known(what)) => Some(format!("waits for {}", what.words(service))),
+            Position::Waits(what) => Some(format!("waits for {what}")),
+            Position::LacksUpdate(text) | Position::Broken(text) | Position::Failed(text, _) => {
+                Some(text.clone())
+            }
+        }
+    }
+}
+
+/// Brings a `position` up to date with what has happened since it was `compared`.
+fn at(head: &Head, compared: &Compared, record: &Record, position: &Position) -> Position {
+    let is_answered = match position {
+        Position::Waits(Known(WaitsFor::Accept)) => record.accepted != compared.accepted,
+        Position::Waits(Known(WaitsFor::Approval)) => record.approvals.request.is_none(),
+        Position::Waits(Known(WaitsFor::Follow)) => record.hold.is_none(),
+        // A pause that still lasts is added afterwards.
+        Position::Waits(Known(WaitsFor::Pause)) => true,
+        Position::Failed(message, Prospect::Blocked) if compared.tree != head.tree => {
+            return Position::Failed(message.clone(), Prospect::Retried);
+        }
+        _ => false,
+    };
+    if is_answered { Position::waits(WaitsFor::NextRun) } else { position.clone() }
+}
+
+/// Whatever is still to come waits for the end of a `pause` first.
+fn paused(position: Option<Position>, pause: Option<&Pause>) -> Option<Position> {
+    match (&position, pause.map(|pause| pause.until)) {
+        (None | Some(Position::Waits(_)), Some(None)) => Some(Position::waits(WaitsFor::Resume)),
+        (None | Some(Position::Waits(_)), Some(_)) => Some(Position::waits(WaitsFor::Pause)),
+        _ => position,
+    }
+}
+
+/// The compose services to which a run has begun to give other declarations than those of the release.
+fn open_changes(record: &Record) -> Vec<ServiceKey> {
+    let is_as = |goal: &ServiceRecord, past: &ServiceRecord| {
+        goal.image == past.image
+            && goal.definition_sha256 == past.definition_sha256
+            && goal.files == past.files
+    };
+    let mut keys = Vec::new();
+    for (project, attempts) in &record.attempts {
+        for (name, Attempt { goal, ended, .. }) in attempts {
+            let key = ServiceKey::new(project, name);
+            if !ended && record.service(&key).is_none_or(|past| !is_as(goal, past)) {
+                keys.push(key);
+            }
+        }
+    }
+    keys
+}

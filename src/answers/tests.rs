@@ -1,0 +1,176 @@
+//! What is stored, against what the model answers.
+
+use std::sync::Arc;
+
+use chrono::DateTime;
+
+use super::service::Stored;
+use super::{CommitAnswer, Scope, ServiceAnswers, ServiceSight};
+use crate::decide::answers::{Health, WaitsFor};
+use crate::decide::plan::ServiceKey;
+use crate::state::compared::{Basis, Compared, Position, Prospect};
+use crate::state::head::{Duty, Head, HeadService};
+use crate::state::running_change::RunningChange;
+use crate::state::{Attempt, Pause, Record};
+use crate::sys::child_record::ChildRecord;
+
+/// A healthy `shop` that was compared at an earlier commit, whose files the head has unchanged.
+struct Host {
+    head: Head,
+    record: Record,
+    compared: Compared,
+    pause: Option<Pause>,
+    change: Option<RunningChange>,
+    health: Health,
+}
+
+fn web() -> ServiceKey {
+    ServiceKey::new("shop", "web")
+}
+
+impl Host {
+    fn new() -> Host {
+        let (layout, footprints) = ("layout".to_owned(), ["files".to_owned()]);
+        let shop = HeadService { duty: Duty::Deploy, layout: layout.clone() };
+        let head = Head {
+            tree: "new".to_owned(),
+            services: [("shop".to_owned(), shop)].into(),
+            unchanged: footprints.clone().into(),
+            ..Head::default()
+        };
+        let compared = Compared {
+            tree: "old".to_owned(),
+            basis: Some(Basis { layout, footprints: footprints.into() }),
+            positions: vec![(web(), Position::Matches)],
+            ..Compared::default()
+        };
+        let record = Record::default();
+        Host { head, record, compared, pause: None, change: None, health: Health::Healthy }
+    }
+
+    fn shop(&mut self) -> &mut HeadService {
+        self.head.services.get_mut("shop").unwrap()
+    }
+
+    /// The answer against git, then the results for the forge and for `wait`. A `!` asks for a person.
+    fn answers(self) -> String {
+        let Host { head, record, compared, pause, change, health } = self;
+        let stored = Stored { record: &record, pause, compared: Some(compared), change };
+        let mut shop = ServiceAnswers::of("shop", Some(Arc::new(head.clone())), stored);
+        shop.sight =
+            Some(ServiceSight { health: [(web(), health)].into(), ..ServiceSight::default() });
+        let [forge, now] =
+            [Scope::Verified, Scope::Host].map(|it| CommitAnswer::of(Some(&head), &[&shop], it));
+        format!(
+            "{} {} {}{}",
+            shop.git(),
+            forge.result,
+            now.result,
+            if now.needs_person { "!" } else { "" }
+        )
+    }
+}
+
+enum Event {
+    NewFiles,
+    NewLayout,
+    NewService,
+    OtherRelease,
+    SameTree,
+    Refusal,
+    Observe,
+    ObservedBefore,
+    Pause,
+    Run,
+    Kill,
+    Consent,
+    NoHealing,
+    Left(Position),
+    Seen(Health),
+}
+
+fn after(events: Vec<Event>) -> String {
+    let mut host = Host::new();
+    for event in events {
+        match event {
+            Event::NewFiles => host.head.unchanged.clear(),
+            Event::NewLayout => host.shop().layout.clear(),
+            Event::NewService => {
+                let blog = host.shop().clone();
+                host.head.services.insert("blog".to_owned(), blog);
+            }
+            Event::OtherRelease => host.record.release += 1,
+            Event::SameTree => host.head.tree.clone_from(&host.compared.tree),
+            Event::Refusal => host.head.refusal = Some("it is not signed".to_owned()),
+            Event::Observe => host.shop().duty = Duty::Observe,
+            Event::ObservedBefore => host.compared.is_observed = true,
+            Event::Pause => host.pause = Some(Pause::new(DateTime::UNIX_EPOCH, None, None)),
+            Event::Run => {
+                let (steps, detail, until) = Default::default();
+                let (by, changing) = (ChildRecord::own(), [web()].into());
+                host.change = Some(RunningChange {
+                    by,
+                    tree: host.head.tree.clone(),
+                    changing,
+                    steps,
+                    detail,
+                    until,
+                });
+            }
+            Event::Kill => {
+                host.record
+                    .attempts
+                    .insert(web().project, [(web().service, Attempt::default())].into());
+            }
+            Event::Consent => drop(host.record.accepted.insert("a mount".to_owned())),
+            Event::NoHealing => host.compared.may_rest = [web()].into(),
+            Event::Left(position) => host.compared.positions[0].1 = position,
+            Event::Seen(health) => host.health = health,
+        }
+    }
+    host.answers()
+}
+
+#[test]
+fn only_what_is_known_to_run_is_a_success() {
+    use Event::*;
+    let failed = |prospect| Left(Position::Failed("web exited".to_owned(), prospect));
+    let waits = |what| Left(Position::waits(what));
+    for (events, expected) in [
+        (vec![], "matches success success"),
+        (vec![NewFiles], "not_compared pending pending"),
+        (vec![NewLayout], "not_compared pending pending"),
+        (vec![OtherRelease], "not_compared pending pending"),
+        (vec![NewFiles, SameTree], "matches success success"),
+        (vec![NewService], "matches pending pending"),
+        (vec![NewFiles, Refusal], "not_compared failure failure!"),
+        (vec![NewFiles, Observe], "not_compared success success"),
+        (vec![Pause], "matches success success"),
+        (vec![NewFiles, Pause], "waiting pending pending!"),
+        (vec![NewFiles, Run], "deploying pending pending"),
+        (vec![ObservedBefore, waits(WaitsFor::Mode), SameTree], "not_compared pending pending"),
+        // A revert of what is being deployed.
+        (vec![Run, SameTree], "deploying pending pending"),
+        // A moved tag.
+        (vec![Run, Seen(Health::Down)], "deploying success pending"),
+        (vec![Left(Position::LacksUpdate(String::new()))], "matches success success"),
+        (vec![Kill], "waiting pending pending"),
+        (vec![waits(WaitsFor::Window)], "waiting pending pending"),
+        (vec![waits(WaitsFor::Accept)], "waiting pending pending!"),
+        (vec![waits(WaitsFor::Accept), Consent], "waiting pending pending"),
+        (vec![failed(Prospect::Final)], "failed failure failure!"),
+        (vec![failed(Prospect::Final), Run], "deploying failure failure"),
+        (vec![failed(Prospect::Final), NewFiles], "not_compared pending pending"),
+        (vec![failed(Prospect::Retried)], "failed failure failure"),
+        (vec![failed(Prospect::Blocked)], "failed failure failure"),
+        (vec![failed(Prospect::Blocked), SameTree], "failed failure failure!"),
+        (vec![Seen(Health::Crashing)], "matches success failure"),
+        (vec![Seen(Health::Unknown)], "matches success pending"),
+        (vec![Seen(Health::Stopped)], "matches success pending"),
+        (vec![Seen(Health::Stopped), NoHealing], "matches success success"),
+        // A rollback on probation.
+        (vec![Run], "deploying success pending"),
+    ] {
+        assert_eq!(after(events), expected);
+    }
+}

@@ -1,0 +1,64 @@
+//! The newest commit and both answers, as text.
+
+use crate::answers::ServiceAnswers;
+use crate::cli::progress;
+use crate::cli::screen::{Screen, Tone};
+use crate::cli::table::Table;
+use crate::cli::untrusted_text::one_line;
+use crate::config::hints;
+use crate::decide::answers::{AgainstGit, CommitResult};
+use crate::reconcile::short;
+use crate::status::time::ago;
+use crate::status::{HeadPart, HostStatus, ServiceStatus};
+
+/// Names the newest commit, and says whether it runs.
+pub fn head(status: &HostStatus, screen: Screen) -> String {
+    let Some(HeadPart { commit, subject, author, at, .. }) = status.head_part() else {
+        return String::new();
+    };
+    let age = at.map(|at| format!(", {}", ago(at, status.at))).unwrap_or_default();
+    let (words, tone) = in_words(status.answer().result);
+    let line = format!("Commit {} {words}: {subject} ({author}{age})", short(&commit));
+    screen.paint(&screen.quote(&[line]), tone)
+}
+
+/// Continues the words "the commit".
+pub fn in_words(result: CommitResult) -> (&'static str, Tone) {
+    match result {
+        CommitResult::Success => ("runs", Tone::Good),
+        CommitResult::Pending => ("is pending", Tone::Waiting),
+        CommitResult::Failure => ("fails", Tone::Bad),
+    }
+}
+
+/// A row for each compose service, and a line for each deployment.
+pub fn table(services: &[&ServiceStatus], screen: Screen) -> String {
+    let mut table = Table::new(&["NOW", "GIT", "HEALTH", ""]);
+    let mut tones = Vec::new();
+    for ServiceStatus { name, answers, .. } in services {
+        for answer in answers.all().iter().filter(|answer| answer.key.is_some()) {
+            // A failure is explained among the problems.
+            let detail = answer.detail(name).filter(|_| answer.git != AgainstGit::Failed);
+            let detail = hints::with_config(&detail.unwrap_or_default());
+            table.row(
+                &[&answer.name_in(name), answer.git.words(), answer.health.name(), &detail]
+                    .map(one_line),
+            );
+            tones.push(match answer.git == AgainstGit::Failed || answer.health.is_bad() {
+                true => Tone::Bad,
+                false if answer.is_green() => Tone::Good,
+                false => Tone::Waiting,
+            });
+        }
+    }
+    let mut blocks = if table.is_empty() { Vec::new() } else { table.blocks(screen.width) };
+    for (block, tone) in blocks.iter_mut().skip(1).zip(tones) {
+        *block = screen.paint(block, tone);
+    }
+    blocks.concat()
+        + &screen.quote(&Vec::from_iter(services.iter().filter_map(|it| progress(&it.answers))))
+}
+
+fn progress(service: &ServiceAnswers) -> Option<String> {
+    Some(progress::line(&service.name, service.change.as_ref()?, service.at))
+}

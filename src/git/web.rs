@@ -1,0 +1,60 @@
+//! Finds the pages of a repository's commits at its forge, from the address of the remote.
+
+use crate::text::url::UrlParts;
+
+/// The address to which the id of a commit is appended. It has no user, password or query. A remote over ssh
+/// is taken to have its pages on the same host; a path or an alias of ssh has none.
+pub(crate) fn commit_pages(remote: &str) -> Option<String> {
+    let (origin, path) = match UrlParts::split(remote) {
+        Some(url @ UrlParts { scheme: "http" | "https", .. }) => {
+            (format!("{}://{}", url.scheme, url.place), url.tail)
+        }
+        Some(url @ UrlParts { scheme: "ssh" | "git", .. }) => {
+            (web_host(url.place.split(':').next()?)?, url.tail)
+        }
+        Some(_) => return None,
+        None => {
+            let (login, path) = remote.split_once(':')?;
+            (web_host(login.rsplit('@').next()?)?, path)
+        }
+    };
+    // An `@` in the path may be the end of a password which has a slash.
+    if path.contains('@') {
+        return None;
+    }
+    let path = path.split(['?', '#']).next()?.trim_matches('/');
+    let route = if origin == "https://bitbucket.org" { "commits" } else { "commit" };
+    let pages = format!("{origin}/{}/{route}/", path.strip_suffix(".git").unwrap_or(path));
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "/:.-_~%[]".contains(it);
+    (!path.is_empty() && pages.chars().all(is_plain)).then_some(pages)
+}
+
+fn web_host(host: &str) -> Option<String> {
+    let host = host.strip_prefix("ssh.").unwrap_or(host);
+    (host.contains('.') && !host.contains('/')).then(|| format!("https://{host}"))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_pages_of_a_remote_have_no_credentials() {
+        let usual = Some("https://git.example/ops/a/commit/");
+        for (remote, expected) in [
+            ("https://git.example/ops/a.git", usual),
+            ("https://me:plum@git.example/ops/a/?token=plum", usual),
+            ("git@git.example:ops/a.git", usual),
+            ("ssh://git@git.example:2222/ops/a.git", usual),
+            ("http://plum@nas:3000/ops/a", Some("http://nas:3000/ops/a/commit/")),
+            ("git@bitbucket.org:ops/a.git", Some("https://bitbucket.org/ops/a/commits/")),
+            ("https://me:pl/um@git.example/ops/a", None),
+            ("https://me:pl/u?m@git.example/ops/a", None),
+            ("https://git.example/\"><b>", None),
+            ("javascript://git.example/a", None),
+            ("work:ops/a.git", None),
+            ("../a.b:c", None),
+            ("/srv/a.git", None),
+        ] {
+            assert_eq!(super::commit_pages(remote).as_deref(), expected, "{remote}");
+        }
+    }
+}

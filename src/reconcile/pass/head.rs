@@ -1,0 +1,113 @@
+//! Notes the newest commit for the status and the forge. A pass that finds it noted starts no git for this.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::answers;
+use crate::config::{self, Service};
+use crate::git::{self, Commit};
+use crate::problem::Problem;
+use crate::reconcile::context::Context;
+use crate::reconcile::resolve::reuse;
+use crate::reconcile::source::target::{TargetChoice, config_path};
+use crate::state::compared::headline;
+use crate::state::head::{Duty, Head, HeadService};
+use crate::sys::lock::Lock;
+use crate::sys::sha256::sha256;
+
+/// Returns the head of a pass, and stores it if it is new. Nothing here may keep the runs from their work.
+pub(super) fn note(cx: &Context<'_>, repository: &Lock) -> Arc<Head> {
+    let (newest, refusal) = newest(cx.worktree.choice);
+    let duties = BTreeMap::from_iter(cx.config.here().map(|it| (it.name.as_str(), duty(it))));
+    if let Some(known) = Head::load(&cx.state, &cx.config.path)
+        && (&known.commit, &known.refusal) == (&newest.id, &refusal)
+        && known.services.iter().map(|(name, it)| (name.as_str(), it.duty)).eq(duties)
+    {
+        return Arc::new(known);
+    }
+    let head = describe(cx, newest, refusal);
+    match head.save(&cx.state, &cx.config.path, repository) {
+        Ok(()) => answers::announce_change(cx.config),
+        Err(problem) => log::debug!("{problem}"),
+    }
+    Arc::new(head)
+}
+
+/// The newest commit, with the reason why it is not the target.
+fn newest(choice: &TargetChoice) -> (&Commit, Option<String>) {
+    match (&choice.refused, &choice.position.upstream) {
+        (Some(problem), Some(tip)) if *tip != choice.target => {
+            (tip, Some(headline(&problem.message)))
+        }
+        _ => (&choice.target, None),
+    }
+}
+
+fn duty(service: &Service) -> Duty {
+    if service.is_observed() {
+        Duty::Observe
+    } else if service.is_leaving() {
+        Duty::TakeDown
+    } else {
+        Duty::Deploy
+    }
+}
+
+fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head {
+    let caption = cx.git.caption(&newest.id).unwrap_or_default();
+    let repo = &cx.config.repo;
+    let remote = repo.url.clone().or_else(|| git::access::url_of(cx.git, &repo.remote).ok());
+    let config_text = config_in_target(cx);
+    let config_error = match &config_text {
+        Ok(Some(text)) => config::parse_in_tree(text, &cx.config.path).err(),
+        Ok(None) | Err(_) => None,
+    };
+    // What is not known to be the same in two commits is named by its tree.
+    let settings = match config_text {
+        Ok(text) if refusal.is_none() => sha256(&text.unwrap_or_default()),
+        Ok(_) | Err(_) => newest.tree.clone(),
+    };
+    let services = cx.config.here().map(|service| {
+        let files = compose_files(cx, service).unwrap_or_else(|| newest.tree.clone());
+        let layout = format!("{:.16}", sha256(&format!("{settings} {files}")));
+        (service.name.to_string(), HeadService { duty: duty(service), layout })
+    });
+    Head {
+        commit: newest.id.clone(),
+        tree: newest.tree.clone(),
+        subject: headline(&caption.subject),
+        author: headline(&caption.author),
+        at: caption.at,
+        commit_pages: remote.and_then(|remote| git::web::commit_pages(&remote)),
+        config_error: config_error
+            .map(|_| "the configuration in this commit does not load".to_owned()),
+        services: services.collect(),
+        unchanged: Arc::unwrap_or_clone(reuse::unchanged(&cx.resolver, None)),
+        refusal,
+    }
+}
+
+/// The text of the configuration, if git has it.
+fn config_in_target(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Problem> {
+    match config_path(cx.config, cx.git) {
+        Some(path) => cx.git.content_at(&cx.target.id, &path.to_string_lossy()),
+        None => Ok(None),
+    }
+}
+
+/// Lists the compose files of a service at the target. Returns `None` if their footprints need not cover all
+/// that it takes from the commit: an `env_command` may read any file.
+fn compose_files(cx: &Context<'_>, service: &Service) -> Option<String> {
+    let is_flawed = service.discovered.as_ref().is_some_and(|member| member.flaw.is_some());
+    if is_flawed || service.is_leaving() || !service.env_command.is_empty() {
+        return None;
+    }
+    if service.discovered.is_some() || !service.may_have_folders() {
+        return serde_json::to_string(&service.stacks).ok();
+    }
+    let has_file = |path: &Path| {
+        cx.resolver.has_file(&cx.git.base().join(path).to_string_lossy()).unwrap_or_default()
+    };
+    serde_json::to_string(&service.stacks_in(&has_file)).ok()
+}

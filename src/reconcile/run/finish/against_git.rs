@@ -1,0 +1,285 @@
+//! Reads from the last decision of a run where each compose service stands against git. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::pending::{changed_mounts, has_new_image};
+use crate::decide::answers::WaitsFor;
+use crate::decide::in_force::{Decision, Why};
+use crate::decide::outcome::Gate;
+use crate::decide::plan::{
+    Action, Builder, Definition, Gist, Heal, Reason, ServiceKey, Step, mark_unbuilt,
+};
+use crate::problem::foreign::engine::StatusText;
+use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::preflight::vetoes::Source;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::{difference, stack_files};
+use crate::reconcile::verify::Verdict;
+use crate::state::compared::{Basis, Compared, Position, Prospect, headline};
+use crate::state::{Record, StoredKey};
+
+/// A run at its end.
+struct Ending<'a> {
+    scope: RunScope<'a>,
+    plan: &'a Plan,
+    applied: &'a Applied,
+    decision: &'a Decision,
+    /// The record that it leaves.
+    record: &'a Record,
+    /// The compose services whose containers have failed.
+    troubled: BTreeMap<ServiceKey, Problem>,
+}
+
+/// Leaves the comparison with the run, which has stored this `record`.
+pub fn note(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    (applied, decision): (&Applied, &Decision),
+    record: &Record,
+) {
+    // A vault that does not answer says nothing about the commit.
+    let unresolved = plan.target.stacks.fallen_back.as_ref().map(|problem| &problem.cause);
+    if matches!(unresolved, Some(Cause::EnvCommand | Cause::EnvFileChanging)) {
+        return;
+    }
+    if let Some(slot) = scope.compared.filter(|_| !scope.is_beside_build()) {
+        let ending =
+            Ending { scope, plan, applied, decision, record, troubled: applied.troubled() };
+        slot.replace(Some(ending.compare()));
+    }
+}
+
+impl Ending<'_> {
+    fn compare(&self) -> Compared {
+        let Plan { target, observation, vetoes, .. } = self.plan;
+        let mut actions = self.plan.actions.clone();
+        let unbuilt = mark_unbuilt(&mut actions, &target.desired, &observation.observed);
+        let (mut positions, mut orphans) = (BTreeMap::new(), BTreeSet::new());
+        for action in &actions {
+            let key = action.key();
+            if action.reason == Reason::Orphan && action.step == Step::Nothing {
+                orphans.insert(key);
+                continue;
+            }
+            let is_declared = target.desired.service(&key).is_some();
+            let needs_build = action.reason == Reason::NeedsBuild || unbuilt.contains_key(&key);
+            match self.position(action) {
+                Position::Matches if !is_declared => {}
+                Position::Matches if needs_build => {
+                    positions.insert(key, Position::waits(WaitsFor::Build));
+                }
+                position => drop(positions.insert(key, position)),
+            }
+        }
+        // An error that no compose service explains must not pass for a success.
+        let explains = |action: &Action| self.explains_error(action, positions.get(&action.key()));
+        let unexplained = vetoes.error().filter(|_| !actions.iter().any(explains));
+        let may_rest = |key: &&ServiceKey| {
+            target
+                .desired
+                .service(key)
+                .is_some_and(|it| it.replicas == 0 || it.policy.heal != Heal::All)
+        };
+        Compared {
+            may_rest: positions.keys().filter(may_rest).cloned().collect(),
+            basis: self.basis(),
+            release: self.record.release,
+            accepted: self.record.accepted.clone(),
+            of_all: target.stacks.fallen_back.as_ref().or(unexplained).map(Position::failed),
+            positions: positions.into_iter().collect(),
+            orphans,
+            ..Compared::default()
+        }
+    }
+
+    /// Returns true if the error of the run may be that of this compose service.
+    fn explains_error(&self, action: &Action, position: Option<&Position>) -> bool {
+        let has_failed = || matches!(self.hindrance(action), Some(Position::Failed(..)));
+        match position {
+            _ if self.is_observed(action) => has_failed(),
+            Some(Position::LacksUpdate(_)) => has_failed(),
+            None | Some(Position::Matches) => false,
+            Some(_) => true,
+        }
+    }
+
+    fn hindrance(&self, action: &Action) -> Option<Position> {
+        self.obstacle_to(action).or_else(|| self.by_verdict(action))
+    }
+
+    fn is_observed(&self, action: &Action) -> bool {
+        stack_files::is_observed(&self.plan.target, &action.key())
+            || action.reason == Reason::Observed
+    }
+
+    /// Returns true if git has a change that `recreate_on` leaves to a person.
+    fn is_left_to_person(&self, key: &ServiceKey) -> bool {
+        let Plan { target, observation, .. } = self.plan;
+        let Some(declared) = target.desired.service(key) else { return false };
+        let image = observation.observed.images.get(&declared.image);
+        // A tag that has merely moved leaves the definition as it is.
+        let has_other_reference = observation.facts_of(key).any(|it| {
+            it.definition != Definition::Declared
+                && image.is_none_or(|image| !image.is(&it.image_id))
+        });
+        let recreate_on = &declared.policy.recreate_on;
+        self.applied.action(key).is_none()
+            && self.record.service(key).is_some()
+            && (!recreate_on.image && has_other_reference
+                || !recreate_on.config && self.is_redeclared(key))
+    }
+
+    fn is_redeclared(&self, key: &ServiceKey) -> bool {
+        let (target, keys) = (&self.plan.target, [key.clone()].into());
+        !difference::redeclared(&target.stacks, &target.desired, self.record, &keys).is_empty()
+    }
+
+    fn basis(&self) -> Option<Basis> {
+        let (cx, stacks) = (self.scope.cx, &self.plan.target.stacks);
+        let head = cx.head.as_ref().filter(|head| head.tree == cx.target.tree)?;
+        let layout = head.services.get(self.scope.name())?.layout.clone();
+        let footprints = stacks.list.iter().map(|stack| stack.resolved.footprint.sha256.clone());
+        stacks.fallen_back.is_none().then(|| Basis { layout, footprints: footprints.collect() })
+    }
+
+    fn position(&self, action: &Action) -> Position {
+        let key = action.key();
+        if self.is_observed(action) {
+            let differs = action.reason == Reason::Observed && self.differs(action);
+            return if differs { Position::waits(WaitsFor::Mode) } else { Position::Matches };
+        }
+        let is_unlike = self.record.service(&key).is_some_and(|past| past.unlike.is_some());
+        match self.hindrance(action) {
+            None if is_unlike => Position::waits(WaitsFor::Accept),
+            None if self.is_left_to_person(&key) => Position::waits(WaitsFor::Recreate),
+            None => Position::Matches,
+            Some(position) if self.differs(action) => position,
+            Some(position) => self.beside_git(action, position),
+        }
+    }
+
+    /// Says what a wait or a failure means for a compose service that git has not changed.
+    fn beside_git(&self, action: &Action, position: Position) -> Position {
+        let key = action.key();
+        if let Some(problem) = self.troubled.get(&key) {
+            return Position::Broken(headline(&problem.message));
+        }
+        let has_update = self.decision.pending.contains(&key)
+            || self.decision.failures().any(|(failed, _)| *failed == key);
+        let is_down = action.step == Step::Start && self.applied.action(&key).is_none();
+        match position {
+            Position::Failed(why, _) if is_down => Position::Broken(why),
+            Position::Failed(why, _) if has_update => {
+                Position::LacksUpdate(format!("its new image has failed: {why}"))
+            }
+            Position::Waits(StoredKey::Known(WaitsFor::Verification)) => position,
+            Position::Waits(StoredKey::Known(WaitsFor::Image)) if has_update => {
+                Position::LacksUpdate("its tag has a newer image".to_owned())
+            }
+            Position::Waits(StoredKey::Known(what)) if has_update => {
+                let what = what.words(self.scope.name());
+                Position::LacksUpdate(format!("its new image waits for {what}"))
+            }
+            _ => Position::Matches,
+        }
+    }
+
+    /// Returns true if the release or the containers lack something that git declares. The image behind a tag is
+    /// no such thing, unless it is built from the commit.
+    fn differs(&self, action: &Action) -> bool {
+        let (key, Plan { target, observation, .. }) = (action.key(), self.plan);
+        let Some((declared, past)) = target.desired.service(&key).zip(self.record.service(&key))
+        else {
+            return true;
+        };
+        let is_rotated =
+            declared.env.is_some() && past.env_sha256.is_some() && declared.env != past.env_sha256;
+        let build =
+            observation.observed.images.get(&declared.image).and_then(|it| it.build.as_ref());
+        let is_rebuilt = declared.policy.builder == Builder::Renew
+            && has_new_image(self.plan, &key)
+            && !build.is_some_and(|build| build.only_bases_changed);
+        let is_begun = self.record.attempt(&key).is_some_and(|it| it.goal.files != past.files);
+        // Such a refusal is about the stack as a whole, as for a network that nothing uses.
+        let is_refused = action.reason == Reason::Refused
+            && self.decision.pending.iter().all(|it| *it != key && has_new_image(self.plan, it));
+        let is_foreign = self.applied.action(&key).is_none()
+            && observation.facts_of(&key).any(|it| it.definition == Definition::Foreign);
+        is_rotated && !past.completed
+            || is_rebuilt
+            || is_begun
+            || is_refused
+            || is_foreign
+            || !changed_mounts(self.scope, self.plan, &key).is_empty()
+            || self.is_redeclared(&key)
+    }
+
+    /// What keeps git's version of a compose service from being in force.
+    fn obstacle_to(&self, action: &Action) -> Option<Position> {
+        let key = action.key();
+        let failure = self.decision.failures().find(|(failed, _)| **failed == key);
+        let is_left =
+            self.decision.on_release.contains(&key) || self.decision.pending.contains(&key);
+        let why = if is_left { self.decision.of(&key).why() } else { failure.map(|(_, why)| why) }?;
+        let entry = self.record.last_quarantine(&key);
+        let message = || headline(&entry.map_or_else(|| why.to_string(), |it| it.message.clone()));
+        Some(match why {
+            Why::Quarantine(_) => Position::Failed(message(), Prospect::Final),
+            Why::Retry(_) => Position::Failed(message(), Prospect::Retried),
+            _ => WaitsFor::of(why).map_or_else(|| self.by_veto(action), Position::waits),
+        })
+    }
+
+    /// Explains an action that was not possible.
+    fn by_veto(&self, action: &Action) -> Position {
+        let (key, Plan { vetoes, observation, .. }) = (action.key(), self.plan);
+        let own = vetoes.about(action).or(self.applied.blocked.get(&key));
+        let is_from = |source, problem| vetoes.of(source) == Some(problem);
+        let what = match own.or(vetoes.error()) {
+            _ if observation.observed.suspended_by(&key).is_some() => WaitsFor::Tool,
+            _ if action.gist == Gist::AwaitsStart => WaitsFor::Start,
+            _ if action.reason == Reason::Refused => match self.plan.gate(self.scope).decision() {
+                Gate::Refused => WaitsFor::Peers,
+                Gate::Unasked | Gate::Open | Gate::Bypassed => WaitsFor::Accept,
+            },
+            _ if self.applied.postponed.iter().any(|it| it.belongs_to(&key)) => {
+                WaitsFor::OtherChange
+            }
+            None => WaitsFor::NextRun,
+            Some(it) if it.cause == Cause::NotReached => WaitsFor::OtherChange,
+            Some(it) if is_from(Source::Turn, it) || is_from(Source::Lease, it) => WaitsFor::Peers,
+            Some(it) if it.trouble == Trouble::Refused && is_from(Source::Script, it) => {
+                WaitsFor::Tool
+            }
+            Some(problem) => return Position::failed(problem),
+        };
+        Position::waits(what)
+    }
+
+    /// What speaks against the containers of a compose service.
+    fn by_verdict(&self, action: &Action) -> Option<Position> {
+        let key = action.key();
+        if let Some(problem) = self.troubled.get(&key) {
+            return Some(Position::failed(problem));
+        }
+        let is_tried = self.applied.action(&key).is_some_and(|tried| tried.step != Step::Remove);
+        let what = match self.applied.verdicts.get(&key) {
+            _ if self.applied.open.contains(&key) => WaitsFor::Verification,
+            Some(Verdict::Starting | Verdict::Undecided(_)) => WaitsFor::Verification,
+            None if is_tried => WaitsFor::OtherChange,
+            None if self.is_still_starting(&key) => WaitsFor::Verification,
+            Some(Verdict::Good | Verdict::Bad(_)) | None => return None,
+        };
+        Some(Position::waits(what))
+    }
+
+    /// Returns true if an earlier run has left a change starting, and its health check still has no result.
+    fn is_still_starting(&self, key: &ServiceKey) -> bool {
+        let mut containers = self.plan.observation.containers_of(key);
+        let probation = self.record.probation.as_ref().filter(|probation| probation.unverified);
+        probation.is_some_and(|probation| probation.keys().any(|changed| changed == *key))
+            && containers.any(|container| StatusText::HealthStarting.is_in(&container.status))
+    }
+}

@@ -1,0 +1,134 @@
+//! How the last run has left each compose service of a service, compared with git. No run decides by it,
+//! and without it the service counts as not compared.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::dir::StateDir;
+use super::file::{self, FileFormat, StateFile};
+use super::locks::ServiceLock;
+use super::stored_key::StoredKey;
+use crate::decide::answers::WaitsFor;
+use crate::decide::plan::ServiceKey;
+use crate::problem::{Owner, Problem};
+use crate::secrets::hide;
+
+/// One comparison.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Compared {
+    pub format: FileFormat<1>,
+    /// The tree of the commit.
+    pub tree: String,
+    /// The part of that tree which the service depends on; `None` if that is not known.
+    pub basis: Option<Basis>,
+    /// The release that the run has left.
+    pub release: u64,
+    /// True if the service was only observed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_observed: bool,
+    /// The consents that its record had.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub accepted: BTreeSet<String>,
+    /// What holds for the service as a whole, such as a compose file that does not resolve.
+    pub of_all: Option<Position>,
+    pub positions: Vec<(ServiceKey, Position)>,
+    /// The compose services that git has dropped, and whose containers are kept.
+    pub orphans: BTreeSet<ServiceKey>,
+    /// Those that may stay stopped: they have no replicas, or `heal` respects a stop.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub may_rest: BTreeSet<ServiceKey>,
+}
+
+/// What has to be the same in another commit, for a comparison to hold there.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Basis {
+    /// As the head has it for the service.
+    pub layout: String,
+    pub footprints: BTreeSet<String>,
+}
+
+/// One compose service against git.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Position {
+    Matches,
+    /// It matches, but the new image of its tag does not run, for this reason.
+    LacksUpdate(String),
+    /// It matches, but the run found this wrong with it.
+    Broken(String),
+    Waits(StoredKey<WaitsFor>),
+    Failed(String, Prospect),
+}
+
+/// What may end a failure.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Prospect {
+    /// Only a fix, or `renew retry`.
+    Final,
+    /// Something is in the way, which a commit to another stack may remove too.
+    Blocked,
+    /// The cause may pass, and renew tries again.
+    Retried,
+}
+
+impl Position {
+    pub fn waits(what: WaitsFor) -> Position {
+        Position::Waits(StoredKey::Known(what))
+    }
+
+    /// The position of a version that a problem keeps from running.
+    pub fn failed(problem: &Problem) -> Position {
+        let prospect = match problem.cause.owner() {
+            _ if problem.cause.speaks_against_target() => Prospect::Final,
+            Owner::Registry | Owner::Engine => Prospect::Retried,
+            _ => Prospect::Blocked,
+        };
+        Position::Failed(headline(&problem.message), prospect)
+    }
+}
+
+/// The first line of a message, without secrets.
+pub(crate) fn headline(message: &str) -> String {
+    hide(message).lines().next().unwrap_or_default().to_owned()
+}
+
+impl StateFile for Compared {
+    const IS_CACHED: bool = true;
+}
+
+impl Compared {
+    /// Loads the comparison of a service; `None` if there is none that can be read.
+    pub fn of(state: &StateDir, service: &str) -> Option<Compared> {
+        Some(Compared::load_or_default(&state.compared_path(service)))
+            .filter(|compared| !compared.tree.is_empty())
+    }
+
+    /// Stores it.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be replaced. The older comparison is then removed.
+    pub fn store(&self, state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
+        let path = state.compared_path(lock.service());
+        self.save(&path).inspect_err(|_| drop(file::remove(&path)))
+    }
+
+    /// Returns true if a part of it is [`Prospect::Blocked`].
+    pub fn is_blocked(&self) -> bool {
+        let mut all = self.positions.iter().map(|(_, position)| position).chain(&self.of_all);
+        all.any(|position| matches!(position, Position::Failed(_, Prospect::Blocked)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Compared, StateFile};
+    use crate::state::file::render;
+
+    #[test]
+    fn the_format_is_pinned() {
+        let text = include_bytes!("../../tests/golden/compared-v1.json");
+        assert_eq!(render(&Compared::parse(text, "f".as_ref()).unwrap()), text);
+    }
+}

@@ -1,0 +1,156 @@
+//! What the opened row of a service shows.
+
+use chrono::Local;
+
+use super::markup::{commit, escape, link, term, with_code, with_commands};
+use super::tone::badges;
+use crate::config::{Config, Service};
+use crate::decide::window::{Opening, opening};
+use crate::state::DataCopy;
+use crate::state::history::{HistoryEntry, PastAction};
+use crate::status::time::{ago, ahead, minute, took};
+use crate::status::{HostStatus, ServiceStatus};
+use crate::text::sanitize::short_id;
+use crate::text::size::bytes;
+
+/// The changes before the last one that a row lists.
+const EARLIER_MAX: usize = 4;
+
+/// The description list that an opened row shows.
+pub(super) fn list(
+    config: &Config,
+    service: &Service,
+    status: &HostStatus,
+    stored: &ServiceStatus,
+) -> String {
+    let now = status.at;
+    let mut html = term("Now", compose_services(config, stored));
+    html += &term("Reason", stored.error().map(|error| with_commands(config, &error.message)));
+    if let Some(pause) = &stored.paused {
+        let until = pause.until.map_or("it is resumed".to_owned(), minute);
+        let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+        html += &term("Paused", [escape(&format!("until {until}{why}"))]);
+    }
+    let waits = stored
+        .waits_beside_approval()
+        .map(|wait| with_commands(config, &format!("{}: {}", wait.compose_service, wait.detail)));
+    html += &term("Pending", waits);
+    html += &term("Down", stored.record.left_down.iter().map(|entry| escape(&entry.describe())));
+    let images = stored.images().into_iter().map(|part| {
+        let shown = part.versions().map_or_else(
+            || image(&part.declared, Some(part.running)),
+            |it| with_version(&part.declared, &it),
+        );
+        format!("{}: {shown}{}", escape(part.compose_service), link(part.releases.as_deref()))
+    });
+    html += &term("Images", images);
+    let released = Some(&stored.record.commit).filter(|id| !id.is_empty());
+    html += &term("Released at", released.map(|id| commit(id, status.page_of(id))));
+    html += &copies(config, stored);
+    if let Some(entry) = stored.last_change() {
+        html += &last_change(status, entry);
+        let earlier = stored.history.entries.iter().rev().skip(1).take(EARLIER_MAX);
+        html += &term("History", earlier.map(|entry| with_commit(status, entry)));
+    }
+    if !service.windows.is_empty() {
+        let window = match opening(&service.windows, now, &Local) {
+            Opening::Open => "open".to_owned(),
+            Opening::Closed { opens: Some(at) } => format!("closed until {}", minute(at)),
+            Opening::Closed { opens: None } => "closed".to_owned(),
+        };
+        html += &term("Window", [window]);
+    }
+    html += &term("Last run", stored.last_run.map(|run| ago(run.at, now)));
+    html += &term("Last result", [escape(&stored.state().replace('_', " "))]);
+    html += &term("Next run", status.next_of(stored).map(|at| ahead(at, now)));
+    html + &term("Schedule", [escape(&service.schedule_text)])
+}
+
+/// Both answers for each compose service.
+fn compose_services(config: &Config, stored: &ServiceStatus) -> Vec<String> {
+    let answers = stored.answers.all().into_iter().filter_map(|answer| {
+        let detail = with_commands(config, &answer.detail(&stored.name).unwrap_or_default());
+        let (name, badges) = (escape(&answer.key?.service), badges(answer.git, answer.health));
+        Some(format!("<b>{name}</b> {badges} {detail}"))
+    });
+    answers.collect()
+}
+
+/// The summary of a change, in which its commit is a link.
+fn with_commit(status: &HostStatus, entry: &HistoryEntry) -> String {
+    let id = entry.cause_commit();
+    let linked = format!(": {}", commit(id, status.page_of(id)));
+    summary(entry).replacen(&format!(": {}", short_id(id)), &linked, 1)
+}
+
+fn last_change(status: &HostStatus, entry: &HistoryEntry) -> String {
+    let actions = entry.actions.iter().map(action);
+    let mut html = term("Last change", [with_commit(status, entry)].into_iter().chain(actions));
+    for evidence in &entry.evidence {
+        for (name, lines) in [("Output", &evidence.output), ("Health check", &evidence.health)] {
+            let text = lines.iter().map(|line| escape(line)).collect::<Vec<_>>().join("\n");
+            let name = format!("{name} of {}", escape(&evidence.compose_service));
+            html += &term(&name, (!text.is_empty()).then(|| format!("<pre>{text}</pre>")));
+        }
+    }
+    html
+}
+
+/// The time, result and causes of a change.
+pub(super) fn summary(entry: &HistoryEntry) -> String {
+    let mut causes = entry.causes.clone();
+    if !entry.beside_git {
+        let subject = entry.subject.as_deref().unwrap_or_default();
+        let author = entry.author.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+        causes.insert(0, format!("{} {subject}{author}", short_id(entry.cause_commit())));
+    }
+    causes.extend(entry.actions.iter().filter_map(|it| it.image.step()));
+    causes.extend((!entry.set_aside.is_empty()).then(|| "its data went back".to_owned()));
+    let result = entry.result.to_string().replace('_', " ");
+    escape(&format!("{}, {result}: {}", minute(entry.last_at), causes.join("; ")))
+}
+
+fn action(action: &PastAction) -> String {
+    let change = &action.image;
+    let new_id = change.tried.as_deref().or(change.now.as_deref());
+    let detail = match (&change.before, &change.declared, change.step()) {
+        (Some(old), Some(new), Some(step)) if old == new => with_version(new, &step),
+        (Some(old), Some(new), _) if old != new || change.running.as_deref() != new_id => {
+            format!("{} &rarr; {}", image(old, change.running.as_deref()), image(new, new_id))
+        }
+        _ => with_code(&action.detail),
+    };
+    escape(&format!("{} {}: ", action.action, action.compose_service))
+        + &detail
+        + &action.down_ms.map(|ms| format!(", down for {}", took(ms))).unwrap_or_default()
+}
+
+fn with_version(reference: &str, version: &str) -> String {
+    format!("<b>{}</b> <small>{}</small>", escape(version), escape(reference))
+}
+
+/// The snapshots of a service, and the data that restores have set aside.
+fn copies(config: &Config, ServiceStatus { name, copies, .. }: &ServiceStatus) -> String {
+    let [mut snapshots, mut set_aside] = [&copies.earlier_snapshots, &copies.earlier_set_aside]
+        .map(|tally| Vec::from_iter(tally.iter().map(|it| escape(it))));
+    for copy @ DataCopy { of, release, .. } in &copies.current {
+        let (taken, size) = (minute(copy.taken), bytes(copy.bytes));
+        let Some(until) = copy.set_aside_at().map(minute) else {
+            let text = format!("{of} has a snapshot of {taken}, for release {release} ({size})");
+            snapshots.push(escape(&text));
+            continue;
+        };
+        let mut text = format!(
+            "{of} went back to {taken}. The data with the writes until {until} is set aside ({size})"
+        );
+        if copies.offered.as_ref() == Some(copy) {
+            text += &format!(": {}", copy.offer(name));
+        }
+        set_aside.push(with_commands(config, &text));
+    }
+    term("Set aside", set_aside) + &term("Snapshots", snapshots)
+}
+
+fn image(reference: &str, id: Option<&str>) -> String {
+    format!("{} <small>{}</small>", escape(reference), escape(short_id(id.unwrap_or_default())))
+}

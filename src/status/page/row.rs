@@ -1,0 +1,76 @@
+//! The row of a service: both answers, its recent changes, and the steps of a deployment.
+
+use super::markup::{escape, with_commands};
+use super::{details, tone};
+use crate::answers::ServiceAnswers;
+use crate::config::Config;
+use crate::decide::answers::AgainstGit;
+use crate::state::running_change::RunningChange;
+use crate::status::ServiceStatus;
+use crate::status::time::{ago, rounded};
+
+/// The most changes in the strip of a row.
+const STRIP_MAX: usize = 10;
+
+pub(super) const HEADINGS: &str = "<div class=\"columns\"><span>Service</span><span>Git</span>\
+    <span>Health</span><span>Version</span><span>Recent changes</span></div>\n";
+
+pub(super) fn summary(config: &Config, stored: &ServiceStatus) -> String {
+    let answers = &stored.answers;
+    let went_back = stored.record.data.listed().any(|it| it.set_aside_at().is_some());
+    let aside = if went_back { " <small>data set aside</small>" } else { "" };
+    let paused = if stored.paused.is_some() { " <small>paused</small>" } else { "" };
+    let below = match &answers.change {
+        Some(change) => steps(answers, change),
+        None => note(config, answers).unwrap_or_default(),
+    };
+    format!(
+        "<summary><b>{}{paused}{aside}</b>{}<span class=\"version\">{}</span>\
+         <span class=\"strip\">{}</span>{below}</summary>",
+        escape(&stored.name),
+        tone::badges(answers.git(), answers.health()),
+        escape(&stored.named_versions()),
+        strip(stored),
+    )
+}
+
+/// A mark for each recent change, the newest last.
+fn strip(stored: &ServiceStatus) -> String {
+    let entries = &stored.history.entries;
+    let mut html = String::new();
+    for entry in entries.iter().skip(entries.len().saturating_sub(STRIP_MAX)) {
+        let (class, title) = (tone::of_change(&entry.result), details::summary(entry));
+        html += &format!("<span class=\"tick {class}\" role=\"img\" title=\"{title}\"></span>");
+    }
+    let last = entries.back().map(|entry| ago(entry.last_at, stored.answers.at));
+    html + &last.map(|last| format!(" <small>{last}</small>")).unwrap_or_default()
+}
+
+/// The steps of a deployment, each with the time that it took or has taken so far.
+fn steps(answers: &ServiceAnswers, change: &RunningChange) -> String {
+    let mut html = String::new();
+    for (index, step) in change.steps.iter().enumerate() {
+        let (class, words, end) = match change.steps.get(index + 1) {
+            Some(next) => ("idle", step.words(), next.since),
+            None => ("busy", change.line(answers.at), answers.at),
+        };
+        let (words, time) = (escape(&words), rounded(end.max(step.since) - step.since));
+        html += &format!("<span class=\"step {class}\">{words} <small>{time}</small></span>");
+    }
+    format!("<span class=\"below\">{html}</span>")
+}
+
+/// Explains the gravest answer among the compose services.
+fn note(config: &Config, answers: &ServiceAnswers) -> Option<String> {
+    let notes = answers.all().into_iter().filter_map(|answer| {
+        let name = answer.key.map_or(&answers.name, |key| &key.service);
+        let text = match answer.detail(&answers.name) {
+            Some(detail) if answer.git == AgainstGit::Failed => detail,
+            Some(detail) => format!("{name}: {detail}"),
+            None => answer.health.is_bad().then(|| format!("{name} is {}", answer.health))?,
+        };
+        Some((answer.git, answer.health, text))
+    });
+    let (.., text) = notes.min()?;
+    Some(format!("<small class=\"below\">{}</small>", with_commands(config, &text)))
+}

@@ -1,0 +1,44 @@
+//! The CSS class for each answer.
+
+use crate::decide::answers::{AgainstGit, CommitResult, Health};
+use crate::decide::outcome::Outcome;
+use crate::state::StoredKey::{self, Known};
+
+/// Both answers, each in its colour.
+pub(super) fn badges(git: AgainstGit, health: Health) -> String {
+    let of_git = match git {
+        AgainstGit::Matches => "good",
+        AgainstGit::Deploying => "busy",
+        AgainstGit::Waiting => "wait",
+        AgainstGit::NotCompared => "idle",
+        AgainstGit::Failed => "bad",
+    };
+    let of_health = match health {
+        Health::Healthy | Health::Running | Health::Finished => "good",
+        Health::Starting => "busy",
+        Health::Unknown => "wait",
+        Health::Stopped => "idle",
+        Health::Unhealthy | Health::Crashing | Health::Down => "bad",
+    };
+    let git = git.words();
+    format!(
+        "<strong class=\"{of_git}\">{git}</strong> <strong class=\"{of_health}\">{health}</strong>"
+    )
+}
+
+pub(super) fn of_commit(result: CommitResult) -> &'static str {
+    match result {
+        CommitResult::Success => "good",
+        CommitResult::Pending => "wait",
+        CommitResult::Failure => "bad",
+    }
+}
+
+pub(super) fn of_change(result: &StoredKey<Outcome>) -> &'static str {
+    use Outcome::{Changed, Failed, Ok, Panicked, Quarantined, Refused, RolledBack};
+    match result {
+        Known(Ok | Changed) => "good",
+        Known(Failed | Refused | RolledBack | Quarantined | Panicked) => "bad",
+        _ => "wait",
+    }
+}
