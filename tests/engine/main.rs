@@ -139,8 +139,12 @@ mod push {
     pub mod main_path;
 }
 mod reporting {
+    mod answers;
+    mod host_status;
     pub mod many_stacks;
     mod second_failure;
+    #[allow(dead_code, reason = "as above")]
+    mod shop_and_blog;
     pub mod status_after_failure;
 }
 mod rollback {

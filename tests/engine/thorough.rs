@@ -50,6 +50,7 @@ mod contained {
     pub mod outside_files;
 }
 mod container {
+    mod answers;
     mod command;
     mod features;
     mod first_init;
@@ -188,10 +189,14 @@ mod reporting {
     pub mod causes;
     pub mod errors;
     pub mod events;
+    mod gitea;
     pub mod history;
+    mod live_page;
     pub mod monitoring;
     pub mod output;
     mod phone;
+    #[allow(dead_code, reason = "the other suite uses the rest")]
+    mod shop_and_blog;
     pub mod status;
     pub mod status_page;
     mod titles;

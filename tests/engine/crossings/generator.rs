@@ -53,6 +53,17 @@ pub fn assert_promises<S: Stage>() {
     }
 }
 
+/// Lives through the `steps` of a history that once broke a promise.
+pub fn replay<S: Stage>(seed: u64, steps: &str) {
+    let turns: Vec<Turn<S::Step>> = steps.split(',').map(Turn::named).collect();
+    if prerequisites::are_met()
+        && needs::root()
+        && let Err((_, Breach { promise, evidence })) = live::<S>(seed, &turns)
+    {
+        panic!("{evidence}\n{promise}");
+    }
+}
+
 fn try_seed<S: Stage>(seed: u64) {
     let given = std::env::var("STEPS").ok();
     let mut turns = match &given {

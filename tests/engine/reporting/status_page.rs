@@ -1,5 +1,4 @@
-//! The status page after a rollback, as text and in a real browser. `SCREENSHOTS=DIR` saves screenshots of
-//! it: narrow and wide, light and dark.
+//! The status page after a rollback, as text and in a real browser.
 
 use std::process::Command;
 
@@ -76,8 +75,11 @@ fn the_page_puts_problems_first_escapes_markup_and_hides_secrets() {
     // Chromium gives up a request when an interface comes or goes, as those of other tests do.
     let (n_earlier, shown) = crate::support::wait_for("an undisturbed visit", 300, || {
         let n_earlier = counter.asked().len();
-        let shown =
-            browse(&sandbox, &counter.address, &["--virtual-time-budget=25000", "--dump-dom"]);
+        let shown = browse(
+            &sandbox,
+            &format!("http://{}/", counter.address),
+            &["--virtual-time-budget=12500", "--dump-dom"],
+        );
         (!shown.stderr.contains("ERR_NETWORK_CHANGED")).then(|| (n_earlier, shown.expect(0)))
     });
     assert!(!shown.stderr.contains("CONSOLE"), "the policy or the script complains: {shown}");
@@ -87,26 +89,11 @@ fn the_page_puts_problems_first_escapes_markup_and_hides_secrets() {
         ["GET /"; 3],
         "it refreshes itself, and loads nothing else"
     );
-    if let Ok(folder) = std::env::var("SCREENSHOTS") {
-        save_screenshots(&sandbox, &counter.address, &folder);
-    }
 }
 
-fn browse(sandbox: &Sandbox, address: &str, args: &[&str]) -> Output {
+pub fn browse(sandbox: &Sandbox, url: &str, args: &[&str]) -> Output {
     let mut browser = Command::new("chromium-headless-shell");
     browser.args(["--headless", "--no-sandbox", "--no-proxy-server", "--enable-logging=stderr"]);
-    browser.args(args).arg(format!("http://{address}/")).env("HOME", sandbox.root());
+    browser.args(args).arg(url).env("HOME", sandbox.root());
     run(browser)
-}
-
-fn save_screenshots(sandbox: &Sandbox, address: &str, folder: &str) {
-    for width in [360, 1280] {
-        // The numbers are those of Blink's `PreferredColorScheme`.
-        for (name, scheme) in [("dark", 0), ("light", 1)] {
-            let size = format!("--window-size={width},1100");
-            let colours = format!("--blink-settings=preferredColorScheme={scheme}");
-            let file = format!("--screenshot={folder}/{width}-{name}.png");
-            browse(sandbox, address, &[&size, &colours, &file]).expect(0);
-        }
-    }
 }

@@ -1,6 +1,7 @@
 //! Random histories of two or three stacks, in which changes, waits and events overlap. `repository` has
 //! what git declares, `steps` what happens, and `promises` what has to be true after each step.
 
+mod answers;
 mod promises;
 mod repository;
 mod steps;
@@ -18,6 +19,16 @@ const ROUNDS: usize = 4;
 #[test]
 fn no_history_breaks_a_promise() {
     generator::assert_promises::<World>();
+}
+
+#[test]
+fn a_new_dependency_starts_beside_a_waiting_tag() {
+    generator::replay::<World>(28, "Rework.0,Rework.0");
+}
+
+#[test]
+fn a_shared_file_between_release_and_head_is_no_hotfix() {
+    generator::replay::<World>(39, "Schedule.1,Rotation.1,Window.0,Rotation.1,ByHand.1");
 }
 
 impl Stage for World {

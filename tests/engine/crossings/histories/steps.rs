@@ -5,6 +5,7 @@ use std::{fmt, fs};
 
 use serde_json::json;
 
+use super::answers::Moment;
 use super::repository::{Part, Version};
 use super::world::{Quality, Wait, World};
 use crate::change::asking::closed_window;
@@ -273,7 +274,7 @@ impl World {
                 .started
                 .retain(|it| it.quality == Quality::Good || judged.contains(it));
         }
-        Ok(())
+        self.check_answers(Moment::AfterKill)
     }
 
     /// Syncs the stacks that are due. Two things take a further run: the second try of a change beside a
@@ -286,8 +287,7 @@ impl World {
         let n_syncs_max = if names.is_empty() { 0 } else { 3 };
         for _ in 0..n_syncs_max {
             let was_down = Vec::from_iter((0..self.known.len()).map(|it| self.app(it).is_none()));
-            let report = self.renew(&format!("sync {} --json", names.join(" "))).json();
-            self.check_starts()?;
+            let report = self.watched_sync(&format!("sync {} --json", names.join(" ")))?.json();
             let mut is_over = true;
             for service in report["services"].as_array().into_iter().flatten() {
                 let index = self.index_of(text(service, "/name"));
@@ -306,7 +306,8 @@ impl World {
                 break;
             }
         }
-        (0..self.known.len()).try_for_each(|index| self.check_stack(index))
+        (0..self.known.len()).try_for_each(|index| self.check_stack(index))?;
+        self.check_answers(Moment::AfterSync)
     }
 
     /// Ends every wait and pushes good versions. Then nothing may tell the host from a fresh one.

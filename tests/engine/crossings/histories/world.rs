@@ -56,6 +56,7 @@ pub struct World {
     pub sandbox: Sandbox,
     pub traps: Traps,
     pub git: Repository,
+    pub last_commit: String,
     pub known: Vec<Known>,
     /// The images in the order of their pushes, with their names and tags.
     images: Vec<(String, Version, Quality)>,
@@ -92,6 +93,7 @@ impl World {
                 .collect(),
             sandbox,
             git,
+            last_commit: String::new(),
             images: Vec::new(),
             n_lines_read: 0,
             running: Vec::new(),
@@ -155,7 +157,7 @@ impl World {
         let mut files = self.git.files();
         files.push(("README".to_owned(), self.transcript.len().to_string()));
         let files = Vec::from_iter(files.iter().map(|(path, text)| (path.as_str(), text.as_str())));
-        self.sandbox.commit(&files, "Change the stacks");
+        self.last_commit = self.sandbox.commit(&files, "Change the stacks");
     }
 
     pub fn renew(&mut self, line: &str) -> Output {
@@ -211,6 +213,10 @@ impl World {
         }
         self.n_lines_read += starts.len();
         starts
+    }
+
+    pub fn n_starts(&self) -> usize {
+        self.ledger.text().lines().count()
     }
 
     pub fn index_of(&self, stack: &str) -> usize {

@@ -1,0 +1,71 @@
+//! The status of the host on each commit, at a forge that is a script and can fail.
+
+use serde_json::{Value, json};
+
+use super::shop_and_blog::{crash, in_verification, pass, push, running};
+use crate::fixtures::shell;
+use crate::support::{Running, Sandbox, text, wait_for};
+
+/// Takes the statuses that have arrived, each without the name of the host.
+fn take(sandbox: &Sandbox) -> Vec<String> {
+    let lines = shell(sandbox, "touch statuses; cat statuses; rm statuses").stdout;
+    let mut all = Vec::new();
+    for status in serde_json::Deserializer::from_str(&lines).into_iter::<Value>().flatten() {
+        let name =
+            text(&status, "/context").rsplit([':', '/']).next().unwrap_or_default().to_owned();
+        all.push(format!("{name} {}", text(&status, "/state")));
+    }
+    all.dedup();
+    all
+}
+
+/// Syncs as a unit of systemd does, which waits for its notices.
+fn sync(sandbox: &Sandbox) -> Vec<String> {
+    sandbox.renew_with(["sync"], &[("INVOCATION_ID", "1")]);
+    take(sandbox)
+}
+
+#[test]
+fn each_head_gets_pending_first_and_a_lost_status_comes_again() {
+    let Some(sandbox) = running(json!({ "on_removed": "down" })) else { return };
+    sandbox.amend_config(|config| {
+        let forge = ["sh", "-c", "test ! -e outage && cat >>statuses"];
+        config["notify"] = json!([{ "kind": "gitea", "command": forge }]);
+        config["instance"] = json!("main");
+    });
+    assert_eq!(sync(&sandbox), ["main pending", "main success"]);
+    assert_eq!(sync(&sandbox), [""; 0]);
+
+    sandbox.write("outage", "");
+    sandbox.commit(&[("README", "1")], "Explain");
+    assert_eq!(sync(&sandbox), [""; 0]);
+    shell(&sandbox, "rm outage");
+    assert_eq!(sync(&sandbox), ["main success"]);
+
+    pass(&sandbox, "blog", 2);
+    push(&sandbox, "blog", 2);
+    push(&sandbox, "shop", 2);
+    let run = Running::start(sandbox.renew_command(&["sync"], &[("INVOCATION_ID", "1")]));
+    in_verification(&sandbox);
+    wait_for("the blog", 300, || {
+        shell(&sandbox, "cat statuses || :").stdout.contains("/blog").then_some(())
+    });
+    crash(&sandbox, "shop", 2);
+    run.finish().expect(2);
+    let mut sent = take(&sandbox);
+    assert_eq!(sent.remove(0), "main pending");
+    sent.retain(|status| status != "main pending");
+    assert_eq!(sent, ["blog success", "main failure", "shop failure"]);
+
+    shell(&sandbox, "rm -r author/shop");
+    sandbox.commit(&[], "Close the shop");
+    assert_eq!(
+        sync(&sandbox).iter().rfind(|it| it.starts_with("main")).expect("one"),
+        "main success"
+    );
+    sync(&sandbox);
+    push(&sandbox, "blog", 1);
+    assert_eq!(sync(&sandbox), ["main pending", "main success"], "one service has one status");
+    sandbox.publish("web:latest");
+    assert_eq!(sync(&sandbox), [""; 0], "a moved tag does not count");
+}

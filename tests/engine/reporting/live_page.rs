@@ -1,0 +1,99 @@
+//! The page in a real browser, through a good and a bad deployment. `SCREENSHOTS=DIR` keeps the pictures: narrow
+//! and wide, light and dark.
+
+use std::net::SocketAddrV4;
+use std::path::Path;
+
+use serde_json::json;
+
+use super::shop_and_blog::{crash, in_verification, pass, push, running};
+use super::status_page::browse;
+use crate::support::http::ask;
+use crate::support::{Sandbox, wait_for};
+
+/// Opens all rows, and counts the elements that stick out of the window or out of their row.
+const MEASURE: &str = r#"<script>
+document.querySelectorAll("details").forEach(row => row.open = true);
+const isTooWide = it => it.getBoundingClientRect().right > innerWidth || it.scrollWidth > it.clientWidth + 1;
+document.title = `${[...document.querySelectorAll("main *")].filter(isTooWide).length} too wide at ${innerWidth}`;
+</script>"#;
+
+/// Waits until the page has these `parts` in their order, and lays it out at both widths.
+fn shows(sandbox: &Sandbox, address: SocketAddrV4, moment: &str, parts: &[&str]) {
+    let html = wait_for(&format!("{parts:?}"), 300, || {
+        let html = ask(address, "GET /", "", "").body;
+        parts.iter().try_fold(&*html, |rest, part| Some(rest.split_once(part)?.1))?;
+        Some(html)
+    });
+    sandbox.write("page.html", &html);
+    sandbox.write("measured.html", &(html + MEASURE));
+    let url = |name: &str| format!("file://{}", sandbox.root().join(name).display());
+    for width in [390, 1280] {
+        let size = format!("--window-size={width},760");
+        browse(sandbox, &url("measured.html"), &[&size, "--dump-dom"])
+            .shows(&[&format!(">0 too wide at {width}<")]);
+        let Some(folder) = std::env::var_os("SCREENSHOTS") else { continue };
+        // The numbers are those of Blink's `PreferredColorScheme`.
+        for (name, scheme) in [("dark", 0), ("light", 1)] {
+            let colours = format!("--blink-settings=preferredColorScheme={scheme}");
+            let file = Path::new(&folder).join(format!("{moment}-{width}-{name}.png"));
+            browse(
+                sandbox,
+                &url("page.html"),
+                &[&size, &colours, &format!("--screenshot={}", file.display())],
+            );
+        }
+    }
+}
+
+#[test]
+fn the_page_follows_a_good_and_a_bad_deployment_and_holds_a_hundred_services() {
+    let Some(sandbox) = running(json!({})) else { return };
+    let (_daemon, address) = sandbox.start_listening();
+    let shows = |moment, parts: &[&str]| shows(&sandbox, address, moment, parts);
+    let deploy = |version| {
+        let commit = push(&sandbox, "shop", version);
+        sandbox.control("POST /services/shop/sync", "");
+        in_verification(&sandbox);
+        commit
+    };
+    let good = deploy(2);
+    let top = [
+        "<h1>1 of 2 services as declared, 1 being deployed",
+        &good[..12],
+        "Update the shop",
+        " ago",
+    ];
+    shows(
+        "deploying",
+        &[&top[..], &[">deploying<", ">starting<", "starting shop", "verifying shop"]].concat(),
+    );
+    pass(&sandbox, "shop", 2);
+    shows("good", &["<h1>2 of 2 services as declared, nothing needs you", ">success<"]);
+
+    deploy(3);
+    crash(&sandbox, "shop", 3);
+    shows(
+        "bad",
+        &[
+            ">failure<",
+            "service-shop",
+            ">failed<",
+            ">healthy<",
+            "tick good",
+            "tick good",
+            "tick bad",
+        ],
+    );
+
+    let idle = "services: {web: {image: IMAGES/web:latest, network_mode: none, scale: 0}}";
+    let files = (3..=100)
+        .map(|n| (format!("app-{n:03}/compose.yaml"), format!("name: SANDBOX-{n}\n{idle}")));
+    let files = Vec::from_iter(files);
+    sandbox.commit(
+        &Vec::from_iter(files.iter().map(|(path, text)| (&**path, &**text))),
+        &"A".repeat(200),
+    );
+    sandbox.renew(["sync", "--wait"]).expect(2);
+    shows("many", &["<h1>99 of 100 services", "service-shop", "service-app-003"]);
+}
