@@ -26,8 +26,9 @@ fn a_folder_is_deployed_taken_down_and_brought_back_with_its_data() {
     let events = std::fs::read_to_string(sandbox.state().join("events.jsonl")).expect("events");
     let last = events.lines().last().expect("a line");
     assert!(last.contains("\"changed\"") && last.contains("has left git"), "{last}");
-    let status = sandbox.renew(["status", "--json"]).expect(0);
-    assert!(!status.stdout.contains("wiki"), "{status}");
+    let mut status = sandbox.renew(["status", "--json"]).expect(0).json();
+    assert_eq!(status["head"]["subject"].take(), "rm -r apps/wiki");
+    assert!(!status.to_string().contains("wiki"), "{status}");
     sandbox.renew(["history", "wiki"]).expect(0).shows(&["start wiki", "remove wiki"]);
     sandbox.settled();
 
