@@ -120,7 +120,7 @@ fn written_by_hand(pages: Vec<PathBuf>) -> Vec<String> {
 #[test]
 fn the_pages_that_are_written_by_hand_keep_their_budget() {
     let words: usize = written_by_hand(pages()).iter().map(|text| words_in(text)).sum();
-    assert!(words <= 76_000, "{words} words: drop what is said twice, and keep sentences whole");
+    assert!(words <= 73_393, "{words} words: drop what is said twice, and keep sentences whole");
 }
 
 #[test]
