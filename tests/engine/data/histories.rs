@@ -351,7 +351,7 @@ impl History {
         if !std::mem::replace(&mut self.worked, works) || works {
             return Ok(());
         }
-        let way_back = ["--with-data", "rollback", "restore"]
+        let way_back = ["--with-data", "restore", "rollback"]
             .into_iter()
             .find_map(|word| advice(output, word));
         let Some(line) = way_back.filter(|_| output.code != 0) else {
@@ -409,4 +409,9 @@ impl Stage for History {
 #[test]
 fn no_history_loses_a_confirmed_write() {
     generator::assert_promises::<History>();
+}
+
+#[test]
+fn a_snapshot_from_beside_an_earlier_failure_is_offered() {
+    generator::replay::<History>(5, "876344,613063");
 }

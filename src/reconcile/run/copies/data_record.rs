@@ -231,19 +231,10 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
             .extend(left_out.map(|names| format!("not in the copy, and so not back: {names}")));
     } else if let Some(error) =
         report.error.as_mut().filter(|_| has_failed || !applied.tried.is_empty())
-        && let Some(copy) = snapshot_before_failure(record)
+        && let Some((copy, command)) = way_back(name, record)
     {
         let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
-        let offer = match record.is_release() {
-            true => format!(
-                "`renew rollback {name} --to {} --with-data` {REPLACES} the snapshot of {taken}",
-                copy.release
-            ),
-            false => format!(
-                "`renew restore {name} --copy {}` {REPLACES} the snapshot of {taken}",
-                copy.id()
-            ),
-        };
+        let offer = format!("`{command}` {REPLACES} the snapshot of {taken}");
         let left_out = DataCopy::left_out_of(data.copies.iter().filter(|it| it.is_beside(copy)));
         let offer =
             offer + &left_out.map(|names| format!(", which lacks {names}")).unwrap_or_default();
@@ -252,6 +243,18 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
         report.notes.push(format!("the data stays as it is{why}; {offer}"));
         error.resolution = format!("{}; {offer}", error.resolution);
     }
+}
+
+/// The snapshot to offer after a failure, with the command that restores it. One that was taken beside an
+/// earlier failure belongs to no release, but is still the data from before this change.
+fn way_back<'r>(name: &str, record: &'r Record) -> Option<(&'r DataCopy, String)> {
+    let of_release = snapshot_before_failure(record);
+    if let Some(copy) = of_release.filter(|_| record.is_release()) {
+        return Some((copy, format!("renew rollback {name} --to {} --with-data", copy.release)));
+    }
+    let of_change = record.data.at(CopyStage::Fresh).find(|copy| copy.after_failure);
+    let copy = of_release.or(of_change.filter(|_| record.order.is_none()))?;
+    Some((copy, format!("renew restore {name} --copy {}", copy.id())))
 }
 
 /// The snapshot of the current release, if its last failure is that of another image on the same data.
