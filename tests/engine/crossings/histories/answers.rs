@@ -17,7 +17,7 @@ pub enum Moment {
 impl World {
     /// Checks the answers while no run is at work.
     pub fn check_answers(&mut self, moment: Moment) -> Checked {
-        let status = self.status();
+        let Some(status) = self.answers() else { return Ok(()) };
         for index in 0..self.known.len() {
             let service = &status["services"][index];
             let git = text(service, "/git");
@@ -70,7 +70,7 @@ impl World {
         let mut seen = Vec::new();
         wait_for("the sync", 1200, || {
             if std::mem::replace(&mut n_starts, self.n_starts()) != n_starts {
-                seen.push(self.status());
+                seen.extend(self.answers());
             }
             sync.is_finished().then_some(())
         });
@@ -96,8 +96,11 @@ impl World {
         Ok(output)
     }
 
-    fn status(&self) -> Value {
-        run(self.sandbox.renew_command(&["status", "--json"], &[])).json()
+    /// The status; `None` if `RENEW` names an earlier release, which has no answers.
+    pub fn answers(&self) -> Option<Value> {
+        let status = run(self.sandbox.renew_command(&["status", "--json"], &[])).json();
+        let is_earlier = std::env::var_os("RENEW").is_some() && status["result"].is_null();
+        (!is_earlier).then_some(status)
     }
 
     fn is_about_last_commit(&self, status: &Value) -> bool {

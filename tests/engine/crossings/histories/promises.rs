@@ -113,7 +113,7 @@ impl World {
         let has_targets = (0..self.known.len()).all(|index| self.has_target(index));
         self.check(code == 0 && has_targets, "the containers must equal those of a fresh start")?;
         let code = self.renew("wait --timeout 1m").code;
-        self.check(code == 0, "the last commit must be a success")?;
+        self.check(code == 0 || self.answers().is_none(), "the last commit must be a success")?;
         let edits = self.sandbox.git(&self.sandbox.host, &["status", "--porcelain"]);
         self.check(edits.is_empty(), "the files must equal those of a fresh checkout")?;
         let status = self.renew("status").stdout;
