@@ -39,6 +39,7 @@ mod change {
     pub mod scale;
     pub mod scripts;
     pub mod service_lifecycle;
+    mod shared_tag;
     pub mod stacks;
     pub mod windows;
 }
@@ -196,7 +197,7 @@ mod reporting {
     pub mod output;
     mod phone;
     #[allow(dead_code, reason = "the other suite uses the rest")]
-    mod shop_and_blog;
+    pub mod shop_and_blog;
     pub mod status;
     pub mod status_page;
     mod titles;

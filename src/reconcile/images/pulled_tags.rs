@@ -67,6 +67,21 @@ pub fn move_forward(
     Ok(())
 }
 
+/// Moves a tag to the `planned` image again, if the rollback of another service has given it back since the plan.
+pub fn regain(
+    cx: &Context<'_>,
+    lock: &ServiceLock,
+    record: &mut Record,
+    reference: &str,
+    planned: &str,
+) -> Result<(), Problem> {
+    if local_id(cx.clients, &waiting_name(reference))?.is_none_or(|waiting| waiting.0 != planned) {
+        return Ok(());
+    }
+    note_private_pull(cx.clients, &mut record.images, reference)?;
+    move_forward(cx, lock, record, reference)
+}
+
 /// Returns true if renew has put a tag on the `tagged` image, and no other service needs it there.
 pub fn may_go_back(
     cx: &Context<'_>,

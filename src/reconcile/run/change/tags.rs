@@ -6,7 +6,7 @@ use crate::problem::Problem;
 use crate::reconcile::images::{pulled_tags, tags};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::tags::{MoveKind, TagMove, moves};
+use crate::reconcile::run::targets::tags::{MoveKind, TagMove, moved_by_others, moves};
 use crate::state::Record;
 
 /// Puts each tag on the image that is in force once the `actions` are taken.
@@ -35,6 +35,10 @@ pub fn move_for(
                 }
             }
         }
+    }
+    // From here on, the stored attempt keeps other services from giving these tags back.
+    for (reference, planned) in moved_by_others(&plan.observation, actions) {
+        pulled_tags::regain(cx, record.lock, record, reference, planned)?;
     }
     // Without actions, no later look would see that.
     if actions.is_empty() && !due.is_empty() {

@@ -71,6 +71,25 @@ pub fn moves(
     Ok(moves)
 }
 
+/// The tags that the `actions` create containers from, and that already had a newer image than the release when
+/// they were planned. Each comes with the id of that image.
+pub fn moved_by_others<'o>(
+    observation: &'o Observation,
+    actions: &[Action],
+) -> Vec<(&'o str, &'o str)> {
+    let mut tags = Vec::new();
+    for (reference, image) in &observation.observed.images {
+        let mut released = observation.record.image_pairs().filter(|(name, _)| name == reference);
+        if let Some(id) = image.local_id.as_deref().filter(|_| !image.is_untagged)
+            && actions.iter().any(|action| creates_from(action, reference, image))
+            && released.any(|(_, old)| !image.is(old))
+        {
+            tags.push((reference.as_str(), id));
+        }
+    }
+    tags
+}
+
 /// The id of the release's image, by each reference whose compose services all wait. If one of them goes
 /// ahead, the newer image wins.
 fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
