@@ -110,7 +110,8 @@ pub(super) fn message(
         (CommitState::Failure, NotifyKind::Gitlab) => "failed",
         (CommitState::Failure, _) => "failure",
         (CommitState::Overtaken, NotifyKind::Gitlab) => "canceled",
-        (CommitState::Overtaken, NotifyKind::Gitea) => "warning",
+        // Gitea counts a warning as a success when it combines statuses, so that of the host cannot be one.
+        (CommitState::Overtaken, NotifyKind::Gitea) if !status.service.is_empty() => "warning",
         // GitHub has no neutral state, and a success would claim a deployment.
         (CommitState::Overtaken, _) => "error",
     };

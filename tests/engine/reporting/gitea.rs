@@ -135,7 +135,5 @@ fn a_commit_is_green_only_when_all_of_it_runs() {
     let revert = push(&sandbox, "shop", 1);
     sandbox.control("POST /services/shop/resume", "");
     assert_eq!(gitea.state_with(&revert, "all 2 services run this commit"), "success");
-    gitea.state_with(&waiting, "overtaken");
-    let ended = gitea.api(&format!("repos/ops/stacks/commits/{waiting}/status"), &[]);
-    assert_eq!(ended["statuses"][0]["status"], "warning", "{ended}");
+    assert_eq!(gitea.state_with(&waiting, "overtaken"), "failure", "it has never run");
 }
