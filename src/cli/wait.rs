@@ -20,6 +20,8 @@ use crate::config::value::duration;
 use crate::decide::answers::CommitResult;
 use crate::problem::Problem;
 use crate::reconcile::short;
+use crate::state::StateDir;
+use crate::state::head::Head;
 use crate::state::history::StoredProblem;
 use crate::status::{AnswersPart, HeadPart, HostStatus, ServiceStatus};
 use crate::sys::clock::{Clock, SystemClock};
@@ -161,8 +163,12 @@ fn look(
     if !status.problems.is_empty() {
         return Err(status.problems);
     }
-    let head = status.head().cloned();
-    let absence = commit.absence(&config, &status, &signals.stop).map_err(|it| vec![it])?;
+    let head = match status.services.is_empty() {
+        true => Head::load(&StateDir::at(&config.state_dir), &config.path),
+        false => status.head().cloned(),
+    };
+    let absence = commit.absence(&config, (&status, head.as_ref()), &signals.stop);
+    let absence = absence.map_err(|problem| vec![problem])?;
     for name in names {
         let may_come =
             absence.is_some() || head.as_ref().is_some_and(|it| it.services.contains_key(name));
@@ -171,7 +177,8 @@ fn look(
         }
     }
     let lacking = names.iter().find(|name| config.service_here(name).is_err());
-    let absence = absence.or(lacking.map(|name| format!("{name} is not on this host yet")));
+    let lacking =
+        lacking.map(|name| CommitAnswer::pending(format!("{name} is not on this host yet")));
     if !names.is_empty() {
         status.select(names);
     }
@@ -180,7 +187,7 @@ fn look(
         &config,
         left.clamp(ENGINE_PATIENCE_MIN, engine::DEADLINE),
     );
-    let answer = absence.map_or_else(|| status.answer(), CommitAnswer::pending);
+    let answer = absence.or(lacking).unwrap_or_else(|| status.answer_for(head.as_ref()));
     Ok(Look { status, answer })
 }
 

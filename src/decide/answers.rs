@@ -192,7 +192,7 @@ impl WaitsFor {
             WaitsFor::Accept | WaitsFor::Follow | WaitsFor::Resume => {
                 return format!("`renew {self} {service}`");
             }
-            WaitsFor::Approval => "approval",
+            WaitsFor::Approval => return format!("approval (`renew approve {service}`)"),
             WaitsFor::Build => "a build by hand",
             WaitsFor::Recreate => "a recreate by hand, as `recreate_on` says",
             WaitsFor::Mode => "a `mode` that applies changes",

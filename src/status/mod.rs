@@ -244,13 +244,14 @@ impl HostStatus {
 
     /// Says whether the newest commit runs and works.
     pub(crate) fn answer(&self) -> CommitAnswer {
+        self.answer_for(self.head())
+    }
+
+    /// The same for a caller that knows the `head` also on a host without services.
+    pub(crate) fn answer_for(&self, head: Option<&Head>) -> CommitAnswer {
         let is_selection = self.services.iter().any(|service| service.is_named);
         let services = Vec::from_iter(self.services.iter().map(|service| &service.answers));
-        CommitAnswer::of(
-            self.head(),
-            &services,
-            if is_selection { Scope::Named } else { Scope::Host },
-        )
+        CommitAnswer::of(head, &services, if is_selection { Scope::Named } else { Scope::Host })
     }
 
     /// Looks for a timer, and reports the services whose runs have stopped.

@@ -187,6 +187,7 @@ mod preflight {
 }
 mod push;
 mod reporting {
+    mod answer_cases;
     pub mod causes;
     pub mod errors;
     pub mod events;

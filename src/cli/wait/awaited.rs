@@ -3,13 +3,17 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use crate::answers::CommitAnswer;
 use crate::cli::clients::clients;
 use crate::cli::command::Usage;
-use crate::config::Config;
+use crate::config::{Config, Repo};
 use crate::git::fast_forward::is_ancestor;
 use crate::git::fetch::remote_id;
+use crate::git::{Git, position};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::{Clients, follows_branch, open_for_plan};
+use crate::state::compared::headline;
+use crate::state::head::Head;
 use crate::state::{StateDir, pushed};
 use crate::status::HostStatus;
 use crate::sys::clock::SystemClock;
@@ -58,10 +62,10 @@ impl AwaitedCommit {
     pub fn absence(
         &mut self,
         config: &Config,
-        status: &HostStatus,
+        (status, head): (&HostStatus, Option<&Head>),
         stop: &Stop,
-    ) -> Result<Option<String>, Problem> {
-        if let Some(head) = status.head().map(|head| &head.commit)
+    ) -> Result<Option<CommitAnswer>, Problem> {
+        if let Some(head) = head.map(|head| &head.commit)
             && self.searched.as_ref().is_none_or(|(searched, _)| searched != head)
         {
             let clock = SystemClock::default();
@@ -73,8 +77,10 @@ impl AwaitedCommit {
         }
         let mut problems = status.needs_human.iter();
         let cause = problems.find(|it| Cause::from_key(&it.reason).owner() == Owner::Repository);
-        let cause = cause.map(|problem| format!(": {}", problem.message)).unwrap_or_default();
-        Ok(Some(format!("no run has found it in {} yet{cause}", config.repo.branch)))
+        let needs_person = cause.is_some_and(|it| needs_person(&Cause::from_key(&it.reason)));
+        let cause = cause.map(|it| format!(": {}", headline(&it.message))).unwrap_or_default();
+        let message = format!("no run has found it in {} yet{cause}", config.repo.branch);
+        Ok(Some(CommitAnswer { needs_person, ..CommitAnswer::pending(message) }))
     }
 
     fn is_in(
@@ -84,16 +90,33 @@ impl AwaitedCommit {
         config: &Config,
     ) -> Result<bool, Problem> {
         let git = open_for_plan(clients, config, GIT_DEADLINE)?;
-        let id = match self.id.take() {
-            Some(id) => id,
-            None if follows_branch(config, &git)? => {
-                let tip = remote_id(&git, &config.repo.remote, &config.repo.branch)?;
-                // A push stays the target until the branch moves.
-                let push = pushed::load(&StateDir::at(&config.state_dir))?;
-                push.filter(|push| push.base.as_ref() == Some(&tip)).map_or(tip, |push| push.commit)
-            }
-            None => head.to_owned(),
-        };
+        let id = self.id.take().map_or_else(|| next_target(config, &git), Ok)?;
         is_ancestor(&git, self.id.insert(id), head)
     }
+}
+
+/// The commit that the next run will want.
+fn next_target(config: &Config, git: &Git<'_>) -> Result<String, Problem> {
+    let Repo { remote, branch, .. } = &config.repo;
+    let push = pushed::load(&StateDir::at(&config.state_dir))?;
+    if follows_branch(config, git)? {
+        let tip = remote_id(git, remote, branch)?;
+        // A push stays the target until the branch moves.
+        return Ok(push
+            .filter(|push| push.base.as_ref() == Some(&tip))
+            .map_or(tip, |it| it.commit));
+    }
+    match push {
+        Some(push) => Ok(push.commit),
+        None => Ok(position::read(git, remote, branch)?.head.id),
+    }
+}
+
+/// Returns true if no fetch will work until somebody has mended the host.
+fn needs_person(cause: &Cause) -> bool {
+    use Cause::{DiskReadOnly, GitAuth, GitCredentials, GitHostKey, NotARepository, OtherBranch};
+    matches!(
+        cause,
+        DiskReadOnly | GitAuth | GitCredentials | GitHostKey | NotARepository | OtherBranch
+    )
 }
