@@ -146,7 +146,7 @@ fn lack_of(
         }
         Some(Position::Matches | Position::LacksUpdate(_)) => match answer.health {
             _ if scope == Scope::Verified => return None,
-            // The run may be a rollback, whose healthy containers are not those of the commit.
+            // The new image of a tag may still fail.
             _ if service.is_deploying() => deploying(),
             _ if answer.works => return None,
             Health::Unknown => (Lack::Time, format!("the health of {name} is not known")),

@@ -24,7 +24,7 @@ pub(crate) fn listen(listener: impl Fn(&Config) + Send + Sync + 'static) {
     LISTENER.get_or_init(|| Box::new(listener));
 }
 
-/// Says that a new head or comparison was stored.
+/// Says that a new head or comparison was stored, or that a deployment has begun or ended.
 pub(crate) fn announce_change(config: &Config) {
     if let Some(listener) = LISTENER.get() {
         listener(config);

@@ -12,7 +12,7 @@ use crate::state::StoredKey::{self, Known};
 use crate::state::compared::{Compared, Position, Prospect};
 use crate::state::head::Head;
 use crate::state::running_change::RunningChange;
-use crate::state::{Attempt, Pause, Record, ServiceRecord, StateDir, pause};
+use crate::state::{Attempt, Pause, Record, StateDir, pause};
 
 /// What the engine shows of each service, by name.
 pub(crate) type EngineSight = BTreeMap<String, ServiceSight>;
@@ -92,16 +92,14 @@ impl ServiceAnswers {
     pub(super) fn of(name: &str, head: Option<Arc<Head>>, stored: Stored<'_>) -> ServiceAnswers {
         let Stored { record, pause, compared, change } = stored;
         let compared = compared.unwrap_or_default();
-        // Another release was left by a run that was killed at its very end, or by an older renew.
         // A run that an even newer commit has overtaken may be deploying just what that one reverts.
-        let is_of_release = match change.as_ref().filter(|change| !change.changing.is_empty()) {
-            Some(change) => {
-                change.tree == compared.tree
-                    || head.as_ref().is_some_and(|it| it.tree == change.tree)
-            }
-            None => compared.release == record.release || change.is_some(),
+        let is_overtaken = |head: &Head| {
+            let deployment = change.as_ref().filter(|change| !change.changing.is_empty());
+            deployment.is_some_and(|it| it.tree != compared.tree && it.tree != head.tree)
         };
-        let valid_at = head.as_deref().filter(|it| is_of_release && it.upholds(name, &compared));
+        let valid_at = head.as_deref().filter(|head| {
+            compared.is_of(record) && head.upholds(name, &compared) && !is_overtaken(head)
+        });
         let update = |position: Option<&Position>| {
             let current = valid_at.zip(position).map(|(head, it)| at(head, &compared, record, it));
             paused(current, pause.as_ref())
@@ -267,16 +265,12 @@ fn paused(position: Option<Position>, pause: Option<&Pause>) -> Option<Position>
 
 /// The compose services to which a run has begun to give other declarations than those of the release.
 fn open_changes(record: &Record) -> Vec<ServiceKey> {
-    let is_as = |goal: &ServiceRecord, past: &ServiceRecord| {
-        goal.image == past.image
-            && goal.definition_sha256 == past.definition_sha256
-            && goal.files == past.files
-    };
     let mut keys = Vec::new();
     for (project, attempts) in &record.attempts {
         for (name, Attempt { goal, ended, .. }) in attempts {
             let key = ServiceKey::new(project, name);
-            if !ended && record.service(&key).is_none_or(|past| !is_as(goal, past)) {
+            if !ended && record.service(&key).is_none_or(|past| past.declared() != goal.declared())
+            {
                 keys.push(key);
             }
         }

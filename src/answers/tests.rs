@@ -8,7 +8,7 @@ use super::service::Stored;
 use super::{CommitAnswer, Scope, ServiceAnswers, ServiceSight};
 use crate::decide::answers::{Health, WaitsFor};
 use crate::decide::plan::ServiceKey;
-use crate::state::compared::{Basis, Compared, Position, Prospect};
+use crate::state::compared::{Basis, Compared, Position, Prospect, declarations};
 use crate::state::head::{Duty, Head, HeadService};
 use crate::state::running_change::RunningChange;
 use crate::state::{Attempt, Pause, Record};
@@ -76,6 +76,7 @@ enum Event {
     NewLayout,
     NewService,
     OtherRelease,
+    SameDeclarations,
     SameTree,
     Refusal,
     Observe,
@@ -100,6 +101,7 @@ fn after(events: Vec<Event>) -> String {
                 host.head.services.insert("blog".to_owned(), blog);
             }
             Event::OtherRelease => host.record.release += 1,
+            Event::SameDeclarations => host.compared.declarations = declarations(&host.record),
             Event::SameTree => host.head.tree.clone_from(&host.compared.tree),
             Event::Refusal => host.head.refusal = Some("it is not signed".to_owned()),
             Event::Observe => host.shop().duty = Duty::Observe,
@@ -168,8 +170,9 @@ fn only_what_is_known_to_run_is_a_success() {
         (vec![Seen(Health::Unknown)], "matches success pending"),
         (vec![Seen(Health::Stopped)], "matches success pending"),
         (vec![Seen(Health::Stopped), NoHealing], "matches success success"),
-        // A rollback on probation.
-        (vec![Run], "deploying success pending"),
+        // The rollback of a commit, and that of a moved tag.
+        (vec![Run, OtherRelease], "deploying pending pending"),
+        (vec![Run, OtherRelease, SameDeclarations], "deploying success pending"),
     ] {
         assert_eq!(after(events), expected);
     }

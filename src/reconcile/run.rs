@@ -298,6 +298,11 @@ impl Locked {
         cx.clients.tracker.replace(self.tracker.take());
         let turn = advance(scope, &mut record, &mut self.state);
         self.tracker = cx.clients.tracker.take();
+        if matches!(turn, Err(Halt::Wait(_)))
+            && self.tracker.as_mut().is_some_and(Tracker::take_news)
+        {
+            answers::announce_change(cx.config);
+        }
         turn
     }
 }

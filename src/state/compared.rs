@@ -8,11 +8,13 @@ use serde::{Deserialize, Serialize};
 use super::dir::StateDir;
 use super::file::{self, FileFormat, StateFile};
 use super::locks::ServiceLock;
+use super::record::Record;
 use super::stored_key::StoredKey;
 use crate::decide::answers::WaitsFor;
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Owner, Problem};
 use crate::secrets::hide;
+use crate::sys::sha256::sha256;
 
 /// One comparison.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -24,6 +26,9 @@ pub(crate) struct Compared {
     pub basis: Option<Basis>,
     /// The release that the run has left.
     pub release: u64,
+    /// The [`declarations`] of that release.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub declarations: String,
     /// True if the service was only observed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_observed: bool,
@@ -94,6 +99,12 @@ pub(crate) fn headline(message: &str) -> String {
     hide(message).lines().next().unwrap_or_default().to_owned()
 }
 
+/// A hash of what git has declared for the present release. The new image of a tag leaves it as it is.
+pub(crate) fn declarations(record: &Record) -> String {
+    let all = Vec::from_iter(record.services().map(|(key, past)| (key, past.declared())));
+    format!("{:.16}", sha256(&serde_json::to_vec(&all).unwrap_or_default()))
+}
+
 impl StateFile for Compared {
     const IS_CACHED: bool = true;
 }
@@ -112,6 +123,11 @@ impl Compared {
     pub fn store(&self, state: &StateDir, lock: &ServiceLock) -> Result<(), Problem> {
         let path = state.compared_path(lock.service());
         self.save(&path).inspect_err(|_| drop(file::remove(&path)))
+    }
+
+    /// Returns false once a `record` has gone on or back to other declarations, as when a rollback begins.
+    pub fn is_of(&self, record: &Record) -> bool {
+        self.release == record.release || self.declarations == declarations(record)
     }
 
     /// Returns true if a part of it is [`Prospect::Blocked`].

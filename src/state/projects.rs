@@ -166,6 +166,11 @@ impl ServiceRecord {
             && self.env_sha256 == other.env_sha256
     }
 
+    /// What git has declared for it: the reference, the definition and the mounted files.
+    pub(crate) fn declared(&self) -> (&str, &str, &BTreeMap<String, String>) {
+        (&self.image, &self.definition_sha256, &self.files)
+    }
+
     /// The hash of the definition that git is compared with.
     pub fn compared_sha256(&self) -> &str {
         self.unlike.as_ref().map_or(&self.definition_sha256, |unlike| &unlike.declared_sha256)

@@ -45,6 +45,7 @@ pub(crate) struct Tracker {
     pub changing: BTreeSet<ServiceKey>,
     pub is_rollback: bool,
     posted: Option<RunningChange>,
+    had_begun: Option<bool>,
     /// The monotonic times of the last write, and of the last news in the log.
     posted_at: Duration,
     logged_at: Duration,
@@ -60,6 +61,7 @@ impl Tracker {
             changing: BTreeSet::new(),
             is_rollback: false,
             posted: None,
+            had_begun: None,
             posted_at: Duration::ZERO,
             logged_at: Duration::ZERO,
         }
@@ -68,6 +70,12 @@ impl Tracker {
     /// Returns true once the run has shown a step.
     pub fn has_steps(&self) -> bool {
         self.posted.is_some()
+    }
+
+    /// Returns true if the run has shown its first step, or come to the containers, since the last call.
+    pub fn take_news(&mut self) -> bool {
+        let has_begun = self.posted.as_ref().map(RunningChange::has_begun);
+        std::mem::replace(&mut self.had_begun, has_begun) != has_begun
     }
 
     pub fn show(&mut self, doing: Doing, clock: &dyn Clock) {

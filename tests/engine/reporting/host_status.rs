@@ -2,9 +2,24 @@
 
 use serde_json::{Value, json};
 
-use super::shop_and_blog::{crash, in_verification, pass, push, running};
+use super::shop_and_blog::{crash, in_verification, pass, push, running, status_with};
 use crate::fixtures::shell;
 use crate::support::{Running, Sandbox, text, wait_for};
+
+fn add_forge(sandbox: &Sandbox) {
+    sandbox.amend_config(|config| {
+        let forge = ["sh", "-c", "test ! -e outage && cat >>statuses"];
+        config["notify"] = json!([{ "kind": "gitea", "command": forge }]);
+        config["instance"] = json!("main");
+    });
+}
+
+/// Waits until a status with these `words` has arrived.
+fn await_status(sandbox: &Sandbox, words: &str) {
+    wait_for(words, 300, || {
+        shell(sandbox, "cat statuses || :").stdout.contains(words).then_some(())
+    });
+}
 
 /// Takes the statuses that have arrived, each without the name of the host.
 fn take(sandbox: &Sandbox) -> Vec<String> {
@@ -28,11 +43,7 @@ fn sync(sandbox: &Sandbox) -> Vec<String> {
 #[test]
 fn each_head_gets_pending_first_and_a_lost_status_comes_again() {
     let Some(sandbox) = running(json!({ "on_removed": "down" })) else { return };
-    sandbox.amend_config(|config| {
-        let forge = ["sh", "-c", "test ! -e outage && cat >>statuses"];
-        config["notify"] = json!([{ "kind": "gitea", "command": forge }]);
-        config["instance"] = json!("main");
-    });
+    add_forge(&sandbox);
     assert_eq!(sync(&sandbox), ["main pending", "main success"]);
     assert_eq!(sync(&sandbox), [""; 0]);
 
@@ -47,9 +58,7 @@ fn each_head_gets_pending_first_and_a_lost_status_comes_again() {
     push(&sandbox, "shop", 2);
     let run = Running::start(sandbox.renew_command(&["sync"], &[("INVOCATION_ID", "1")]));
     in_verification(&sandbox);
-    wait_for("the blog", 300, || {
-        shell(&sandbox, "cat statuses || :").stdout.contains("/blog").then_some(())
-    });
+    await_status(&sandbox, "/blog");
     crash(&sandbox, "shop", 2);
     run.finish().expect(2);
     let mut sent = take(&sandbox);
@@ -68,4 +77,29 @@ fn each_head_gets_pending_first_and_a_lost_status_comes_again() {
     assert_eq!(sync(&sandbox), ["main pending", "main success"], "one service has one status");
     sandbox.publish("web:latest");
     assert_eq!(sync(&sandbox), [""; 0], "a moved tag does not count");
+}
+
+#[test]
+fn a_commit_is_not_green_while_it_is_rolled_back() {
+    for (command, end) in [("sync", "main failure"), ("rollback", "main pending")] {
+        let Some(sandbox) = running(json!({})) else { return };
+        add_forge(&sandbox);
+        pass(&sandbox, "shop", 2);
+        push(&sandbox, "shop", 2);
+        assert!(sync(&sandbox).contains(&"main success".to_owned()));
+
+        shell(&sandbox, "rm verdicts/shop-?.good");
+        status_with(&sandbox, "shop matches unhealthy");
+        let run = sandbox.renew_command(&[command, "shop"], &[("INVOCATION_ID", "1")]);
+        let run = Running::start(run);
+        await_status(&sandbox, "shop is being deployed");
+        sandbox.renew(["wait", "--timeout", "0s"]).expect(4);
+        pass(&sandbox, "shop", 1);
+        run.finish();
+
+        let mut sent = take(&sandbox);
+        sent.retain(|status| status.starts_with("main"));
+        assert!(!sent.contains(&"main success".to_owned()), "{command}: {sent:?}");
+        assert_eq!(sent.last().expect("a status"), end);
+    }
 }

@@ -17,7 +17,7 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::{difference, stack_files};
 use crate::reconcile::verify::Verdict;
-use crate::state::compared::{Basis, Compared, Position, Prospect, headline};
+use crate::state::compared::{Basis, Compared, Position, Prospect, declarations, headline};
 use crate::state::{Record, StoredKey};
 
 /// A run at its end.
@@ -86,6 +86,7 @@ impl Ending<'_> {
             may_rest: positions.keys().filter(may_rest).cloned().collect(),
             basis: self.basis(),
             release: self.record.release,
+            declarations: declarations(self.record),
             accepted: self.record.accepted.clone(),
             of_all: target.stacks.fallen_back.as_ref().or(unexplained).map(Position::failed),
             positions: positions.into_iter().collect(),
