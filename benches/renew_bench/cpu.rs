@@ -24,11 +24,11 @@ pub fn of(pid: Pid) -> Duration {
 
 /// The process of the engine. Under socket activation the socket names systemd instead.
 pub fn engine(socket: &str) -> Pid {
+    let stream = UnixStream::connect(socket).expect("the engine");
+    let peer = rustix::net::sockopt::socket_peercred(stream).expect("its process").pid;
     let text = std::fs::read_to_string("/var/run/docker.pid").unwrap_or_default();
-    text.trim().parse().ok().and_then(Pid::from_raw).unwrap_or_else(|| {
-        let stream = UnixStream::connect(socket).expect("the engine");
-        rustix::net::sockopt::socket_peercred(stream).expect("its process").pid
-    })
+    let of_host = text.trim().parse().ok().and_then(Pid::from_raw);
+    of_host.filter(|_| peer.is_init()).unwrap_or(peer)
 }
 
 /// Adds up fields of proc_pid_stat(5), which count ticks of 10 ms.
