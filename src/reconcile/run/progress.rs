@@ -81,8 +81,11 @@ impl Progress {
                         && (!record.is_release() || is_change(action, &target.desired, &memory))
                 };
                 tracker.changing = actions.iter().filter(changes).map(Action::key).collect();
-                let is_open = |key: &&_| record.attempt(key).is_some_and(|attempt| !attempt.ended);
-                tracker.changing.extend(observation.unproven.iter().filter(is_open).cloned());
+                let is_open = |key: &_| record.attempt(key).is_some_and(|attempt| !attempt.ended);
+                // The start that finishes the change of a killed run looks like healing.
+                let busy = actions.iter().filter(|it| it.step != Step::Nothing).map(Action::key);
+                let attended = busy.chain(observation.unproven.iter().cloned());
+                tracker.changing.extend(attended.filter(is_open));
             }
             _ => {}
         }
