@@ -1,6 +1,6 @@
 # Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
 # Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test test-features test-rest setup-rest thorough crossings histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture image
+.PHONY: build test test-features test-rest setup-rest thorough crossings histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image
 PREFIX ?= /usr/local
 
 build:
@@ -92,9 +92,16 @@ docs:
 book:
 	scripts/book
 
-# The picture of the README, from a run of the demo.
-picture:
+# The pictures of the README: a run of the demo, and the status page.
+picture: picture-page
 	scripts/demo 2>&1 | scripts/picture
+
+# The page in a real browser, on a host with the name node1. Needs root.
+picture-page: setup
+	mkdir -p target/pictures
+	SCREENSHOTS=$(CURDIR)/target/pictures RENEW_ENGINE_TIER=required unshare --uts sh -c \
+		'hostname node1 && cargo test $(CARGO_FLAGS) --test thorough -- live_page::a_deployment_shows'
+	cp target/pictures/mixed-1280-light.png docs/page.png
 
 # --all-targets leaves out the suites with `test = false`.
 clippy:

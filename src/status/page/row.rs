@@ -55,7 +55,7 @@ fn steps(answers: &ServiceAnswers, change: &RunningChange) -> String {
             None => ("busy", change.line(answers.at), answers.at),
         };
         let (words, time) = (escape(&words), rounded(end.max(step.since) - step.since));
-        html += &format!("<span class=\"step {class}\">{words} <small>{time}</small></span>");
+        html += &format!("<span class=\"step {class}\">{words} <small>({time})</small></span>");
     }
     format!("<span class=\"below\">{html}</span>")
 }

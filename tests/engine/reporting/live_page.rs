@@ -97,3 +97,27 @@ fn the_page_follows_a_good_and_a_bad_deployment_and_holds_a_hundred_services() {
     sandbox.renew(["sync", "--wait"]).expect(2);
     shows("many", &["<h1>99 of 100 services", "service-shop", "service-app-003"]);
 }
+
+/// `make picture` takes the picture of the README from here.
+#[test]
+fn a_deployment_shows_beside_an_earlier_failure() {
+    let Some(sandbox) = running(json!({})) else { return };
+    for name in ["proxy", "wiki"] {
+        pass(&sandbox, name, 1);
+        push(&sandbox, name, 1);
+    }
+    sandbox.renew(["sync"]).expect(0);
+    crash(&sandbox, "wiki", 2);
+    push(&sandbox, "wiki", 2);
+    sandbox.renew(["sync"]).expect(2);
+    push(&sandbox, "shop", 2);
+    let (_daemon, address) = sandbox.start_listening();
+    sandbox.control("POST /services/shop/sync", "");
+    in_verification(&sandbox);
+    shows(
+        &sandbox,
+        address,
+        "mixed",
+        &["Can wait", "service-blog", ">matches<", "verifying shop", "service-wiki", ">failed<"],
+    );
+}
