@@ -5,6 +5,7 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::state::Record;
+use crate::sys::sha256::sha256;
 
 /// Removes redefined networks and volumes from the record if they no longer exist (compose will
 /// create them as declared), and volumes whose old definition an operator accepted.
@@ -17,6 +18,9 @@ pub fn forget(
     containers: &[Container],
     record: &mut Record,
 ) -> Result<(), Problem> {
+    for stack in &desired.stacks {
+        follow_volume_keys(stack, record);
+    }
     let memory = record.memory();
     for stack in &desired.stacks {
         for danger in changed_topology(stack, &memory) {
@@ -38,6 +42,23 @@ pub fn forget(
         }
     }
     Ok(())
+}
+
+/// Lets a volume that has only got another key be compared with its definition in the release.
+fn follow_volume_keys(stack: &DesiredStack, record: &mut Record) {
+    let Some(project) = record.projects.get_mut(&stack.project) else { return };
+    let released =
+        project.services.values().filter_map(|past| past.definition["volumes"].as_object());
+    let released = released.flatten().filter(|(_, volume)| volume["external"] != true);
+    for (entry, real) in &stack.real_names {
+        let Some(key) = entry.strip_prefix("volume ") else { continue };
+        let mut same = released.clone().filter(|(_, volume)| volume["name"] == **real);
+        if same.clone().all(|(old_key, _)| old_key != key)
+            && let Some((_, volume)) = same.next()
+        {
+            project.topology.insert(entry.clone(), sha256(&volume.to_string()));
+        }
+    }
 }
 
 fn is_in_use(network: &str, stack: &DesiredStack, containers: &[Container]) -> bool {

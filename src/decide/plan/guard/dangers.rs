@@ -251,7 +251,8 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
             (
                 DangerKind::Volume,
                 format!("{name} ({real}) is declared differently now; the existing one is kept"),
-                "to go on with the old one",
+                "to get the new one, give the volume another key in git, and another `name` if it has one; \
+                 or to go on with the old one",
             )
         } else {
             (
