@@ -9,7 +9,7 @@ use super::signals::Signals;
 use super::way_on::{self, Standstill};
 use super::{load, verb};
 use crate::config::ConfigFile;
-use crate::decide::plan::Danger;
+use crate::decide::plan::{Danger, DangerKind};
 use crate::problem::Problem;
 use crate::reconcile::{self, Accepted};
 use crate::secrets::hide;
@@ -22,11 +22,11 @@ pub(super) const COMMAND: Command = Command {
     task: Task::GoOn,
     help: HELP,
     options: &[JSON],
-    operands: Operands::Service,
+    operands: Operands::Services,
     run,
 };
 
-const HELP: &str = "Usage: renew [--config PATH] accept NAME [--json]
+const HELP: &str = "Usage: renew [--config PATH] accept NAME... [--json]
 
 Lets the next run make a change of service NAME that renew refuses to make by
 itself (`refused` in `renew plan`): a mount that would point elsewhere, a
@@ -35,6 +35,9 @@ start with a blank password or mount path. It lists what it accepts, and changes
 nothing itself. It covers exactly what is refused now, until that change is made
 or git declares something else. Volumes are never removed: a changed one is kept
 as it is.
+
+With `approval_by_commit`, a commit can accept an edited mount, a renamed
+project or a changed network too. `renew status` gives the line for it.
 
 After a restore of data, a branch that has moved back waits for it too.
 Accepting that lets all services follow the branch.
@@ -45,7 +48,8 @@ as long as the compose service has such a mount.
 
 {options}
 
-Exit codes: 0, also if nothing is refused; 1 if no plan could be made.
+Exit codes: 0, also if nothing is refused; 1 if a name is unknown, or no plan
+could be made for a service.
 
 Example:
   renew plan; renew accept shop && renew sync
@@ -73,17 +77,18 @@ struct DangerPart {
 
 impl From<&Danger> for DangerPart {
     fn from(danger: &Danger) -> DangerPart {
-        let (project, message) = (danger.project.clone(), hide(&describe(danger)));
+        let (project, message) = (danger.project.clone(), hide(&danger.describe()));
         DangerPart { reason: danger.kind.name(), project, message }
     }
 }
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
-    let service = args.service()?;
+    args.service()?;
     let signals = Signals::listen();
-    let accepted =
-        load::require(file).and_then(|file| accept(file, service, &signals.stop, Actor::Local));
-    let code = verb::answer(args, accepted, |all| {
+    let accepted = load::require(file)
+        .and_then(|file| accept(file, &args.operands, &signals.stop, Actor::Local));
+    let (accepted, problems) = accepted.unwrap_or_else(|problems| (Vec::new(), problems));
+    let code = verb::answer_in_part(args, accepted, problems, |all| {
         let mut lines = summary(all);
         let has_any =
             all.iter().any(|it| !it.accepted.is_empty() || !it.accepted_before.is_empty());
@@ -101,26 +106,43 @@ pub fn remote(
     stop: &Stop,
     actor: Actor<'_>,
 ) -> Result<Value, Problem> {
+    let accepted = accept(file, &[name.to_owned()], stop, actor);
+    let (accepted, mut problems) = accepted.unwrap_or_else(|problems| (Vec::new(), problems));
     // The errors of the file come first, and the one that stopped the command last.
-    let accepted = accept(file, name, stop, actor)
-        .map_err(|mut all| all.pop().unwrap_or_else(Problem::interrupted))?;
-    Ok(verb::remote_answer(accepted, summary))
+    problems.pop().map_or_else(|| Ok(verb::remote_answer(accepted, summary)), Err)
 }
 
+/// Returns what was accepted for each service, and the problems of those that have no plan.
 fn accept(
     file: &ConfigFile,
-    name: &str,
+    names: &[String],
     stop: &Stop,
     actor: Actor<'_>,
-) -> Result<Vec<AcceptedPart>, Vec<Problem>> {
-    let (accepted, usable) = verb::with_incoming(file, name, stop, reconcile::accept)?;
-    for danger in &accepted.now {
-        actor.record(&usable.config, "accept", Some(name), &describe(danger));
-    }
-    let Accepted { now, before } = accepted;
-    let [accepted, accepted_before] =
-        [now, before].map(|all| all.iter().map(DangerPart::from).collect());
-    Ok(vec![AcceptedPart { name: name.to_owned(), accepted, accepted_before }])
+) -> Result<(Vec<AcceptedPart>, Vec<Problem>), Vec<Problem>> {
+    let (mut parts, mut problems) = (Vec::new(), Vec::new());
+    verb::with_incoming(file, names, stop, |clients, request, services| {
+        for (name, service) in names.iter().zip(services) {
+            let Accepted { now, before } = match reconcile::accept(clients, request, service) {
+                Ok(accepted) => accepted,
+                Err(problem) => {
+                    problems.push(problem);
+                    continue;
+                }
+            };
+            for danger in &now {
+                actor.record(request.config, "accept", Some(name), &danger.describe());
+            }
+            let [accepted, accepted_before] =
+                [&now, &before].map(|all| all.iter().map(DangerPart::from).collect());
+            parts.push(AcceptedPart { name: name.clone(), accepted, accepted_before });
+            // Nobody has seen yet what the older branch would refuse for the others.
+            if now.iter().any(|danger| danger.kind == DangerKind::BranchMovedBack) {
+                break;
+            }
+        }
+        Ok(())
+    })?;
+    Ok((parts, problems))
 }
 
 fn summary(services: &[AcceptedPart]) -> Vec<String> {
@@ -136,10 +158,4 @@ fn summary(services: &[AcceptedPart]) -> Vec<String> {
         }
     }
     lines
-}
-
-fn describe(danger: &Danger) -> String {
-    let only = danger.services.first().filter(|_| danger.services.len() == 1);
-    let prefix = only.map(|name| format!("{name}: ")).unwrap_or_default();
-    format!("{}: {prefix}{}", danger.kind.name(), danger.description)
 }

@@ -88,9 +88,10 @@ fn approve(
     stop: &Stop,
     actor: Actor<'_>,
 ) -> Result<Vec<ApprovedPart>, Vec<Problem>> {
-    let (approved, usable) = verb::with_incoming(file, name, stop, |clients, request, service| {
-        reconcile::approve(clients, request, service, (id, &actor.name()))
-    })?;
+    let (approved, usable) =
+        verb::with_incoming(file, &[name.to_owned()], stop, |clients, request, services| {
+            reconcile::approve(clients, request, services[0], (id, &actor.name()))
+        })?;
     if let Some(ApprovalRequest { id, changes, .. }) = &approved {
         actor.record(
             &usable.config,

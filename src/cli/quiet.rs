@@ -100,7 +100,7 @@ fn compare(
         || any_due
         || !remarks.is_empty()
         || report.problems.iter().any(|problem| problem.trouble == Trouble::Interrupted)
-        || report.services.iter().any(made_progress);
+        || report.services.iter().any(|it| made_progress(it) || it.has_wait_news());
     if !prints {
         return (SyncOutput::Nothing, after);
     }

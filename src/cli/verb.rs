@@ -32,15 +32,24 @@ pub fn answer<T: Serialize>(
     result: Result<Vec<T>, Vec<Problem>>,
     describe: fn(&[T]) -> Vec<String>,
 ) -> u8 {
-    if !args.has(JSON) {
-        return output::print_result(result.map(|services| text(&describe(&services))));
+    match result {
+        Ok(services) => answer_in_part(args, services, Vec::new(), describe),
+        Err(problems) => answer_in_part(args, Vec::<T>::new(), problems, |_| Vec::new()),
     }
-    let (services, errors, code) = match result {
-        Ok(services) => (services, Vec::new(), 0),
-        Err(problems) => {
-            (Vec::new(), problems.iter().map(StoredProblem::from).collect(), EXIT_SETUP)
-        }
-    };
+}
+
+/// The same for a command that has worked for some `services`, and has `problems` with others.
+pub fn answer_in_part<T: Serialize>(
+    args: &Args,
+    services: Vec<T>,
+    problems: Vec<Problem>,
+    describe: fn(&[T]) -> Vec<String>,
+) -> u8 {
+    if !args.has(JSON) {
+        return output::print_text(&text(&describe(&services)), problems);
+    }
+    let code = if problems.is_empty() { 0 } else { EXIT_SETUP };
+    let errors = problems.iter().map(StoredProblem::from).collect();
     output::print_json(&Document { services, errors }, code)
 }
 
@@ -127,20 +136,23 @@ fn text(lines: &[String]) -> String {
     Screen::unwrapped_in_pipes().say(lines)
 }
 
-/// Does some `work` on a service as the newest commit has it. Also returns that configuration.
+/// Does some `work` on services as the newest commit has them, if all `names` are known. Also returns that
+/// configuration.
 pub fn with_incoming<T>(
     file: &ConfigFile,
-    name: &str,
+    names: &[String],
     stop: &Stop,
-    work: impl FnOnce(&Clients<'_>, &PassRequest<'_>, &Service) -> Result<T, Problem>,
+    work: impl FnOnce(&Clients<'_>, &PassRequest<'_>, &[&Service]) -> Result<T, Problem>,
 ) -> Result<(T, UsableConfig), Vec<Problem>> {
-    let args = SyncArgs { services: vec![name.to_owned()], dry_run: true, ..SyncArgs::default() };
+    let args = SyncArgs { services: names.to_vec(), dry_run: true, ..SyncArgs::default() };
     let first = load_config(file, &args)?;
     let clock = SystemClock::default();
     let clients = clients(&clock, &first.config, stop.clone());
     let usable = incoming(&clients, first, &args);
-    let service = usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
+    let services: Result<Vec<_>, _> =
+        names.iter().map(|it| usable.config.service_here(it)).collect();
+    let services = services.map_err(|problem| usable.errors_and(problem))?;
     let request = pass_request(&usable.config, &args, Restart::Done);
-    let done = work(&clients, &request, service).map_err(|problem| vec![problem])?;
+    let done = work(&clients, &request, &services).map_err(|problem| vec![problem])?;
     Ok((done, usable))
 }

@@ -56,12 +56,21 @@ impl ConfigField {
     }
 }
 
-/// The one key that only `x-renew` has.
+/// A key that only `x-renew` has.
 pub(super) static APPROVED: ConfigField = field(
     "services[].approved",
     FieldType::List(&FieldType::Text),
     Preset::Nothing,
     "the IDs of waiting changes that this commit approves",
+)
+.commit_may(Set);
+
+/// The other one.
+pub(super) static ACCEPTED: ConfigField = field(
+    "services[].accepted",
+    FieldType::List(&FieldType::Text),
+    Preset::Nothing,
+    "the IDs of refused changes that this commit accepts; needs `approval_by_commit` in renew.json",
 )
 .commit_may(Set);
 
@@ -275,7 +284,7 @@ static TABLE: &[ConfigField] = &[
     field("services[].approval", FieldType::Choice(choice::Approval::WORDS), Is("never"),
         "which changes wait for `renew approve`: `never`, a `major` version, all new `images`, or `always`").overridable().commit_may(Tighten),
     field("services[].approval_by_commit", FieldType::Bool, Is("false"),
-        "`approved` in a stack's `x-renew` also counts for the `approval` of renew.json"),
+        "in a stack's `x-renew`, `approved` also counts for the `approval` of renew.json, and `accepted` for `renew accept`"),
     field("services[].build", FieldType::Bool, Is("false"),
         "build the images that have a `build:` section, from the commit being deployed").overridable(),
     field("services[].remove_orphans", FieldType::Bool, Is("false"),

@@ -1,7 +1,7 @@
 //! `x-renew`: the settings that a stack has in its compose file. They have the keys and the parser of
 //! renew.json, and the field table says which of them a commit may have.
 
-mod approved;
+mod ids;
 mod keys;
 mod origins;
 mod overlay;
@@ -11,9 +11,9 @@ mod tests;
 use std::path::Path;
 
 pub(crate) use crate::decide::settings::Block;
-pub(crate) use approved::ID_CHARS;
+pub(crate) use ids::ID_CHARS;
 pub(super) use keys::allowed;
-pub(crate) use keys::{APPROVED, KEY};
+pub(crate) use keys::{IdList, KEY};
 pub use origins::HostSettings;
 pub(crate) use origins::{Origin, Setting};
 
@@ -35,7 +35,9 @@ impl Block {
                     refuse_forbidden(&mut root, KEY, (known, allowed()), &mut sink);
                 }
                 unknown_keys::walk(allowed(), &mut root, KEY, &mut sink);
-                approved::check(&root, &mut sink);
+                for list in IdList::ALL {
+                    ids::check(&root, list, &mut sink);
+                }
                 overlay::read(&root, self.only_for.as_ref(), service, &mut sink);
             }
             Err(error) => sink.error(0, KEY, error),

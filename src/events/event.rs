@@ -144,6 +144,16 @@ pub struct RunDetails<'a> {
     pub versions: BTreeMap<String, VersionChange>,
     /// The change that waits for approval.
     pub approval: Option<ApprovalRequest>,
+    pub(crate) wait_news: WaitNews,
+}
+
+/// What has happened to a wait that goes on. Only one run finds each.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WaitNews {
+    /// Further changes wait.
+    pub joined: Option<Lasting>,
+    /// A commit has answered with the wrong ID.
+    pub stray_ids: Option<Lasting>,
 }
 
 impl<'a> RunEvent<'a> {

@@ -1,6 +1,8 @@
 //! Turns an event into lines: a problem gets one when it begins, changes or ends. Uses no file and
 //! no clock.
 
+mod asides;
+
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
@@ -17,7 +19,7 @@ use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::event_summary::{Concern, OpenProblem};
-use crate::state::history::{HistoryEntry, StoredProblem, UncheckedImage};
+use crate::state::history::{HistoryEntry, UncheckedImage};
 use crate::state::reported::ReportedProblem;
 
 /// Time for which the repository or a registry may be unusable before that counts as stale. Most
@@ -144,8 +146,8 @@ impl<'a> News<'a> {
             }
             self.lines[0].change = Some(change.clone());
         }
-        if let Some(warning) = run.details.and_then(|details| details.new_warning.as_ref()) {
-            self.warn(run.service, warning);
+        if let Some(details) = run.details {
+            self.add_asides(run.service, details);
         }
         for line in &mut self.lines {
             line.result = Some(Known(run.result));
@@ -202,23 +204,6 @@ impl<'a> News<'a> {
             _ if has_lost_subject => Ending::SubjectGone,
             _ => Ending::Recovered,
         }
-    }
-
-    /// Adds a warning to the line that tells of the wait or the failure, or else gives it its own.
-    fn warn(
-        &mut self,
-        service: &str,
-        StoredProblem { reason, message, resolution, .. }: &StoredProblem,
-    ) {
-        let mut lines = self.lines.iter_mut();
-        if let Some(line) = lines.rfind(|line| !line.resolution.is_empty() && !line.same_failure) {
-            line.msg += &format!("; {message}");
-            line.resolution += &format!("; {resolution}");
-            return;
-        }
-        let line = self.add(EventName::Deferred, Some(service), message);
-        line.reason.clone_from(reason);
-        line.resolution.clone_from(resolution);
     }
 
     /// Gives each lost notice a line, and keeps the last one open for the status. Its end has no

@@ -6,11 +6,12 @@ pub use crate::decide::outcome::{Gate, Outcome};
 use chrono::{DateTime, Utc};
 
 use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
-use crate::events::{EventName, Findings, Lasting};
+use crate::events::{EventName, Findings, Lasting, WaitNews};
 use crate::lease::SlotOutlook;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
+use crate::state::consent::ConsentRequest;
 use crate::state::history::ContainerEvidence;
 
 /// Log target of the lines that announce a step, as `service: step name (reason)`. The log on a
@@ -162,6 +163,24 @@ pub struct Remarks {
     pub(crate) approval_id: Option<String>,
     /// The compose services that fail, also those that the error does not name.
     pub(crate) failures: Findings,
+    pub(crate) questions: Questions,
+}
+
+/// What a run has to say about the changes that wait for a person. It is free of secrets.
+#[derive(Debug, Default)]
+pub(crate) struct Questions {
+    pub consent: Option<ConsentRequest>,
+    /// Names the commit whose consent the run has used.
+    pub accepted_by: Option<String>,
+    pub news: WaitNews,
+}
+
+impl Questions {
+    /// The parts that the table of actions does not show.
+    pub fn notes(&self, service: &str) -> impl Iterator<Item = String> {
+        let stray_ids = self.news.stray_ids.as_ref().map(|it| it.message.clone());
+        stray_ids.into_iter().chain(self.consent.as_ref().map(|it| it.advice(service)))
+    }
 }
 
 impl ServiceReport {
@@ -226,15 +245,32 @@ impl ServiceReport {
         for action in self.actions.iter().filter(|action| action.reason.needs_operator()) {
             stuck.push(format!("{}: {}", action.compose_service, action.detail));
         }
+        let consent = self.questions().and_then(|it| it.consent.as_ref());
         if stuck.is_empty() && result == Outcome::Refused {
-            stuck.push("a change is refused".to_owned());
+            stuck = consent.map_or(vec!["a change is refused".to_owned()], |it| it.changes.clone());
         }
         if stuck.is_empty() {
             let restless = self.warnings.iter().find(|it| it.cause == Cause::ImageTooNew)?;
             return Some(Lasting { name: EventName::Stale, ..Lasting::of(restless, result) });
         }
-        let advice = format!("see `renew plan --service {}`", self.name);
-        Some(Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice))
+        let mut advice = format!("see `renew plan --service {}`", self.name);
+        advice.extend(consent.map(|request| format!("; {}", request.advice(&self.name))));
+        let refusal = Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice);
+        // The same words are news if they come with another line to commit.
+        let undone = consent.filter(|it| it.file.is_some()).map(|it| it.id.clone());
+        Some(Lasting { undone, ..refusal })
+    }
+
+    /// Returns true if something has happened to a wait for approval or consent.
+    pub(crate) fn has_wait_news(&self) -> bool {
+        self.remarks.as_ref().is_some_and(|Remarks { approval_id, questions, .. }| {
+            questions.news.stray_ids.is_some()
+                || questions.news.joined.is_some() && approval_id.is_some()
+        })
+    }
+
+    pub(crate) fn questions(&self) -> Option<&Questions> {
+        Some(&self.remarks.as_ref()?.questions)
     }
 
     /// The warning that compose by hand would start a version which waits.
@@ -266,14 +302,22 @@ impl ServiceReport {
         let [images, left_by_order] = [images, left_by_order]
             .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).collect());
         let remarks = self.remarks.map(|remarks| {
-            let Remarks { unasked, inactive, exposures, approval_id, failures } = remarks;
+            let Remarks { unasked, inactive, exposures, approval_id, failures, questions } =
+                remarks;
             let unasked = unasked.into_iter().map(|(image, failure)| {
                 let LookupFailure { why, resolution, kind } = failure;
                 (hide(&image), LookupFailure { why: hide(&why), resolution, kind })
             });
             let exposures = exposures.iter().map(|warning| hide(warning)).collect();
             let failures = failures.without_secrets();
-            Remarks { unasked: unasked.collect(), inactive, exposures, approval_id, failures }
+            Remarks {
+                unasked: unasked.collect(),
+                inactive,
+                exposures,
+                approval_id,
+                failures,
+                questions,
+            }
         });
         ServiceReport {
             name: self.name,
@@ -317,6 +361,7 @@ impl ServiceReport {
         matches!(self.result, Some(Outcome::Paused | Outcome::Unverified | Outcome::Failed))
             || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)
             || self.starts_by_hand().is_some()
+            || self.questions().is_some_and(|it| it.notes(&self.name).next().is_some())
             || self.warnings.iter().any(|it| it.cause == Cause::NotConnected)
             || !self.tried.is_empty() && self.warnings.iter().any(is_misread)
     }

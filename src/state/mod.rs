@@ -13,6 +13,7 @@ pub mod clean_tree;
 pub mod commits;
 pub(crate) mod compared;
 pub(crate) mod conduct;
+pub(crate) mod consent;
 pub(crate) mod data;
 mod delays;
 pub(crate) mod departed;

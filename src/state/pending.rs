@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::conduct::Conduct;
+use super::consent::Consent;
 use super::extra_network::ExtraNetwork;
 use super::file::is_zero;
 use crate::decide::plan::{DesiredService, ServiceKey};
@@ -36,6 +37,8 @@ pub struct Pending {
     /// The tags that this service has moved away from the images of others.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) shared_tags: Vec<SharedTag>,
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) consent: Consent,
 }
 
 /// A tag that has left the image of another service's release.

@@ -424,6 +424,7 @@ mod tests {
             include_str!("../../tests/golden/service-record-v1-settings.json"),
             include_str!("../../tests/golden/service-record-v1-pending.json"),
             include_str!("../../tests/golden/service-record-v1-in-force.json"),
+            include_str!("../../tests/golden/service-record-v1-consent.json"),
             include_str!("../../tests/golden/service-record-v1-networks.json"),
             include_str!("../../tests/golden/service-record-v1-conduct.json"),
             include_str!("../../tests/golden/service-record-v1-seen.json"),

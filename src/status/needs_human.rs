@@ -139,7 +139,8 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
         parts.extend(forever.then_some(Attention { since: Some(pause.since), ..part }));
         return parts;
     }
-    let troubled = status.history.last.as_ref().and_then(|last| trouble(name, last));
+    let troubled =
+        status.history.last.as_ref().and_then(|last| trouble(name, last, &status.record));
     if let Some(mut part) = troubled {
         part.since = status.result_since();
         if let Some(seen) = seen_after_rollback(status) {
@@ -213,7 +214,7 @@ fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
 }
 
 /// Describes the failure or refusal of the last run.
-fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
+fn trouble(name: &str, last: &RunStatus, record: &Record) -> Option<Attention> {
     if let Some(error) = &last.error {
         // The message is about a container that is gone by now.
         let lead = if last.result == Known(Outcome::RolledBack) {
@@ -235,6 +236,10 @@ fn trouble(name: &str, last: &RunStatus) -> Option<Attention> {
         let message = "too few of health.peer_urls answer for a change";
         let resolution = "check the other hosts; the next run asks again";
         return Some(Attention::new(Some(name), "gate", message, resolution));
+    }
+    if let Some(request) = &record.pending.consent.request {
+        let message = format!("a change is refused: {}", request.changes.join("; "));
+        return Some(Attention::new(Some(name), "refused", message, request.advice(name)));
     }
     let resolution =
         format!("`renew plan` says why; `renew accept {name}` lets the next run make it");

@@ -17,6 +17,7 @@ use crate::decide::version::{VersionChange, name_and_tag};
 use crate::decide::window::{self, Opening};
 use crate::problem::Problem;
 use crate::state::approvals::ApprovalRequest;
+use crate::state::consent::ConsentRequest;
 use crate::state::head::Head;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
@@ -81,6 +82,8 @@ pub struct ServicePart<'s> {
     unmoved: &'s BTreeSet<String>,
     /// The change that waits for [approval](updates.md#ask-before-an-update).
     approval: Option<&'s ApprovalRequest>,
+    /// The refused change that [a commit can accept](rules/refusals.md#accepting-by-commit).
+    acceptance: Option<&'s ConsentRequest>,
     /// The images whose registry [could not be asked](rules/registries.md#asking-registries) in several passes.
     unasked: &'s [UncheckedImage],
     /// The compose services that run although [their profile is off](rules/drift.md#inactive-profiles).
@@ -426,6 +429,7 @@ impl ServiceStatus {
             unasked: &self.history.unasked,
             unmoved: &self.record.pending.unmoved,
             approval: self.record.approvals.request.as_ref(),
+            acceptance: self.record.pending.consent.request.as_ref(),
             inactive: inactive.collect(),
             left_down: &self.record.left_down,
             building: self.building.as_ref(),

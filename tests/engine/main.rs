@@ -68,7 +68,9 @@ mod data {
     pub mod writers;
 }
 mod data_guards {
+    mod by_commit;
     pub mod moved_volume;
+    mod needless_questions;
 }
 mod faults {
     pub mod concurrency;

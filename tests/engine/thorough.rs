@@ -53,6 +53,7 @@ mod contained {
 mod container {
     mod answers;
     mod command;
+    mod consent;
     mod features;
     mod first_init;
     mod in_force;

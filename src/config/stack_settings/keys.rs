@@ -8,14 +8,35 @@ use crate::config::unknown_keys::{self, Shape};
 /// The key of the settings at the top of a compose file.
 pub(crate) const KEY: &str = "x-renew";
 
-/// The key of the IDs that a commit approves.
-pub(crate) const APPROVED: &str = "approved";
+/// The lists of IDs with which a commit answers a question of renew.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum IdList {
+    /// It stands for `renew approve`.
+    Approved,
+    /// It stands for `renew accept`.
+    Accepted,
+}
+
+impl IdList {
+    pub(crate) const ALL: [IdList; 2] = [IdList::Approved, IdList::Accepted];
+
+    pub(crate) fn key(self) -> &'static str {
+        match self {
+            IdList::Approved => "approved",
+            IdList::Accepted => "accepted",
+        }
+    }
+}
 
 /// The keys that a block may have.
 pub(in crate::config) fn allowed() -> &'static Shape {
     static SHAPE: LazyLock<Shape> = LazyLock::new(|| {
         let mut shape = unknown_keys::of_service(|field| field.commit_may != CommitMay::NotSet);
-        shape.keys.insert(APPROVED, Shape { field: Some(&fields::APPROVED), ..Shape::default() });
+        for (list, field) in
+            [(IdList::Approved, &fields::APPROVED), (IdList::Accepted, &fields::ACCEPTED)]
+        {
+            shape.keys.insert(list.key(), Shape { field: Some(field), ..Shape::default() });
+        }
         shape
     });
     &SHAPE

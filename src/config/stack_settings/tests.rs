@@ -169,7 +169,11 @@ fn an_id_is_approved_whatever_yaml_makes_of_it() {
     ] {
         for listed in [json!(["0000000001", value]), value] {
             let block = block(json!({ "approved": listed }));
-            assert!(block.approves(id) && !block.approves("9876543210"), "{id}");
+            assert!(
+                block.lists(super::IdList::Approved, id)
+                    && !block.lists(super::IdList::Approved, "9876543210"),
+                "{id}"
+            );
         }
     }
     let mut host = service(&json!({}), json!({}));

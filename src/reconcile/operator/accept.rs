@@ -13,6 +13,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::containment::not_allowed;
 use crate::secrets::{self, hide};
 use crate::state::commits;
+use crate::state::consent::Consent;
 
 /// The accepted dangers of one service.
 #[derive(Debug, Default)]
@@ -122,6 +123,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let (before, now): (Vec<Danger>, Vec<Danger>) =
         found.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
+    // From now on no commit can take any of it back.
+    record.pending.consent = Consent::default();
     cx.state.store(&lock, &record)?;
     Ok(Accepted { now, before })
 }

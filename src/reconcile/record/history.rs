@@ -83,6 +83,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         serving,
         deed: change.as_ref().map(|entry| headline::deed(report, entry, &record)),
         deployed,
+        wait_news: report.questions().map(|it| it.news.clone()).unwrap_or_default(),
         new_warning: new_warning(cx, report),
         unverified: waived_checks.map(|warning| warning.message.clone()).collect(),
         runs_now,
@@ -263,6 +264,7 @@ fn entry(
             .iter()
             .map(|cause| hide(cause))
             .chain(approvals(&record, report))
+            .chain(report.questions().and_then(|it| it.accepted_by.clone()))
             .chain(by_hand)
             .collect(),
         beside_git: !by_commit,

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use crate::decide::data::DataTies;
 use crate::decide::data::writers::Stays;
 use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::decide::settings::Block;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::lease::SlotOutlook;
 use crate::problem::Problem;
@@ -23,6 +24,8 @@ use crate::state::history::ContainerEvidence;
 pub struct Applied {
     /// The commit of the release before the run; empty before the first.
     pub previous_commit: String,
+    /// The `x-renew` that the run before went by.
+    pub earlier_settings: Vec<Block>,
     /// Containers that were running before the run changed anything.
     pub ran_before: BTreeSet<ContainerId>,
     /// Actions that were carried out or tried.

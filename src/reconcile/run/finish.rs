@@ -7,6 +7,7 @@ mod failures;
 pub mod outcome;
 mod pending;
 pub mod quarantine;
+mod questions;
 mod release;
 mod shared_tags;
 pub mod slot_return;

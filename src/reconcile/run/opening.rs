@@ -11,7 +11,7 @@ use super::finish::summary;
 use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
-use super::targets::{Target, settled, started_by_hand};
+use super::targets::{Target, consent, settled, started_by_hand};
 use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::observe::{Observation, checks};
@@ -36,7 +36,24 @@ pub fn open(
     succession::review(scope, record, predict_run)?;
     ordered::rehearse(scope, record)?;
     let withheld = probation::review(scope, record)?;
+    let earlier_settings = record.settings.latest.clone();
 
+    let mut opening = draft(scope, record)?;
+    let Plan { target, observation, actions, .. } = &opening.plan;
+    let service = Arc::clone(&target.service);
+    if consent::review(scope.with(&service), (target, observation), actions, record) {
+        opening = draft(scope, record)?;
+    }
+    opening.applied = Applied { withheld, earlier_settings, ..opening.applied };
+
+    let scope = scope.with(&service);
+    review_checks(scope, &mut opening.plan, record)?;
+    opening.plan.ask_gate(scope)?;
+    Ok(opening)
+}
+
+/// Resolves, observes and plans.
+fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
     let mut look = Look::take(scope, record)?;
     if !scope.is_inner()
         && look.hangs_on_secrets(record)
@@ -51,14 +68,12 @@ pub fn open(
     let Look { target, observation, report } = look;
     let service = Arc::clone(&target.service);
     let scope = scope.with(&service);
-    let mut applied = Applied { withheld, ..Applied::new(&observation, record) };
+    let mut applied = Applied::new(&observation, record);
     if !scope.is_inner() {
         applied.by_hand = started_by_hand::actions(&target, record, &observation);
     }
 
-    let mut plan = Plan::draft(scope, target, observation, record);
-    review_checks(scope, &mut plan, record)?;
-    plan.ask_gate(scope)?;
+    let plan = Plan::draft(scope, target, observation, record);
     Ok(Opening { plan, applied, report })
 }
 

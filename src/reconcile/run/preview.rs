@@ -91,6 +91,8 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     for action in &applied.by_hand {
         notes.push(format!("{} was {}; a sync verifies it", action.compose_service, action.detail));
     }
+    let request = record.pending.consent.request.as_ref();
+    notes.extend(request.map(|request| request.advice(scope.name())));
     report.lease = applied.slot;
 
     let blocked = blocked::to_report(&plan, &blocked::expected_unmoved(scope, &plan)?, &[]);

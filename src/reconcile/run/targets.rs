@@ -2,9 +2,11 @@
 //! compose services that have to wait. Changes no container.
 
 mod approval;
+pub mod consent;
 pub mod difference;
 pub mod fallback;
 mod folders;
+mod listed_ids;
 mod missing_file;
 mod mounted_images;
 mod needed;

@@ -80,6 +80,13 @@ impl DangerKind {
 }
 
 impl Danger {
+    /// Its key and description, with the compose service if it is about one.
+    pub(crate) fn describe(&self) -> String {
+        let only = self.services.first().filter(|_| self.services.len() == 1);
+        let prefix = only.map(|name| format!("{name}: ")).unwrap_or_default();
+        format!("{}: {prefix}{}", self.kind.name(), self.description)
+    }
+
     /// Returns true if `action` would cause this danger.
     pub fn is_caused_by(&self, action: &Action) -> bool {
         let named = self.services.is_empty() || self.services.contains(&action.compose_service);

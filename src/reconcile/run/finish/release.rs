@@ -22,7 +22,7 @@ use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::ports::Ports;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::shared_files;
+use crate::reconcile::run::targets::{consent, shared_files};
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::{Probation, Record, departed, releases};
@@ -71,6 +71,7 @@ pub fn store(
     new.delays = backoff::after_run(scope, plan, old, applied);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
     number_release(scope, plan, old, applied, &mut new);
+    consent::settle(scope, &mut new);
     quarantine::carry_over(decision, old, &mut new);
     shared_tags::note(scope, plan, old, &mut new, report);
     let n_kept = archive::n_kept(scope, old);

@@ -3,7 +3,7 @@
 
 use chrono::{DateTime, Utc};
 
-use super::{dependents, failures, slot_return};
+use super::{dependents, failures, questions, slot_return};
 use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
@@ -117,6 +117,8 @@ pub fn finish(
     }
     if let Some(remarks) = &mut report.remarks {
         remarks.failures = failures::find(scope, plan, record, applied, report.error.as_ref());
+        remarks.questions = questions::after_run(scope, plan, record, applied);
+        report.notes.extend(remarks.questions.notes(scope.name()));
     }
     report.result = Some(outcome);
     report.gate = plan.gate(scope).decision();

@@ -3,7 +3,7 @@
 mod in_git;
 
 use super::versions::{Change, Versions};
-use super::{predecessors, tied};
+use super::{listed_ids, predecessors, tied};
 use crate::config::value::choice::Approval;
 use crate::decide::in_force::{Decision, WaitList, Why};
 use crate::decide::plan::{Action, Step};
@@ -75,7 +75,7 @@ impl Question {
         let may_commit = in_git::is_allowed(at, &asking);
         let listed = ids.iter().find(|id| at.is_approved_in_git(id));
         if let Some(id) = listed.filter(|_| may_commit) {
-            let by = hide(&in_git::approver(at, id));
+            let by = listed_ids::writer_of(at.scope, at.stacks, id);
             let grant =
                 |target| Approved { target, id: id.clone(), by: by.clone(), is_in_git: true };
             found.grant(self.targets.drain(..).map(grant));

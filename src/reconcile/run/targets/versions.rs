@@ -2,11 +2,11 @@
 //! person approves. Changes nothing.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use serde_json::json;
 
-use crate::config::stack_settings::ID_CHARS;
+use super::listed_ids;
+use crate::config::stack_settings::IdList;
 use crate::config::value::choice::Approval;
 use crate::config::{Mode, Service};
 use crate::decide::plan::{
@@ -24,7 +24,6 @@ use crate::reconcile::stack::desired::read_desired;
 use crate::reconcile::stack::{Stacks, declared};
 use crate::state::ServiceRecord;
 use crate::state::approvals::{Approvals, ExactTarget};
-use crate::sys::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 
 /// A target beside what runs.
@@ -64,7 +63,7 @@ impl Versions<'_> {
 
     /// Returns true if the target lists an ID under `approved`.
     pub fn is_approved_in_git(&self, id: &str) -> bool {
-        self.stacks.settings.iter().flat_map(|it| &it.blocks).any(|block| block.approves(id))
+        listed_ids::is_listed(self.stacks, IdList::Approved, id)
     }
 
     /// The approvals that are for the present target. Each learns the further names of its image.
@@ -263,11 +262,8 @@ impl Versions<'_> {
         [targets, &later, &earlier].map(|spelling| self.id_of(spelling))
     }
 
-    /// A hash that is keyed with what only this host knows: a definition has passwords, and notices have the ID.
     fn id_of(&self, targets: &[ExactTarget]) -> String {
-        let created = self.scope.cx.git.git_dir().metadata().and_then(|it| it.created()).ok();
-        let mut text =
-            format!("{} {}", text_or_empty(Path::new("/etc/machine-id"), 64), json!(created));
+        let mut text = String::new();
         for ExactTarget { key, sha256, image } in targets {
             // The digest is known before the pull and after it.
             let meant =
@@ -279,7 +275,7 @@ impl Versions<'_> {
             ])
             .to_string();
         }
-        format!("{:.ID_CHARS$}", sha256(&text))
+        listed_ids::id_for(self.scope, &text)
     }
 }
 

@@ -31,6 +31,11 @@ fn a_shared_file_between_release_and_head_is_no_hotfix() {
     generator::replay::<World>(39, "Schedule.1,Rotation.1,Window.0,Rotation.1,ByHand.1");
 }
 
+#[test]
+fn an_old_line_does_not_accept_the_same_move_again() {
+    generator::replay::<World>(4, "Move.0@change:engine:3:after:all,Move.0,Move.0,Hold.0,Hold.0");
+}
+
 impl Stage for World {
     const NAME: &str = "stacks";
     const N_EFFECTS: usize = 10;

@@ -60,6 +60,7 @@ impl World {
         let Some(app) = self.app(index) else {
             return self.check(false, "the stack must be healed");
         };
+        self.check_spool(index)?;
         let has_cache = self.container(index, "cache").is_some();
         self.check(
             has_cache || !app.settings.has_cache,
@@ -106,6 +107,17 @@ impl World {
         self.check(destination == stack.destination.to_string(), "the change of a job must arrive")
     }
 
+    fn check_spool(&mut self, index: usize) -> Checked {
+        let Some(spool) = self.spool(index).filter(|it| *it != self.known[index].spool) else {
+            return Ok(());
+        };
+        let known = &mut self.known[index];
+        known.spool = spool;
+        let may_move =
+            known.accepted_spool.take() == Some(spool) || known.waits.contains(&Wait::Hold);
+        self.check(may_move, "a mount must move only with a new line")
+    }
+
     /// Checks the host once all waits have ended and the last commit is good.
     pub fn check_end(&mut self) -> Checked {
         let code = self.renew("sync").code;
@@ -126,9 +138,10 @@ impl World {
         Ok(())
     }
 
-    fn has_target(&self, index: usize) -> bool {
+    pub fn has_target(&self, index: usize) -> bool {
         let target = self.target(index);
         self.app(index) == Some(target)
+            && self.spool(index) == Some(self.git.stacks[index].spool)
             && self.container(index, "cache").is_some() == target.settings.has_cache
     }
 }

@@ -50,6 +50,10 @@ pub struct Stack {
     pub settings: Settings,
     /// A variable of `job`.
     pub destination: u32,
+    /// The folder that `app` mounts beside its data: 0 or 1.
+    pub spool: u8,
+    /// The IDs under `accepted`. Nobody removes an old one.
+    pub accepted: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,6 +99,8 @@ impl Repository {
                 version: Version { major: 1, minor: 0 },
                 settings,
                 destination: 1,
+                spool: 0,
+                accepted: Vec::new(),
             });
         }
         Repository { stacks, n_renames: 0 }
@@ -131,6 +137,7 @@ impl Repository {
         let Stack { name, settings, .. } = stack;
         let mut volumes =
             vec!["../../ledger:/ledger:ro".to_owned(), format!("../../data/{name}:/data")];
+        volumes.push(format!("../../data/{name}-spool-{}:/spool", stack.spool));
         if stack.has(Part::SharedData) && *name != "shop" {
             volumes.push("../../data/shop:/shop:ro".to_owned());
         }
@@ -159,7 +166,11 @@ impl Repository {
         if stack.has(Part::Twin) {
             services["web"] = with_image("exec sleep 9999", &stack.twin_image());
         }
-        format!("{:#}", json!({ "name": format!("SANDBOX-{name}"), "services": services }))
+        let mut file = json!({ "name": format!("SANDBOX-{name}"), "services": services });
+        if !stack.accepted.is_empty() {
+            file["x-renew"] = json!({ "accepted": stack.accepted });
+        }
+        format!("{file:#}")
     }
 }
 
@@ -194,6 +205,7 @@ impl Stack {
             "name": self.name,
             "compose_files": [format!("{}/compose.yaml", self.name)],
             "remove_orphans": true,
+            "approval_by_commit": true,
             "approval": if self.has(Part::Approval) { "major" } else { "never" },
             "snapshot": if self.has(Part::Snapshot) { json!(true) } else { json!([]) },
             "verify": { "timeout": "2m", "soak": "0s" },

@@ -30,6 +30,8 @@ axis! {
         /// A commit renames the variable and the base file everywhere.
         Rename,
         JobSetting,
+        /// A commit edits a mount, and the next one accepts that.
+        Move,
         /// This and the next three begin their wait, or end it.
         Window,
         Pause,
@@ -61,6 +63,7 @@ impl Step {
             &[Major, Broken, Broken, Late, Rework, Window, Window, Pause, Schedule, Hold];
         const CHANGES: &[Kind] = &[
             Minor, Major, Rework, Setting, Rotation, Rotation, Rename, JobSetting, Hotfix, Hotfix,
+            Move,
         ];
         const DEEDS: &[Kind] = &[ByHand, ByHand, ByHand, Loss, Loss, Approve, Retry];
         let mut stack = 0;
@@ -117,6 +120,7 @@ impl World {
                 self.known[index].waits.remove(&Wait::Hold);
                 self.renew(&format!("retry {name}"));
             }
+            Kind::Move => self.move_spool(index)?,
             Kind::Hotfix => self.hotfix(index)?,
             Kind::Loss => drop(shell(&self.sandbox, &format!("docker rm -f SANDBOX-{name}-app-1"))),
             Kind::ByHand => self.by_hand(index)?,
@@ -203,12 +207,43 @@ impl World {
         }
     }
 
+    /// Leaves the accepted change to the sync of this step, which may be killed.
+    fn move_spool(&mut self, index: usize) -> Checked {
+        if self.answers().is_none() {
+            return Ok(());
+        }
+        self.git.stacks[index].spool ^= 1;
+        self.push();
+        if self.has_runs(index) {
+            self.renew(&format!("sync {}", self.git.stacks[index].name));
+            self.accept_by_commit();
+        }
+        self.check_starts()
+    }
+
+    /// Commits each line that `status` offers. Returns true if there was one.
+    fn accept_by_commit(&mut self) -> bool {
+        let (status, mut has_any) = (self.answers().unwrap_or_default(), false);
+        for index in Vec::from_iter((0..self.known.len()).filter(|it| self.has_runs(*it))) {
+            let Some(id) = status["services"][index]["acceptance"]["id"].as_str() else { continue };
+            let stack = &mut self.git.stacks[index];
+            self.transcript += &format!("{} accepts {id}\n", stack.name);
+            self.known[index].accepted_spool = Some(stack.spool);
+            stack.accepted.push(id.to_owned());
+            has_any = true;
+        }
+        if has_any {
+            self.push();
+        }
+        has_any
+    }
+
     /// Follows the recipe, unless something of that stack waits.
     fn hotfix(&mut self, index: usize) -> Checked {
         let name = self.git.stacks[index].name;
         let is_clean = self.sandbox.git(&self.sandbox.host, &["status", "--porcelain"]).is_empty();
         let is_free = self.known[index].waits.iter().all(|wait| *wait == Wait::Window);
-        if !is_clean || !is_free || self.app(index) != Some(self.target(index)) {
+        if !is_clean || !is_free || !self.has_target(index) {
             return Ok(());
         }
         self.toggle(index, Wait::Pause);
@@ -277,14 +312,14 @@ impl World {
         self.check_answers(Moment::AfterKill)
     }
 
-    /// Syncs the stacks that are due. Two things take a further run: the second try of a change beside a
-    /// failed tag, and the pull of a tag that moved while its container was lost.
+    /// Syncs the stacks that are due. Three things take a further run: the second try of a change beside a
+    /// failed tag, the pull of a tag that moved while its container was lost, and a change that is refused.
     pub fn sync(&mut self) -> Checked {
         let stacks = self.git.stacks.iter().zip(&self.known);
         let due = stacks.filter(|(_, known)| !known.waits.contains(&Wait::Schedule));
         let names = Vec::from_iter(due.map(|(stack, _)| stack.name));
         self.check_starts()?;
-        let n_syncs_max = if names.is_empty() { 0 } else { 3 };
+        let n_syncs_max = if names.is_empty() { 0 } else { 5 };
         for _ in 0..n_syncs_max {
             let was_down = Vec::from_iter((0..self.known.len()).map(|it| self.app(it).is_none()));
             let report = self.watched_sync(&format!("sync {} --json", names.join(" ")))?.json();
@@ -302,7 +337,7 @@ impl World {
                     self.check_result(index, result)?;
                 }
             }
-            if is_over {
+            if !self.accept_by_commit() && is_over {
                 break;
             }
         }

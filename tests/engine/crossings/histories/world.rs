@@ -48,6 +48,9 @@ pub struct Known {
     /// The versions that have run beside `cache`, other than in a hold.
     pub versions_with_cache: BTreeSet<Version>,
     pub approved_major: u32,
+    /// The spool that `app` had after the last step, and one that a commit has accepted since.
+    pub spool: u8,
+    pub accepted_spool: Option<u8>,
     /// The rows that its customer has written.
     pub rows: String,
 }
@@ -77,7 +80,10 @@ impl World {
         shell(&sandbox, "mkdir ledger data; mkfifo ledger/starts");
         sandbox.config(git.stacks.iter().map(|stack| stack.entry()).collect());
         for stack in &git.stacks {
-            shell(&sandbox, &format!("mkdir author/{0} data/{0}", stack.name));
+            shell(
+                &sandbox,
+                &format!("mkdir author/{0} data/{0} data/{0}-spool-0 data/{0}-spool-1", stack.name),
+            );
             if stack.has(Part::SharedVariables) {
                 shell(&sandbox, &format!("ln -s ../.env author/{}/.env", stack.name));
             }
@@ -232,6 +238,11 @@ impl World {
     /// The `app` of a stack that runs.
     pub fn app(&self, index: usize) -> Option<Start> {
         Some(self.starts[text(self.container(index, "app")?, "/Config/Hostname")])
+    }
+
+    /// The spool that the `app` of a stack mounts.
+    pub fn spool(&self, index: usize) -> Option<u8> {
+        Some(self.container(index, "app")?["Mounts"].to_string().contains("-spool-1").into())
     }
 
     /// Returns true if a stack takes part in the syncs.

@@ -1,0 +1,103 @@
+//! What people have to hear about the changes that wait for them. Changes nothing.
+
+use crate::config::stack_settings::IdList;
+use crate::decide::plan::{Action, Reason};
+use crate::decide::settings::Block;
+use crate::events::{EventName, Lasting, WaitNews};
+use crate::problem::Cause;
+use crate::reconcile::report::Questions;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+use crate::state::pending::PendingChange;
+
+/// Compares the record with which a run has begun, the `old` one, with the one that it has stored.
+pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Applied) -> Questions {
+    if plan.actions.iter().all(Action::is_quiet) {
+        return Questions::default();
+    }
+    let Ok(new) = scope.cx.state.record(scope.name()) else { return Questions::default() };
+    let tell = |reason: &str, message: String| {
+        Lasting::new(EventName::Deferred, reason, &message, &advice(scope.name(), &new))
+    };
+    let joined = joined(plan, old, &new).map(|it| tell(Reason::Deferred.name(), it));
+    let stray_ids = stray_ids(plan, (old, &new), &applied.earlier_settings);
+    let stray_ids = stray_ids.map(|it| tell(Cause::NoEffect.key(), it));
+    let used = old.pending.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
+    Questions {
+        accepted_by: used.map(|given| format!("accepted by {} ({})", given.by, given.id)),
+        consent: new.pending.consent.request,
+        news: WaitNews { joined, stray_ids },
+    }
+}
+
+fn advice(service: &str, record: &Record) -> String {
+    let mut ways = Vec::from_iter(record.approvals.request.iter().map(|it| it.advice(service)));
+    ways.extend(record.pending.consent.request.iter().map(|it| it.advice(service)));
+    if ways.is_empty() { format!("see `renew plan {service}`") } else { ways.join("; ") }
+}
+
+/// Describes the changes that have come to wait with an earlier one. The request for approval names its own.
+fn joined(plan: &Plan, old: &Record, new: &Record) -> Option<String> {
+    old.pending.changes.iter().find(|earlier| new.pending.of(&earlier.key).is_some())?;
+    let decision = &plan.target.decision;
+    let is_new = |change: &&PendingChange| match (old.pending.of(&change.key), &change.target) {
+        (Some(earlier), Some(now)) => {
+            earlier.target.as_ref().is_some_and(|it| it.sha256 != now.sha256)
+        }
+        (Some(_), None) => false,
+        (None, Some(_)) => true,
+        (None, None) => decision.withheld_images().any(|(key, _)| *key == change.key),
+    };
+    let mut parts = Vec::new();
+    for PendingChange { key, target, .. } in new.pending.changes.iter().filter(is_new) {
+        if decision.failures().any(|(failed, _)| failed == key)
+            || plan.target.question.targets.iter().any(|asked| asked.key == *key)
+        {
+            continue;
+        }
+        let images = new.service(key).zip(target.as_ref().and_then(|it| it.image.as_ref()));
+        let step = images.filter(|(past, image)| past.image != **image);
+        let step = step.map(|(past, image)| format!(" ({} -> {image})", past.image));
+        let detail =
+            plan.actions.iter().find(|it| it.belongs_to(key)).map(|it| format!(": {}", it.detail));
+        let [step, detail] = [step, detail].map(Option::unwrap_or_default);
+        parts.push(format!("a new change of {}{step} waits too{detail}", key.service));
+    }
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+/// Describes the IDs that the `earlier` settings lacked, if none of them is for this host although their stack
+/// waits for one. In any other case they are likely to be for other hosts.
+fn stray_ids(plan: &Plan, (old, new): (&Record, &Record), earlier: &[Block]) -> Option<String> {
+    let refused = plan.actions.iter().filter(|it| it.reason == Reason::Refused);
+    let mut waiting = Vec::from_iter(refused.map(|action| &action.compose_service));
+    if new.approvals.request.is_some() || new.pending.consent.request.is_some() {
+        waiting.extend(new.pending.changes.iter().map(|change| &change.key.service));
+    }
+    let mut strays = Vec::new();
+    for list in IdList::ALL {
+        let known = Vec::from_iter(earlier.iter().flat_map(|block| block.ids(list)));
+        let effective: Vec<&String> = match list {
+            IdList::Approved => new.approvals.given.iter().map(|it| &it.id).collect(),
+            IdList::Accepted => old.pending.consent.given.iter().map(|it| &it.id).collect(),
+        };
+        for block in &new.settings.latest {
+            let is_own =
+                |name: &&String| block.only_for.as_ref().is_none_or(|it| it.contains(*name));
+            for listed in block.ids(list).iter().filter(|listed| !known.contains(listed)) {
+                if effective.iter().any(|id| listed.is(id)) {
+                    return None;
+                }
+                if waiting.iter().any(is_own) {
+                    strays.push(format!("`{}: [{listed}]`", list.key()));
+                }
+            }
+        }
+    }
+    let strays = (!strays.is_empty()).then(|| strays.join(", "))?;
+    Some(format!(
+        "x-renew now has {strays}, which matches nothing that a commit can allow on this host"
+    ))
+}

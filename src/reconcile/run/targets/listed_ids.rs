@@ -1,0 +1,45 @@
+//! The IDs with which a commit approves or accepts a change: how they are made, and where git lists them.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::config::stack_settings::{ID_CHARS, IdList};
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::{Stack, Stacks};
+use crate::secrets::hide;
+use crate::sys::fs::text_or_empty;
+use crate::sys::sha256::sha256;
+use crate::text::sanitize::short_id;
+
+/// A hash that is keyed with what only this host knows: a `subject` may have passwords, and notices have the ID.
+pub fn id_for(scope: RunScope<'_>, subject: &str) -> String {
+    let created = scope.cx.git.git_dir().metadata().and_then(|it| it.created()).ok();
+    let machine = text_or_empty(Path::new("/etc/machine-id"), 64);
+    format!("{:.ID_CHARS$}", sha256(&format!("{machine} {}{subject}", json!(created))))
+}
+
+/// Returns true if any of the `stacks` has an ID in this `list`.
+pub fn is_listed(stacks: &Stacks, list: IdList, id: &str) -> bool {
+    stacks.settings.iter().flat_map(|it| &it.blocks).any(|block| block.lists(list, id))
+}
+
+/// The file of a stack that has its `x-renew`, else its first, if git has that.
+pub fn file_of(stack: &Stack, scope: RunScope<'_>) -> Option<String> {
+    let of_block = stack.resolved.settings.as_ref().and_then(|places| places.blocks.last());
+    let first = || {
+        Some(stack.files(scope.top()).first()?.strip_prefix(scope.top()).ok()?.to_str()?.to_owned())
+    };
+    let file = of_block.map(|(file, _)| file.clone()).or_else(first)?;
+    stack.resolved.tracked.contains_key(&file).then_some(file)
+}
+
+/// Names the commit that has written the line with an ID, or else the target.
+pub fn writer_of(scope: RunScope<'_>, stacks: &Stacks, id: &str) -> String {
+    let (git, target) = (scope.cx.git, &scope.cx.target.id);
+    let files: Vec<String> = stacks.list.iter().filter_map(|stack| file_of(stack, scope)).collect();
+    let commit =
+        git.last_to_write(target, id, &files).ok().flatten().unwrap_or_else(|| target.clone());
+    let author = git.author_and_subject(&commit).map(|(author, _)| format!(" of {author}"));
+    hide(&format!("commit {}{}", short_id(&commit), author.unwrap_or_default()))
+}

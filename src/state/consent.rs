@@ -1,0 +1,50 @@
+//! The refused changes that a commit can accept, and those that one has accepted.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+/// The part of a record about `accepted` in `x-renew`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Consent {
+    pub request: Option<ConsentRequest>,
+    /// The fingerprints of the dangers that the request is for.
+    pub dangers: BTreeSet<String>,
+    pub given: Option<GivenConsent>,
+}
+
+/// A refused change of a kind that a commit can accept.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ConsentRequest {
+    /// The ID to list under `accepted`. Any other host, release or change has another.
+    pub id: String,
+    /// What would be left behind or stopped, for people.
+    pub changes: Vec<String>,
+    /// The compose file whose `x-renew` is to list it; `None` without `approval_by_commit`.
+    pub file: Option<String>,
+}
+
+/// What a commit has accepted. It lasts until the change is made, or git no longer lists the ID.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct GivenConsent {
+    pub id: String,
+    pub by: String,
+    /// Its share of the record's accepted fingerprints.
+    pub dangers: BTreeSet<String>,
+}
+
+impl ConsentRequest {
+    /// The ways to grant it.
+    pub fn advice(&self, service: &str) -> String {
+        let by_commit = match &self.file {
+            Some(file) => {
+                format!("so does a commit with `accepted: [{}]` under `x-renew` in {file}", self.id)
+            }
+            None => "a commit could with \"approval_by_commit\": true in renew.json".to_owned(),
+        };
+        format!(
+            "`renew accept {service}` lets it go ahead, and {by_commit}; neither moves any data"
+        )
+    }
+}

@@ -1,0 +1,132 @@
+//! `accepted` in a stack's `x-renew`.
+
+use serde_json::{Value, json};
+
+use crate::change::asking::{closed_window, configure, events, push, running, web};
+use crate::support::{Sandbox, text};
+
+fn allowed() -> Value {
+    json!({ "approval_by_commit": true })
+}
+
+/// A stack whose `web` keeps its data in this `volume`, beside a compose service with this `tag`.
+fn stack(volume: &str, tag: &str) -> String {
+    let side = format!("  side: {{image: 'IMAGES/web:{tag}'}}\n");
+    web("1", &format!("    volumes: ['{volume}:/data']\n{side}volumes: {{{volume}: {{}}}}\n"))
+}
+
+fn push_with(sandbox: &Sandbox, stack: &str, line: &str) {
+    push(sandbox, &format!("{stack}x-renew:\n  {line}\n"));
+}
+
+/// Syncs, and returns the advice of the last notice of a refusal.
+#[track_caller]
+fn refused(sandbox: &Sandbox) -> String {
+    sandbox.renew(["sync"]).expect(3);
+    text(&events(sandbox, "refused").pop().expect("a notice"), "/resolution").to_owned()
+}
+
+#[track_caller]
+fn offered_line(sandbox: &Sandbox) -> String {
+    let advice = refused(sandbox);
+    advice.split('`').find(|part| part.starts_with("accepted: ")).expect(&advice).to_owned()
+}
+
+fn has_volume(sandbox: &Sandbox, name: &str) -> bool {
+    json!(sandbox.containers()).to_string().contains(&format!("_{name}/_data"))
+}
+
+#[test]
+fn the_line_of_the_notice_accepts_that_change_once() {
+    let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+    // The neighbour goes ahead, and so makes a new release.
+    let moved = stack("new", "2");
+    push(&sandbox, &moved);
+    let line = offered_line(&sandbox);
+    assert!(text(&events(&sandbox, "refused")[0], "/msg").contains("_old and would be"));
+    for command in ["plan", "status"] {
+        sandbox.renew([command]).shows(&[&line["accepted: ".len()..]]);
+    }
+    push_with(&sandbox, &moved, &line.replace("accepted", "approved"));
+    assert_eq!(offered_line(&sandbox), line);
+    push_with(&sandbox, &stack("other", "2"), &line);
+    assert_ne!(offered_line(&sandbox), line);
+    assert!(has_volume(&sandbox, "old"));
+
+    push_with(&sandbox, &moved, &line);
+    sandbox.kill_before_up(["sync"]);
+    sandbox.renew(["sync"]).expect(0);
+    assert!(has_volume(&sandbox, "new"));
+    sandbox.renew(["history", "app"]).shows(&["accepted by commit"]);
+    sandbox.renew(["wait"]).expect(0);
+
+    sandbox.renew(["rollback", "app"]).expect(0);
+    assert!(has_volume(&sandbox, "old"));
+    sandbox.renew(["follow", "app"]).expect(3);
+    assert_ne!(offered_line(&sandbox), line);
+}
+
+#[test]
+fn it_counts_only_while_git_lists_it_and_the_host_allows_it() {
+    let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+    let moved = stack("new", "1");
+    push(&sandbox, &moved);
+    let line = offered_line(&sandbox);
+    configure(&sandbox, json!({ "approval_by_commit": true, "windows": closed_window() }));
+    push_with(&sandbox, &moved, &line);
+    sandbox.renew(["sync"]).expect(0);
+    push(&sandbox, &moved);
+    configure(&sandbox, allowed());
+    assert_eq!(offered_line(&sandbox), line);
+
+    push_with(&sandbox, &moved, &line);
+    configure(&sandbox, json!({}));
+    sandbox.renew(["sync"]).expect(3).shows(&["approval_by_commit"]);
+    configure(&sandbox, json!({ "approval_by_commit": true, "contained": {} }));
+    sandbox.renew(["sync"]).expect(3);
+    assert_eq!(
+        sandbox.renew(["status", "--json"]).json()["services"][0]["acceptance"],
+        json!(null)
+    );
+
+    configure(&sandbox, allowed());
+    push_with(&sandbox, &moved.replace(":/data'", ":/data', '.:/app'"), &line);
+    assert!(!refused(&sandbox).contains("accepted: "), "no commit may expose the repository");
+    assert!(has_volume(&sandbox, "old"));
+}
+
+#[test]
+fn it_covers_a_changed_network_and_a_renamed_project() {
+    let mut file = stack("old", "1");
+    let Some(sandbox) = running(allowed(), &file) else { return };
+    for more in ["networks: {default: {internal: true}}\n", "name: SANDBOX-store\n"] {
+        file += more;
+        push(&sandbox, &file);
+        push_with(&sandbox, &file, &offered_line(&sandbox));
+        sandbox.renew(["sync"]).expect(0).shows(&["app: changed"]);
+    }
+    let names = Vec::from_iter(sandbox.containers().iter().map(|it| it["Name"].to_string()));
+    assert!(names.len() == 2 && names.iter().all(|it| it.contains("-store-")), "{names:?}");
+}
+
+#[test]
+fn the_command_takes_several_names_and_no_unknown_one() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    sandbox.config(json!([{ "discover": "*" }]));
+    let push_both = |volume| {
+        let [shop, blog] =
+            ["shop", "blog"].map(|it| format!("name: SANDBOX-{it}\n{}", stack(volume, "1")));
+        sandbox.commit(&[("shop/compose.yaml", &shop), ("blog/compose.yaml", &blog)], "Two stacks");
+    };
+    push_both("old");
+    sandbox.renew(["sync"]).expect(0);
+    push_both("new");
+    sandbox.renew(["accept", "shop", "bolg"]).expect(1);
+    sandbox
+        .renew(["accept", "shop", "blog"])
+        .expect(0)
+        .shows(&["shop: accepted: ", "blog: accepted: "]);
+    sandbox.renew(["sync"]).expect(0);
+    assert!(!has_volume(&sandbox, "old"));
+}
