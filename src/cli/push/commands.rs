@@ -37,7 +37,7 @@ pub struct Origin<'a> {
     /// Its name in the fleet.
     pub name: &'a str,
     /// Its name for ssh.
-    machine: String,
+    pub(super) machine: String,
 }
 
 impl<'a> Origin<'a> {

@@ -112,7 +112,7 @@ pub fn print(rollout: &Rollout<'_>, results: &[HostResult], args: &Args) -> u8 {
         let detail = detail(row);
         let cells = [row.name, row.address, row.result].into_iter().chain(update).chain([&*detail]);
         table.row(&cells.map(one_line).collect::<Vec<_>>());
-        lines.extend(notes(row, &Origin::of(rollout.fleet, row.name)));
+        lines.extend(notes(row, rollout.errand, &Origin::of(rollout.fleet, row.name)));
     }
     let gap = if lines.is_empty() { "" } else { "\n" };
     let screen = Screen::of_stdout();
@@ -240,12 +240,14 @@ fn has_result(answer: &Value, result: Outcome) -> bool {
 }
 
 /// The actions of a host, its errors with their resolutions, and the output of failed containers.
-fn notes(row: &Row<'_>, origin: &Origin<'_>) -> Vec<String> {
+fn notes(row: &Row<'_>, errand: Errand<'_>, origin: &Origin<'_>) -> Vec<String> {
     let host = row.name;
     let effect = items(&row.answer["effect"]).iter();
     let mut lines: Vec<String> =
         effect.map(|line| format!("{host}: {}", origin.translate(text(line), None))).collect();
     let is_run = row.answer["run"].is_string();
+    // Whoever lets a service go on has to hear what it still waits for, such as another verb.
+    let lets_go_on = matches!(errand, Errand::Follow(_) | Errand::Remedy(_));
     for service in items(&row.answer["services"]) {
         let name = text(&service["name"]);
         let subject = format!("{host}: {name}");
@@ -253,14 +255,22 @@ fn notes(row: &Row<'_>, origin: &Origin<'_>) -> Vec<String> {
         for action in items(&service["actions"]) {
             let [step, member, reason, detail] =
                 ["action", "compose_service", "reason", "detail"].map(|key| text(&action[key]));
-            let is_stuck =
-                |reason: Reason| reason.needs_operator() || !is_run && reason.is_pending();
+            let is_stuck = |reason: Reason| {
+                reason.needs_operator()
+                    || !is_run && reason.is_pending()
+                    || lets_go_on && reason == Reason::Deferred
+            };
             if step != Step::Nothing.name() {
                 let lead = if is_run && !detail.is_empty() { "; before:" } else { "" };
                 own.push(format!("{subject}: {step} {member} ({reason}){lead} {detail}"));
             } else if reason.parse().is_ok_and(is_stuck) {
                 own.push(format!("{subject}: {member} stays ({reason}) {detail}"));
             }
+        }
+        if has_result(service, Outcome::Paused) {
+            own.extend(
+                items(&service["notes"]).iter().map(|note| format!("{host}: {}", text(note))),
+            );
         }
         let lease = &service["lease"];
         let errors =
@@ -313,6 +323,33 @@ fn text(value: &Value) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::push::protocol::FollowRequest;
+
+    #[test]
+    fn the_wrong_verb_leads_to_the_right_one() {
+        let origin = Origin { name: "web1", machine: String::new() };
+        let order = FollowRequest { service: "app".to_owned() };
+        let waits =
+            json!({ "action": "none", "reason": "deferred", "detail": "`renew approve app`" });
+        for (service, verb) in [
+            (json!({ "result": "paused", "notes": ["`renew resume app` ends it"] }), "resume"),
+            (json!({ "result": "deferred", "actions": [waits] }), "approve"),
+        ] {
+            let answer = &json!({ "run": "1", "services": [service] });
+            let row = Row {
+                name: "web1",
+                address: "",
+                result: "",
+                error: None,
+                pack_bytes: None,
+                answer,
+                update: None,
+                exit_code: 0,
+            };
+            let said = notes(&row, Errand::Follow(&order), &origin).concat();
+            assert!(said.contains(&format!("`renew push {verb} web1 app`")), "{said}");
+        }
+    }
 
     #[test]
     fn a_holder_stops_the_push_unless_that_ends_its_change_first() {

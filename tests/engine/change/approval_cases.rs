@@ -91,6 +91,7 @@ fn a_dashboard_sees_it_and_an_operator_of_the_fleet_gives_it() {
     daemon.terminate();
     daemon.finish();
     let _daemon = sandbox.start_enrolled();
+    sandbox.as_operator("push follow web1 app").shows(&["`renew push approve web1 app "]);
     sandbox.as_operator(&format!("push approve web1 app {id}")).expect(0);
     assert!(sandbox.version("web").contains("web:2"));
 }

@@ -21,6 +21,7 @@ fn a_service_is_paused_resumed_and_accepted() {
     );
     sandbox.draft("compose.yaml", &stack("b"));
     sandbox.as_operator("push web1 --json").hosts_are(&["paused"]);
+    sandbox.as_operator("push retry web1 app").shows(&["`renew push resume web1 app`"]);
     sandbox.as_operator("push resume web1 app").expect(0).shows(&["changed", "app: resumed"]);
     assert!(sandbox.has_env("web", "RELEASE=b"));
 
