@@ -52,6 +52,7 @@ mod starter;
 mod status;
 mod sync;
 mod table;
+mod test_notice;
 mod unlock;
 mod untrusted_text;
 pub mod validate;
@@ -93,6 +94,7 @@ const COMMANDS: &[Command] = &[
     init::COMMAND,
     validate::COMMAND,
     doctor::COMMAND,
+    test_notice::COMMAND,
     self_update::COMMAND,
     leave::COMMAND,
     completions::COMMAND,

@@ -5,10 +5,11 @@ use chrono::{DateTime, Local, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use super::deliver::{Miss, Post};
+use super::fit::cut;
 use super::markup::Markup;
 use super::preset::{Message, Notice};
 use super::select::{alerts_of, raises, resolved};
-use super::text::{cut, heading};
+use super::text::heading;
 use crate::config::{Config, Notify, NotifyKind};
 use crate::events::{self, EventLevel, EventName, OpenProblem};
 use crate::state::receivers::{Alert, AlertId, AlertStage};

@@ -13,13 +13,13 @@ use crate::sys::sha256::sha256;
 
 /// The memory of a receiver.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Keeps {
+pub(super) enum Keeps {
     Nothing,
     Alerts,
     Statuses,
 }
 
-fn keeps(receiver: &Notify) -> Keeps {
+pub(super) fn keeps(receiver: &Notify) -> Keeps {
     match receiver.kind {
         NotifyKind::Alertmanager | NotifyKind::Pagerduty => Keeps::Alerts,
         NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => Keeps::Statuses,

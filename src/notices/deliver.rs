@@ -1,16 +1,17 @@
 //! Sends one message, with a bounded number of tries. An error never holds an address, a header or
 //! the receiver's answer, since each may contain a token.
 
+use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
 use chrono::DateTime;
 
+use super::fit::cut;
 use super::preset::Message;
-use super::text::cut;
 use crate::config::notify::{HeaderSource, ROUTING_KEY_HEADER, read_secret};
 use crate::config::value::choice::NotifyMethod;
-use crate::config::{HttpUrl, Notify, NotifyKind, NotifyTarget};
+use crate::config::{Config, HttpUrl, Notify, NotifyKind, NotifyTarget};
 use crate::secrets::{self, SecretScope, Secrets};
 use crate::sys::clock::Clock;
 use crate::sys::env;
@@ -31,6 +32,31 @@ const WAIT_COUNT_MAX: usize = 10;
 const GRACE: Duration = Duration::from_secs(1);
 /// Length at which the complaint of a command is cut.
 const COMPLAINT_BYTES_MAX: usize = 200;
+/// The argument of a command that stands for the title. A part of an argument never does, since that
+/// may be a script for a shell.
+const TITLE_ARGUMENT: &str = "{title}";
+
+/// The answer of a receiver that has taken a message.
+pub(super) enum Receipt {
+    Status(u16),
+    CleanExit,
+}
+
+impl fmt::Display for Receipt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Receipt::Status(status) => write!(f, "it answered {status}"),
+            Receipt::CleanExit => f.write_str("it ended with exit code 0"),
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Tries {
+    One,
+    /// One more after each pause, and after each wait that the receiver asks for.
+    Several,
+}
 
 /// A try that failed.
 pub(super) struct Miss {
@@ -71,26 +97,53 @@ pub(super) struct Post<'a> {
     pub pauses: &'a [Duration],
 }
 
-impl Post<'_> {
+impl<'a> Post<'a> {
+    /// A way without pauses.
+    pub fn new(
+        config: &'a Config,
+        receiver: &'a Notify,
+        exec: &'a dyn Exec,
+        clock: &'a dyn Clock,
+    ) -> Post<'a> {
+        let dir = config.path.parent().unwrap_or(Path::new("/"));
+        Post { receiver, dir, exec, clock, pauses: &[] }
+    }
+
     /// Sends a message. The error is that of the last try.
     pub fn send(&self, message: &Message) -> Result<(), Miss> {
+        self.exchange(message, Tries::Several).map(drop)
+    }
+
+    /// Sends a message for somebody who waits for the answer.
+    pub fn send_once(&self, message: &Message) -> Result<Receipt, Miss> {
+        self.exchange(message, Tries::One)
+    }
+
+    fn exchange(&self, message: &Message, tries: Tries) -> Result<Receipt, Miss> {
         let url = match &self.receiver.target {
-            NotifyTarget::Command(words) => return run_command(self, message, words),
+            NotifyTarget::Command(words) => return run_command(self, message, words, tries),
             NotifyTarget::Url(url) => url.clone(),
             NotifyTarget::UrlFile(path) => self.receiver.url_in(path)?,
         };
         let client = Client::from_environment().map_err(describe)?;
         let request = request(self.receiver, message, &url)?;
-        self.with_retries(&|| match client.head(&request).map_err(describe)? {
-            answer if Some(answer.status) == message.known_as => Ok(()),
+        self.with_retries(tries, &|| match client.head(&request).map_err(describe)? {
+            answer if Some(answer.status) == message.known_as => Ok(Receipt::Status(answer.status)),
             answer => self.judge(&answer),
         })
     }
 
-    fn with_retries(&self, attempt: &dyn Fn() -> Result<(), Miss>) -> Result<(), Miss> {
+    fn with_retries(
+        &self,
+        tries: Tries,
+        attempt: &dyn Fn() -> Result<Receipt, Miss>,
+    ) -> Result<Receipt, Miss> {
         let (mut pauses, mut waits) = (self.pauses.iter(), Vec::new());
         loop {
-            let Err(miss) = attempt() else { return Ok(()) };
+            let miss = match (attempt(), tries) {
+                (Err(miss), Tries::Several) => miss,
+                (end @ Ok(_), _) | (end, Tries::One) => return end,
+            };
             let pause = match miss.next {
                 NextTry::Never => return Err(miss),
                 NextTry::Soon if self.pauses.is_empty() => return Err(miss),
@@ -112,12 +165,12 @@ impl Post<'_> {
         }
     }
 
-    fn judge(&self, answer: &Head) -> Result<(), Miss> {
+    fn judge(&self, answer: &Head) -> Result<Receipt, Miss> {
         let (advice, next) = match (answer.status, self.receiver.kind, self.asked_wait(answer)) {
             (204, NotifyKind::Apprise, _) => {
                 ("; Apprise has no configuration for the key in the address", NextTry::Never)
             }
-            (200..=299, ..) => return Ok(()),
+            (200..=299, ..) => return Ok(Receipt::Status(answer.status)),
             (300..=399, ..) => {
                 ("; redirects are not followed, so give the final address", NextTry::Never)
             }
@@ -190,12 +243,18 @@ fn describe(error: HttpError) -> String {
     error.to_string()
 }
 
-fn run_command(post: &Post<'_>, message: &Message, words: &[String]) -> Result<(), Miss> {
+fn run_command(
+    post: &Post<'_>,
+    message: &Message,
+    words: &[String],
+    tries: Tries,
+) -> Result<Receipt, Miss> {
     let Post { receiver, dir, exec, .. } = *post;
-    let Some((program, args)) = words.split_first() else { return Ok(()) };
+    let Some((program, args)) = words.split_first() else { return Ok(Receipt::CleanExit) };
+    let filled = args.iter().map(|arg| if arg == TITLE_ARGUMENT { &message.title } else { arg });
     let program = if program.contains('/') { dir.join(program) } else { program.into() };
     let mut job = Job { cwd: Some(dir.to_owned()), grace: GRACE, ..Job::new(program, TIMEOUT) }
-        .args(args)
+        .args(filled)
         .env("PATH", env::search_path())
         .env("HOME", trust::home());
     let missing = format!("{} does not exist", job.program.display());
@@ -209,13 +268,13 @@ fn run_command(post: &Post<'_>, message: &Message, words: &[String]) -> Result<(
         secrets::know(tokens.clone());
     }
     job.stdin = Some(message.payload(receiver.kind, "").1.into());
-    post.with_retries(&|| run_once(exec, &job, &tokens).map_err(Miss::from))
+    post.with_retries(tries, &|| run_once(exec, &job, &tokens).map_err(Miss::from))
 }
 
-fn run_once(exec: &dyn Exec, job: &Job, tokens: &Secrets) -> Result<(), String> {
+fn run_once(exec: &dyn Exec, job: &Job, tokens: &Secrets) -> Result<Receipt, String> {
     let done = exec.run(job).map_err(|error| error.to_string())?;
     let ending = match done.exit {
-        Exit::Code(0) => return Ok(()),
+        Exit::Code(0) => return Ok(Receipt::CleanExit),
         Exit::Code(code) => format!("exit code {code}"),
         Exit::Signal(signal) => format!("signal {signal}"),
     };

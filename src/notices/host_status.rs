@@ -6,10 +6,10 @@ use std::sync::Arc;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::deliver::{Miss, Post};
+use super::fit::cut;
 use super::forge::{self, CommitState};
 use super::markup::Markup;
 use super::preset::STATUS_BYTES_MAX;
-use super::text::cut;
 use crate::answers::CommitAnswer;
 use crate::config::Config;
 use crate::decide::answers::CommitResult;

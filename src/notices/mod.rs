@@ -1,14 +1,15 @@
 //! Notices: a reader of the event stream that tells chats, pagers, forges and commands. No run ever
 //! waits for a receiver.
 //!
-//! In reading order: `select` decides who hears of a line; `text` words it, and `markup` disarms it;
-//! `preset` builds the bodies and addresses; `deliver` sends them; `alerts`, `forge` and
+//! In reading order: `select` decides who hears of a line; `text` words it, `markup` disarms it, and
+//! `fit` cuts it; `preset` builds the bodies and addresses; `deliver` sends them; `alerts`, `forge` and
 //! `host_status` serve the receivers that keep state, and `courier` chooses among them; `outbox` queues
-//! the jobs, with a thread per busy receiver.
+//! the jobs, with a thread per busy receiver; `trial` sends a test.
 
 mod alerts;
 mod courier;
 mod deliver;
+mod fit;
 mod forge;
 mod host_status;
 mod markup;
@@ -16,10 +17,12 @@ mod outbox;
 mod preset;
 mod select;
 mod text;
+mod trial;
 
 pub(crate) use courier::{is_behind, is_forge, keeps_state};
 pub use outbox::Outbox;
 pub use select::is_wanted;
+pub(crate) use trial::{Trial, test_receivers};
 
 #[cfg(test)]
 mod tests;

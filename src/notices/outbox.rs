@@ -2,7 +2,6 @@
 //! a slow receiver delays no other, and an idle daemon has no thread for notices.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -199,8 +198,7 @@ impl Outbox {
         receiver: &'a Notify,
         pauses: &'a [Duration],
     ) -> Post<'a> {
-        let dir = config.path.parent().unwrap_or(Path::new("/"));
-        Post { receiver, dir, exec: &self.exec, clock: self.clock.as_ref(), pauses }
+        Post { pauses, ..Post::new(config, receiver, &self.exec, self.clock.as_ref()) }
     }
 
     /// Lets an earlier process finish, so that `recovered` does not overtake a retried `failed`.

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
+use super::fit::{Piece, Role, fit, join};
 use super::markup::Markup;
 use super::select::is_for_people;
-use super::text::{self, cut};
+use super::text;
 use crate::config::{HttpUrl, Notify, NotifyKind, hints};
 use crate::events::{EventLevel, EventLine, EventName};
 use crate::sys::http::escape;
@@ -35,6 +36,8 @@ pub(super) struct Notice {
 pub(super) struct Message {
     /// The last segment of the address, where the service has one: a commit, or a transaction.
     pub id: String,
+    /// The title for the arguments of a command. An alert or a status has none.
+    pub title: String,
     pub body: Body,
     /// A status of the answer that means that the receiver has this already.
     pub known_as: Option<u16>,
@@ -51,7 +54,12 @@ pub(super) enum Body {
 impl Message {
     /// A message with nothing but a document.
     pub fn of(document: Value) -> Message {
-        Message { id: String::new(), body: Body::Json(document), known_as: None }
+        Message {
+            id: String::new(),
+            title: String::new(),
+            body: Body::Json(document),
+            known_as: None,
+        }
     }
 
     /// The address of the request. A retry gets the same, so Matrix drops it as a duplicate.
@@ -124,11 +132,12 @@ impl Notice {
                 let good = if self.line.is(EventName::Deferred) { "info" } else { "success" };
                 json!({ "title": title, "body": text, "type": self.by_level(good, "warning", "failure") })
             }
-            _ => return Message { body: self.plain(), ..Message::of(Value::Null) },
+            _ => return Message { title, body: self.plain(), ..Message::of(Value::Null) },
         };
         let EventLine { host, ts, seq, .. } = &self.line;
         Message {
             id: format!("renew-{}-{}-{seq}", escape(host), ts.timestamp_millis()),
+            title,
             ..Message::of(document)
         }
     }
@@ -137,12 +146,25 @@ impl Notice {
         self.markup().disarm(&text::title(&self.line))
     }
 
-    /// The standard text, with commands that work in any directory.
+    /// The standard text at its full length.
     pub fn body(&self) -> String {
-        let first = self.line.runs_now.as_ref().filter(|_| is_for_people(&self.receiver));
-        let body = first.map(|it| one_line(it) + "\n").unwrap_or_default()
-            + &text::body(&self.line, self.markup());
-        self.markup().disarm(&hints::with_path(&body, &self.config))
+        join(self.for_reader(self.lines()))
+    }
+
+    fn lines(&self) -> Vec<Piece> {
+        let body = text::body(&self.line, self.markup());
+        match self.line.runs_now.as_ref().filter(|_| is_for_people(&self.receiver)) {
+            Some(first) => headed(&one_line(first), "\n", body),
+            None => body,
+        }
+    }
+
+    /// Disarms a standard text, and makes its commands work in any directory. Both make it longer.
+    fn for_reader(&self, mut pieces: Vec<Piece>) -> Vec<Piece> {
+        for piece in &mut pieces {
+            piece.text = self.markup().disarm(&hints::with_path(&piece.text, &self.config));
+        }
+        pieces
     }
 
     fn markup(&self) -> Markup {
@@ -151,16 +173,15 @@ impl Notice {
 
     /// The template or the standard text, within the length that the service takes.
     pub fn text(&self) -> String {
-        let (title, body) = (self.title(), self.body());
-        let (whole, first) = (format!("{title}\n{body}"), body.lines().next().unwrap_or_default());
+        let (title, body) = (text::title(&self.line), self.lines());
         let (standard, bytes_max) = match self.receiver.kind {
             NotifyKind::Ntfy => (body, 4000),
-            NotifyKind::Discord => (whole, 2000),
-            NotifyKind::Telegram => (whole, 4096),
-            NotifyKind::Slack | NotifyKind::Matrix => (whole, 16_000),
-            NotifyKind::Pagerduty => (format!("{title}: {first}"), 1024),
+            NotifyKind::Discord => (headed(&title, "\n", body), 2000),
+            NotifyKind::Telegram => (headed(&title, "\n", body), 4096),
+            NotifyKind::Slack | NotifyKind::Matrix => (headed(&title, "\n", body), 16_000),
+            NotifyKind::Pagerduty => (headed(&title, ": ", text::summary(&self.line)), 1024),
             NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => {
-                (first.to_owned(), STATUS_BYTES_MAX)
+                (text::summary(&self.line), STATUS_BYTES_MAX)
             }
             NotifyKind::Json
             | NotifyKind::Gotify
@@ -170,8 +191,8 @@ impl Notice {
         };
         let disarm = |value: &str| self.markup().disarm(&hints::for_host(value));
         match &self.receiver.template {
-            Some(template) => cut(&text::fill(template, &self.line, disarm), bytes_max),
-            None => cut(&standard, bytes_max),
+            Some(template) => fit(text::fill(template, &self.line, disarm), bytes_max),
+            None => fit(self.for_reader(standard), bytes_max),
         }
     }
 
@@ -187,12 +208,12 @@ impl Notice {
         if shape.is_ok_and(|shape| shape.is_object() || shape.is_array()) {
             return Body::Verbatim(
                 JSON,
-                text::fill(template, &self.line, |it| escape_json(&hints::for_host(it))),
+                join(text::fill(template, &self.line, |it| escape_json(&hints::for_host(it)))),
             );
         }
         Body::Verbatim(
             "text/plain; charset=utf-8",
-            text::fill(template, &self.line, hints::for_host),
+            join(text::fill(template, &self.line, hints::for_host)),
         )
     }
 
@@ -227,6 +248,12 @@ impl Notice {
             EventLevel::Error => error,
         }
     }
+}
+
+/// Puts a heading before a text. The joint is a piece of its own, so that a cut heading keeps it.
+fn headed(heading: &str, joint: &str, rest: Vec<Piece>) -> Vec<Piece> {
+    let head = [heading, joint].map(|text| Piece::new(Role::Frame, text));
+    head.into_iter().chain(rest).collect()
 }
 
 /// Completes a path. A last segment like `{sha}`, copied from the API documentation, is dropped.

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::Outbox;
 
+mod cuts;
 mod receivers;
 
 use crate::config::{self, Config, NotifyKind};

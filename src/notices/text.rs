@@ -3,29 +3,34 @@
 
 use std::collections::BTreeSet;
 
+use super::fit::{Piece, Role, cut};
 use super::markup::Markup;
-use crate::config::notify::PLACEHOLDERS;
+use crate::config::notify::TITLE;
 use crate::events::{EventLevel, EventLine, EventName};
 use crate::state::data::in_brief;
 use crate::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
 use crate::text::sanitize::{one_line, short_id};
 
-/// Length at which the message is cut, so that the advice fits Discord's limit too.
+/// Length at which the title is cut. A header of a mail ends at 998 (RFC 5322, section 2.1.1).
+const TITLE_BYTES_MAX: usize = 250;
+/// Length at which the message is cut, so that a reader gets to the advice.
 const MESSAGE_BYTES_MAX: usize = 1200;
 /// The most lines of a program that are quoted, and the length of each.
 const OUTPUT_LINES_MAX: usize = 5;
 const OUTPUT_BYTES_MAX: usize = 200;
-/// The most programs that are quoted, so that the advice after them is not cut off.
+/// The most programs that are quoted.
 const PROGRAMS_MAX: usize = 2;
 
-/// Host, instance, service and what happened.
+/// Host, instance, service and what happened, in one line.
 pub(super) fn title(line: &EventLine) -> String {
     // A change without a service is news about renew or its working tree, which its reason names.
     let is_own = line.service.is_none() && line.is(EventName::Changed);
     let what =
         if is_own || line.asks_approval() { line.reason.clone() } else { line.event.to_string() };
-    let what = line.title.as_deref().map_or(what.replace('_', " "), one_line);
-    heading(&line.host, line.instance.as_deref(), line.service.as_deref().unwrap_or("renew"), &what)
+    let what = line.title.clone().unwrap_or_else(|| what.replace('_', " "));
+    let service = line.service.as_deref().unwrap_or("renew");
+    let whole = heading(&line.host, line.instance.as_deref(), service, &what);
+    cut(&one_line(&whole), TITLE_BYTES_MAX)
 }
 
 /// A title from its parts.
@@ -34,30 +39,80 @@ pub(super) fn heading(host: &str, instance: Option<&str>, service: &str, what: &
     format!("{host}{instance}: {service} {what}")
 }
 
-/// The standard text. The most important lines come first, since a phone shows few and presets cut the end:
-/// the problem, the program's own error, and one next step.
-pub(super) fn body(line: &EventLine, markup: Markup) -> String {
-    let mut lines = vec![cut(&line.msg.replace('\n', " "), MESSAGE_BYTES_MAX)];
+/// The first line of the standard text.
+pub(super) fn summary(line: &EventLine) -> Vec<Piece> {
+    let mut pieces = message_pieces(&line.msg.replace('\n', " "));
+    for piece in &mut pieces {
+        piece.text = cut(&piece.text, MESSAGE_BYTES_MAX);
+    }
+    pieces
+}
+
+/// The standard text. The most important lines come first, since a phone shows few: the problem, the
+/// program's own error, and one next step.
+pub(super) fn body(line: &EventLine, markup: Markup) -> Vec<Piece> {
     let change = line.change.as_ref().filter(|_| line.service.is_some());
+    let mut output = Vec::new();
     // A good change has the output of the container that it replaced, which is an earlier failure's.
     if let Some(change) = change.filter(|_| line.level != EventLevel::Info) {
-        quote_programs(change, markup, &mut lines);
+        quote_programs(change, markup, &mut output);
     }
-    let has_output = lines.len() > 1;
-    let advice = if has_output { next_step(&line.resolution) } else { line.resolution.clone() };
-    lines.extend((!advice.is_empty()).then(|| format!("What to do: {advice}")));
+    let advice =
+        if output.is_empty() { line.resolution.clone() } else { next_step(&line.resolution) };
+    let mut details = Vec::new();
     if line.reason != line.event.to_string() {
-        lines.push(format!("Reason: {}", line.reason));
+        details.push(format!("Reason: {}", line.reason));
     }
-    match change.zip(line.service.as_ref()) {
-        Some((change, service)) => {
-            describe_change(change, line.level, markup, &mut lines);
-            let is_named = advice.contains("`renew why ");
-            lines.extend((!is_named).then(|| format!("Details: `renew why {service}`")));
+    match change {
+        Some(change) => describe_change(change, line.level, markup, &mut details),
+        None => {
+            details.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id))))
         }
-        None => lines.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id)))),
     }
-    lines.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
+
+    let next_line = |text: &String| format!("\n{}", one_line(text));
+    let mut pieces = summary(line);
+    pieces.extend(output.iter().map(|text| Piece::new(Role::Quotation, next_line(text))));
+    if !advice.is_empty() {
+        pieces.push(Piece::new(Role::Command, "\nWhat to do: "));
+        pieces.extend(advice_pieces(&advice));
+    }
+    pieces.push(Piece::new(Role::Detail, String::from_iter(details.iter().map(next_line))));
+    if let Some(service) = change.and(line.service.as_ref())
+        && !advice.contains("`renew why ")
+    {
+        let pointer = format!("Details: `renew why {service}`");
+        pieces.push(Piece::new(Role::Command, next_line(&pointer)));
+    }
+    pieces
+}
+
+/// Sets the clause with the last command of a message apart. The command begins a piece, to outlast a cut.
+fn message_pieces(text: &str) -> Vec<Piece> {
+    let text = one_line(text);
+    let Some(command) = text.rfind("`renew ") else { return vec![Piece::new(Role::Message, text)] };
+    let clause = text[..command].rfind("; ").unwrap_or(command);
+    vec![
+        Piece::new(Role::Message, &text[..clause]),
+        Piece::new(Role::WayOut, &text[clause..command]),
+        Piece::new(Role::WayOut, &text[command..]),
+    ]
+}
+
+/// Sets what advice has in backquotes apart from the words around it.
+fn advice_pieces(text: &str) -> Vec<Piece> {
+    let text = one_line(text);
+    let mut rest = text.as_str();
+    let mut pieces = Vec::new();
+    while let Some((words, quoted)) = rest.split_once('`')
+        && let Some((command, after)) = quoted.split_once('`')
+    {
+        pieces.push(Piece::new(Role::Advice, words));
+        pieces.push(Piece::new(Role::Command, format!("`{command}`")));
+        rest = after;
+    }
+    pieces.push(Piece::new(Role::Advice, rest));
+    pieces
 }
 
 /// Advice without the parts that only lead to the output, which the notice quotes.
@@ -141,38 +196,40 @@ fn image_change(image: &ImageChange) -> Option<String> {
 }
 
 /// Fills a template in one pass, so that a value cannot bring placeholders of its own.
-pub(super) fn fill(template: &str, line: &EventLine, escape: impl Fn(&str) -> String) -> String {
-    let event = line.event.to_string();
-    let result = line.result.as_ref().map_or_else(|| event.clone(), ToString::to_string);
-    let values: [&str; PLACEHOLDERS.len()] = [
-        &line.host,
-        line.service.as_deref().unwrap_or_default(),
-        &event,
-        &result,
-        &line.reason,
-        line.commit.as_deref().unwrap_or_default(),
-        line.change.as_ref().and_then(|change| change.author.as_deref()).unwrap_or_default(),
-        &line.msg,
-        &line.resolution,
-    ];
-    let mut pieces = template.split('{');
-    let mut filled = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        let (name, rest) = piece.split_once('}').unwrap_or_default();
-        match PLACEHOLDERS.iter().position(|known| *known == name) {
-            Some(index) => filled.extend([&escape(&one_line(values[index])), rest]),
-            None => filled.extend(["{", piece]),
-        }
+pub(super) fn fill(
+    template: &str,
+    line: &EventLine,
+    escape: impl Fn(&str) -> String,
+) -> Vec<Piece> {
+    let mut parts = template.split('{');
+    let mut pieces = vec![Piece::new(Role::Frame, parts.next().unwrap_or_default())];
+    for part in parts {
+        let (name, rest) = part.split_once('}').unwrap_or_default();
+        let Some(value) = value_of(name, line) else {
+            pieces.push(Piece::new(Role::Frame, format!("{{{part}")));
+            continue;
+        };
+        pieces.extend(value.iter().map(|piece| Piece::new(piece.role, escape(&piece.text))));
+        pieces.push(Piece::new(Role::Frame, rest));
     }
-    filled
+    pieces
 }
 
-/// Cuts a text to `bytes_max`, which meets a limit in characters or UTF-16 units as well.
-pub(super) fn cut(text: &str, bytes_max: usize) -> String {
-    if text.len() <= bytes_max {
-        return text.to_owned();
-    }
-    let room = bytes_max.saturating_sub('…'.len_utf8());
-    let end = (0..=room).rfind(|end| text.is_char_boundary(*end)).unwrap_or_default();
-    format!("{}…", &text[..end])
+/// The value of a placeholder, in one line; `None` for any other name.
+fn value_of(name: &str, line: &EventLine) -> Option<Vec<Piece>> {
+    let event = line.event.to_string();
+    let value = match name {
+        "detail" => return Some(message_pieces(&line.msg)),
+        "remedy" => return Some(advice_pieces(&line.resolution)),
+        TITLE => title(line),
+        "host" => line.host.clone(),
+        "service" => line.service.clone().unwrap_or_default(),
+        "event" => event,
+        "result" => line.result.as_ref().map_or(event, ToString::to_string),
+        "reason" => line.reason.clone(),
+        "commit" => line.commit.clone().unwrap_or_default(),
+        "author" => line.change.as_ref().and_then(|it| it.author.clone()).unwrap_or_default(),
+        _ => return None,
+    };
+    Some(vec![Piece::new(Role::Frame, one_line(&value))])
 }

@@ -6,7 +6,7 @@ mod generator;
 mod parsers;
 #[path = "../local/schedule/random.rs"]
 #[allow(dead_code, reason = "shared with the schedule tests, which use all of it")]
-mod random;
+pub(crate) mod random;
 mod runner;
 mod worker;
 

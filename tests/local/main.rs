@@ -24,4 +24,5 @@ mod git;
 mod health;
 mod packaging;
 mod schedule;
+mod test_notice;
 mod validate;

@@ -1,0 +1,82 @@
+//! The test notice. It takes the way of any other, but passes by the event stream and the queues, so
+//! it needs no lock and stores nothing.
+
+use std::{panic, thread};
+
+use super::courier::{Keeps, keeps};
+use super::deliver::Post;
+use super::preset::Notice;
+use super::select::is_for_people;
+use crate::config::{Config, Notify};
+use crate::events::{Audience, EventLevel, EventLine, EventName};
+use crate::secrets::hide;
+use crate::state::StoredKey::Known;
+use crate::sys::clock::Clock;
+use crate::sys::env::hostname;
+use crate::sys::exec::Exec;
+
+/// The end of one receiver's test, with words that hold no secret.
+pub(crate) enum Trial {
+    Delivered(String),
+    Failed(String),
+    Skipped(&'static str),
+}
+
+/// Tests all receivers at once. The results are in the order of `notify`.
+pub(crate) fn test_receivers(config: &Config, exec: &dyn Exec, clock: &dyn Clock) -> Vec<Trial> {
+    thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for (index, receiver) in config.notify.iter().enumerate() {
+            let post = Post::new(config, receiver, exec, clock);
+            threads.push(scope.spawn(move || test(config, index, &post)));
+        }
+        let ends = threads.into_iter().map(|thread| thread.join());
+        ends.map(|end| end.unwrap_or_else(|cause| panic::resume_unwind(cause))).collect()
+    })
+}
+
+fn test(config: &Config, index: usize, post: &Post<'_>) -> Trial {
+    match keeps(post.receiver) {
+        Keeps::Alerts => return Trial::Skipped("a test would raise a real alert"),
+        Keeps::Statuses => return Trial::Skipped("a forge takes only the status of a commit"),
+        Keeps::Nothing => {}
+    }
+    let notice = Notice {
+        receiver: post.receiver.clone(),
+        line: line(config, index, post.receiver, post.clock),
+        context: String::new(),
+        config: config.path.clone(),
+    };
+    match post.send_once(&notice.message()) {
+        Ok(receipt) => Trial::Delivered(receipt.to_string()),
+        Err(miss) => Trial::Failed(hide(&miss.why)),
+    }
+}
+
+fn line(config: &Config, index: usize, receiver: &Notify, clock: &dyn Clock) -> EventLine {
+    EventLine {
+        seq: 0,
+        ts: clock.now(),
+        // A phone shows mere information in silence, which would look like a failed test.
+        level: if is_for_people(receiver) { EventLevel::Warn } else { EventLevel::Info },
+        event: Known(EventName::Note),
+        reason: "test_notice".to_owned(),
+        msg: format!("This is a test of notify[{index}]."),
+        title: Some("sends a test notice".to_owned()),
+        run: None,
+        host: hostname(),
+        instance: config.instance.clone(),
+        service: None,
+        resolution: "nothing needs to be done".to_owned(),
+        since: None,
+        closes: None,
+        opened_as: Vec::new(),
+        result: None,
+        commit: None,
+        uid: None,
+        runs_now: None,
+        same_failure: false,
+        audience: Audience::All,
+        change: None,
+    }
+}
