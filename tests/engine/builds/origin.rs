@@ -192,7 +192,7 @@ fn the_status_shows_a_running_build_and_the_history_a_failed_one() {
     };
     let sync = sandbox.start_renew(["sync"]);
     crate::support::wait_for("the build", 120, || (building() == "web").then_some(()));
-    sync.suspended(|| sandbox.renew(["status"]).shows(&["app/web (building)"]));
+    sync.suspended(|| sandbox.renew(["status"]).shows(&["): building web"]));
     sync.finish().expect(2);
     assert!(building().is_null());
     sandbox.renew(["history"]).shows(&["Break it", "the build of web failed"]);

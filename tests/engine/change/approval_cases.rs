@@ -85,7 +85,17 @@ fn a_dashboard_sees_it_and_an_operator_of_the_fleet_gives_it() {
     let id = asked(&sandbox);
     let (daemon, address) = sandbox.start_listening();
     let get = |line| crate::support::http::ask(address, line, "", "");
-    let summary = json!({"state": "waiting", "total": 1, "ok": 0, "waiting": 1, "needs_human": 0, "services": [{"name": "app", "state": "deferred", "version": "1", "versions": "web 1"}]});
+    let summary = json!({
+        "state": "waiting", "total": 1, "ok": 0, "waiting": 1, "needs_human": 0,
+        "commit": sandbox.git(&sandbox.host, &["rev-parse", "HEAD"]), "result": "pending", "running": 0,
+        "services": [{
+            "name": "app", "state": "deferred", "version": "1", "versions": "web 1",
+            "git": "waiting", "health": "running",
+        }],
+    });
+    // The health is unknown while the engine is slow.
+    let is_known = || get("GET /summary").json()["services"][0]["health"] != "unknown";
+    crate::support::wait_for("the health", 120, || is_known().then_some(()));
     assert_eq!(get("GET /summary").json(), summary);
     assert!(get("GET /").body.contains(&format!("renew approve app {id}")));
     daemon.terminate();
