@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use super::condition::Lasting;
+use super::line::EventName;
 use super::title::{Deed, Serving};
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::ServiceKey;
@@ -144,16 +145,15 @@ pub struct RunDetails<'a> {
     pub versions: BTreeMap<String, VersionChange>,
     /// The change that waits for approval.
     pub approval: Option<ApprovalRequest>,
-    pub(crate) wait_news: WaitNews,
+    pub(crate) asides: Vec<Aside>,
 }
 
-/// What has happened to a wait that goes on. Only one run finds each.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct WaitNews {
-    /// Further changes wait.
-    pub joined: Option<Lasting>,
-    /// A commit has answered with the wrong ID.
-    pub stray_ids: Option<Lasting>,
+/// Something that has happened to a wait which goes on. Only one run finds it.
+#[derive(Debug, Clone)]
+pub(crate) struct Aside {
+    pub news: Lasting,
+    /// The event that says the same, if the run has one.
+    pub told_by: Option<EventName>,
 }
 
 impl<'a> RunEvent<'a> {

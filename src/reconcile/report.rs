@@ -6,7 +6,7 @@ pub use crate::decide::outcome::{Gate, Outcome};
 use chrono::{DateTime, Utc};
 
 use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
-use crate::events::{EventName, Findings, Lasting, WaitNews};
+use crate::events::{Aside, EventName, Findings, Lasting};
 use crate::lease::SlotOutlook;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
@@ -172,14 +172,15 @@ pub(crate) struct Questions {
     pub consent: Option<ConsentRequest>,
     /// Names the commit whose consent the run has used.
     pub accepted_by: Option<String>,
-    pub news: WaitNews,
+    pub asides: Vec<Aside>,
 }
 
 impl Questions {
     /// The parts that the table of actions does not show.
     pub fn notes(&self, service: &str) -> impl Iterator<Item = String> {
-        let stray_ids = self.news.stray_ids.as_ref().map(|it| it.message.clone());
-        stray_ids.into_iter().chain(self.consent.as_ref().map(|it| it.advice(service)))
+        let own =
+            self.asides.iter().filter(|it| it.told_by.is_none()).map(|it| it.news.message.clone());
+        own.chain(self.consent.as_ref().map(|it| it.advice(service)))
     }
 }
 
@@ -261,12 +262,9 @@ impl ServiceReport {
         Some(Lasting { undone, ..refusal })
     }
 
-    /// Returns true if something has happened to a wait for approval or consent.
+    /// Returns true if something has happened to a wait that goes on.
     pub(crate) fn has_wait_news(&self) -> bool {
-        self.remarks.as_ref().is_some_and(|Remarks { approval_id, questions, .. }| {
-            questions.news.stray_ids.is_some()
-                || questions.news.joined.is_some() && approval_id.is_some()
-        })
+        self.questions().is_some_and(|questions| !questions.asides.is_empty())
     }
 
     pub(crate) fn questions(&self) -> Option<&Questions> {

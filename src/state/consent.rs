@@ -9,9 +9,11 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 pub(crate) struct Consent {
     pub request: Option<ConsentRequest>,
-    /// The fingerprints of the dangers that the request is for.
-    pub dangers: BTreeSet<String>,
+    /// A hash of each danger that the request is for, with what it says about the data.
+    pub stakes: BTreeSet<String>,
     pub given: Option<GivenConsent>,
+    /// The number of consents that were used or have lapsed. It is part of each ID.
+    pub n_ended: u64,
 }
 
 /// A refused change of a kind that a commit can accept.
@@ -30,11 +32,24 @@ pub(crate) struct ConsentRequest {
 pub(crate) struct GivenConsent {
     pub id: String,
     pub by: String,
+    /// Those of its request.
+    pub stakes: BTreeSet<String>,
     /// Its share of the record's accepted fingerprints.
     pub dangers: BTreeSet<String>,
 }
 
+impl Consent {
+    /// Ends the given consent for good.
+    pub fn end(&mut self) {
+        self.n_ended += u64::from(self.given.take().is_some());
+    }
+}
+
 impl ConsentRequest {
+    pub fn describe(&self) -> String {
+        format!("a change is refused: {}", self.changes.join("; "))
+    }
+
     /// The ways to grant it.
     pub fn advice(&self, service: &str) -> String {
         let by_commit = match &self.file {

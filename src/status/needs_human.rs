@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::live::Live;
 use super::service::ServiceStatus;
 use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::ServiceKey;
+use crate::decide::plan::{Reason, ServiceKey};
 use crate::problem::{Cause, Parts, Problem};
 use crate::state::StoredKey::Known;
 use crate::state::history::{ProblemSince, RunStatus, Sighting, UncheckedImage};
@@ -151,6 +151,12 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
         }
         parts.push(part);
     }
+    let failed = status.history.last.iter().filter(|last| last.error.is_some());
+    let hides_refusal =
+        failed.flat_map(|last| &last.waits).any(|it| it.reason == Known(Reason::Refused));
+    if hides_refusal && status.record.pending.consent.request.is_some() {
+        parts.push(refusal(name, &status.record));
+    }
     parts.extend(unasked(name, &status.history.unasked));
     for (compose_service, how) in status.record.unlike() {
         let message = format!("{compose_service} was made {how}: not as git declares");
@@ -237,11 +243,14 @@ fn trouble(name: &str, last: &RunStatus, record: &Record) -> Option<Attention> {
         let resolution = "check the other hosts; the next run asks again";
         return Some(Attention::new(Some(name), "gate", message, resolution));
     }
+    Some(refusal(name, record))
+}
+
+fn refusal(name: &str, record: &Record) -> Attention {
     if let Some(request) = &record.pending.consent.request {
-        let message = format!("a change is refused: {}", request.changes.join("; "));
-        return Some(Attention::new(Some(name), "refused", message, request.advice(name)));
+        return Attention::new(Some(name), "refused", request.describe(), request.advice(name));
     }
     let resolution =
         format!("`renew plan` says why; `renew accept {name}` lets the next run make it");
-    Some(Attention::new(Some(name), "refused", "a change is refused", resolution))
+    Attention::new(Some(name), "refused", "a change is refused", resolution)
 }

@@ -4,26 +4,25 @@ use std::collections::BTreeSet;
 
 use super::News;
 use crate::events::condition::Lasting;
-use crate::events::event::{RunDetails, WaitNews};
-use crate::events::line::{EventLine, EventName};
+use crate::events::event::{Aside, RunDetails};
+use crate::events::line::EventName;
 use crate::problem::Cause;
 
 impl News<'_> {
     /// Tells what is new beside the state of a service.
     pub(super) fn add_asides(&mut self, service: &str, details: &RunDetails<'_>) {
-        // Each line about a wait or a problem names all of it, but for a request for approval.
-        let names_all = |line: &EventLine| {
-            line.since.is_some()
-                && !line.is(EventName::Recovered)
-                && !line.same_failure
-                && Cause::from_key(&line.reason) != Cause::NeedsApproval
+        // A request for approval names only the changes that need it.
+        let is_told = |aside: &Aside| {
+            let mut lines =
+                self.lines.iter().filter(|line| aside.told_by.is_some_and(|it| line.is(it)));
+            lines.any(|line| Cause::from_key(&line.reason) != Cause::NeedsApproval)
         };
-        let WaitNews { joined, stray_ids } = &details.wait_news;
-        let joined = joined.as_ref().filter(|_| !self.lines.iter().any(names_all));
+        let untold =
+            Vec::from_iter(details.asides.iter().filter(|it| !is_told(it)).map(|it| &it.news));
         let warning = details.new_warning.as_ref();
         let warning = warning
             .map(|it| Lasting::new(EventName::Deferred, &it.reason, &it.message, &it.resolution));
-        for aside in joined.into_iter().chain(stray_ids).chain(&warning) {
+        for aside in untold.into_iter().chain(&warning) {
             self.warn(service, aside);
         }
     }

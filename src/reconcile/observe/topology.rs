@@ -19,7 +19,7 @@ pub fn forget(
     record: &mut Record,
 ) -> Result<(), Problem> {
     for stack in &desired.stacks {
-        follow_volume_keys(stack, record);
+        follow_volume_names(stack, record);
     }
     let memory = record.memory();
     for stack in &desired.stacks {
@@ -44,19 +44,26 @@ pub fn forget(
     Ok(())
 }
 
-/// Lets a volume that has only got another key be compared with its definition in the release.
-fn follow_volume_keys(stack: &DesiredStack, record: &mut Record) {
+/// The record knows volumes by their keys, and the engine by their names. This lets each be compared with the
+/// volume of the same name in the release, whatever its key was and whatever was refused since.
+pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
     let Some(project) = record.projects.get_mut(&stack.project) else { return };
     let released =
         project.services.values().filter_map(|past| past.definition["volumes"].as_object());
     let released = released.flatten().filter(|(_, volume)| volume["external"] != true);
     for (entry, real) in &stack.real_names {
         let Some(key) = entry.strip_prefix("volume ") else { continue };
-        let mut same = released.clone().filter(|(_, volume)| volume["name"] == **real);
-        if same.clone().all(|(old_key, _)| old_key != key)
-            && let Some((_, volume)) = same.next()
-        {
-            project.topology.insert(entry.clone(), sha256(&volume.to_string()));
+        let namesakes = released.clone().filter(|(_, volume)| volume["name"] == **real);
+        let Some((old_key, volume)) = namesakes.max_by_key(|(old_key, _)| *old_key == key) else {
+            if released.clone().any(|(old_key, _)| old_key == key) {
+                // It is another volume, so the guard of the mounts asks.
+                project.topology.remove(entry);
+            }
+            continue;
+        };
+        let hash = sha256(&volume.to_string());
+        if old_key != key || stack.topology.get(entry) == Some(&hash) {
+            project.topology.insert(entry.clone(), hash);
         }
     }
 }

@@ -13,7 +13,6 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::containment::not_allowed;
 use crate::secrets::{self, hide};
 use crate::state::commits;
-use crate::state::consent::Consent;
 
 /// The accepted dangers of one service.
 #[derive(Debug, Default)]
@@ -124,7 +123,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
         found.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
     // From now on no commit can take any of it back.
-    record.pending.consent = Consent::default();
+    record.pending.consent.end();
+    record.pending.consent.request = None;
     cx.state.store(&lock, &record)?;
     Ok(Accepted { now, before })
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::plan::{Action, Desired, Reason, dangers, withholds};
 use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::topology::follow_volume_names;
 use crate::reconcile::stack::Stacks;
 use crate::state::Record;
 
@@ -31,7 +32,11 @@ pub fn still_accepted(
     if record.accepted.is_empty() || stacks.fallen_back.is_some() {
         return record.accepted.clone();
     }
-    let found = dangers(desired, &stacks.memory(record), &observation.observed);
+    let mut compared = record.clone();
+    for stack in &desired.stacks {
+        follow_volume_names(stack, &mut compared);
+    }
+    let found = dangers(desired, &stacks.memory(&compared), &observation.observed);
     let found: BTreeSet<String> = found.into_iter().map(|danger| danger.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
 }

@@ -83,7 +83,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         serving,
         deed: change.as_ref().map(|entry| headline::deed(report, entry, &record)),
         deployed,
-        wait_news: report.questions().map(|it| it.news.clone()).unwrap_or_default(),
+        asides: report.questions().map(|it| it.asides.clone()).unwrap_or_default(),
         new_warning: new_warning(cx, report),
         unverified: waived_checks.map(|warning| warning.message.clone()).collect(),
         runs_now,

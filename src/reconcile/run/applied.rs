@@ -17,6 +17,7 @@ use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::Record;
+use crate::state::consent::ConsentRequest;
 use crate::state::history::ContainerEvidence;
 
 /// The fate of the actions of a plan.
@@ -26,6 +27,8 @@ pub struct Applied {
     pub previous_commit: String,
     /// The `x-renew` that the run before went by.
     pub earlier_settings: Vec<Block>,
+    /// What that run has offered a commit to accept.
+    pub(crate) earlier_request: Option<ConsentRequest>,
     /// Containers that were running before the run changed anything.
     pub ran_before: BTreeSet<ContainerId>,
     /// Actions that were carried out or tried.

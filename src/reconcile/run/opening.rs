@@ -37,6 +37,7 @@ pub fn open(
     ordered::rehearse(scope, record)?;
     let withheld = probation::review(scope, record)?;
     let earlier_settings = record.settings.latest.clone();
+    let earlier_request = record.pending.consent.request.clone();
 
     let mut opening = draft(scope, record)?;
     let Plan { target, observation, actions, .. } = &opening.plan;
@@ -44,7 +45,7 @@ pub fn open(
     if consent::review(scope.with(&service), (target, observation), actions, record) {
         opening = draft(scope, record)?;
     }
-    opening.applied = Applied { withheld, earlier_settings, ..opening.applied };
+    opening.applied = Applied { withheld, earlier_settings, earlier_request, ..opening.applied };
 
     let scope = scope.with(&service);
     review_checks(scope, &mut opening.plan, record)?;

@@ -91,8 +91,12 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     for action in &applied.by_hand {
         notes.push(format!("{} was {}; a sync verifies it", action.compose_service, action.detail));
     }
-    let request = record.pending.consent.request.as_ref();
-    notes.extend(request.map(|request| request.advice(scope.name())));
+    if let Some(request) = &record.pending.consent.request {
+        let may_expire = request.file.is_some() && plan.actions.iter().any(|it| it.follows());
+        let caveat =
+            if may_expire { "; once the other changes have run, the ID is another" } else { "" };
+        notes.push(request.advice(scope.name()) + caveat);
+    }
     report.lease = applied.slot;
 
     let blocked = blocked::to_report(&plan, &blocked::expected_unmoved(scope, &plan)?, &[]);

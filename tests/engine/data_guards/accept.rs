@@ -280,7 +280,7 @@ fn accept_fails_for_bad_arguments_and_an_unresolvable_stack() {
     let unknown = sandbox.renew(["accept", "ap"]).expect(1);
     assert!(unknown.stderr.contains("did you mean `app`?"), "{unknown}");
     sandbox.renew(["accept"]).expect(64);
-    sandbox.renew(["accept", "app", "web"]).expect(64);
+    sandbox.renew(["accept", "app", "web"]).expect(1);
     sandbox.commit(&[("compose.yaml", "services: [")], "Broken");
     sandbox.renew(["accept", "app"]).expect(1);
 }

@@ -110,6 +110,51 @@ fn it_covers_a_changed_network_and_a_renamed_project() {
 }
 
 #[test]
+fn a_line_covers_neither_other_data_nor_a_change_that_was_reverted() {
+    let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+    let renamed = |volume| stack(volume, "1") + "name: SANDBOX-store\n";
+    push(&sandbox, &renamed("old"));
+    push_with(&sandbox, &renamed("new"), &offered_line(&sandbox));
+    refused(&sandbox);
+
+    push(&sandbox, &stack("new", "1"));
+    let line = offered_line(&sandbox);
+    configure(&sandbox, json!({ "approval_by_commit": true, "windows": closed_window() }));
+    for volume in ["new", "old", "new"] {
+        push_with(&sandbox, &stack(volume, "1"), &line);
+        sandbox.renew(["sync"]).expect(0);
+    }
+    configure(&sandbox, allowed());
+    assert_ne!(offered_line(&sandbox), line);
+}
+
+#[test]
+fn the_failure_of_a_neighbour_does_not_hide_the_line() {
+    let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+    push(
+        &sandbox,
+        &stack("new", "2").replace(":2'", ":2', restart: always, command: [sh, -c, 'exit 1']"),
+    );
+    sandbox.renew(["sync"]).expect(2);
+    let status = sandbox.renew(["status", "--json"]).json();
+    let line = format!("accepted: [{}]", text(&status, "/services/0/acceptance/id"));
+    for told in [&status["needs_human"], &events(&sandbox, "rolled_back")[0]] {
+        assert!(told.to_string().contains(&line), "{told}");
+    }
+}
+
+#[test]
+fn a_mount_that_git_has_not_edited_gets_no_line() {
+    let mounting = |more| web("1", &format!("    volumes: ['../first:/data', {more}]\n"));
+    let Some(sandbox) = running(allowed(), &mounting("")) else { return };
+    let other = sandbox.fill(&mounting("").replace("first", "other"));
+    std::fs::write(sandbox.host.join("by-hand.yaml"), other).expect("a file");
+    sandbox.compose(["-f", "by-hand.yaml", "up", "-d"]);
+    push(&sandbox, &mounting("'../conf:/conf:ro'"));
+    assert!(!refused(&sandbox).contains("accepted: "));
+}
+
+#[test]
 fn the_command_takes_several_names_and_no_unknown_one() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::change::asking::{asked, events, push, running, web};
+use crate::change::asking::{asked, closed_window, configure, events, push, running, web};
 use crate::fixtures::shell;
 use crate::support::{Sandbox, text};
 
@@ -26,12 +26,19 @@ fn a_volume_under_another_key_needs_consent_only_with_other_options() {
     for (key, definition, code) in [
         ("pgdata", "", 3),
         ("pgdata", "name: SANDBOX_db", 0),
+        ("pgdata", "name: SANDBOX_other", 3),
+        ("pgdata", "name: SANDBOX_db", 0),
         ("store", "name: SANDBOX_db", 0),
         ("fast", "name: SANDBOX_db, driver_opts: {type: tmpfs, device: tmpfs}", 3),
     ] {
         push(&sandbox, &with_volume(key, definition));
         sandbox.renew(["sync"]).expect(code);
         assert_eq!(files(&sandbox), "/data/row");
+    }
+    sandbox.renew(["accept", "app"]).expect(0);
+    for settings in [json!({ "windows": closed_window() }), json!({})] {
+        configure(&sandbox, settings);
+        sandbox.renew(["sync"]).expect(0);
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::config::stack_settings::IdList;
 use crate::decide::plan::{Action, Reason};
 use crate::decide::settings::Block;
-use crate::events::{EventName, Lasting, WaitNews};
+use crate::events::{Aside, EventName, Lasting};
 use crate::problem::Cause;
 use crate::reconcile::report::Questions;
 use crate::reconcile::run::applied::Applied;
@@ -18,17 +18,39 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
         return Questions::default();
     }
     let Ok(new) = scope.cx.state.record(scope.name()) else { return Questions::default() };
-    let tell = |reason: &str, message: String| {
-        Lasting::new(EventName::Deferred, reason, &message, &advice(scope.name(), &new))
+    let advice = advice(scope.name(), &new);
+    let mut asides = Vec::new();
+    let mut tell = |reason: &str, message: &str, told_by| {
+        asides.push(Aside {
+            news: Lasting::new(EventName::Deferred, reason, message, &advice),
+            told_by,
+        });
     };
-    let joined = joined(plan, old, &new).map(|it| tell(Reason::Deferred.name(), it));
-    let stray_ids = stray_ids(plan, (old, &new), &applied.earlier_settings);
-    let stray_ids = stray_ids.map(|it| tell(Cause::NoEffect.key(), it));
+    for (action, image_step) in joined(plan, old, &new) {
+        let Action { compose_service, detail, .. } = action;
+        let told_by = match action.reason {
+            Reason::Refused => EventName::Refused,
+            _ if applied.blocked.contains_key(&action.key()) => EventName::Failed,
+            _ => EventName::Deferred,
+        };
+        let message = format!("a new change of {compose_service}{image_step} waits too: {detail}");
+        tell(Reason::Deferred.name(), &message, Some(told_by));
+    }
+    // A run has only one problem, so the failure of a neighbour would hide the line to commit.
+    if let Some(request) = new.pending.consent.request.as_ref().filter(|it| it.file.is_some())
+        && applied.earlier_request.as_ref() != Some(request)
+        && plan.actions.iter().any(|action| action.reason == Reason::Refused)
+    {
+        tell(Reason::Refused.name(), &request.describe(), Some(EventName::Refused));
+    }
+    if let Some(message) = stray_ids(plan, (old, &new), &applied.earlier_settings) {
+        tell(Cause::NoEffect.key(), &message, None);
+    }
     let used = old.pending.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
     Questions {
         accepted_by: used.map(|given| format!("accepted by {} ({})", given.by, given.id)),
         consent: new.pending.consent.request,
-        news: WaitNews { joined, stray_ids },
+        asides,
     }
 }
 
@@ -38,9 +60,14 @@ fn advice(service: &str, record: &Record) -> String {
     if ways.is_empty() { format!("see `renew plan {service}`") } else { ways.join("; ") }
 }
 
-/// Describes the changes that have come to wait with an earlier one. The request for approval names its own.
-fn joined(plan: &Plan, old: &Record, new: &Record) -> Option<String> {
-    old.pending.changes.iter().find(|earlier| new.pending.of(&earlier.key).is_some())?;
+/// The changes that have come to wait with an earlier one, each with the step of its image in words. The request
+/// for approval names its own.
+fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, String)> {
+    let was_held = old.hold.is_some() && old.order.is_none();
+    if !was_held && old.pending.changes.iter().all(|earlier| new.pending.of(&earlier.key).is_none())
+    {
+        return Vec::new();
+    }
     let decision = &plan.target.decision;
     let is_new = |change: &&PendingChange| match (old.pending.of(&change.key), &change.target) {
         (Some(earlier), Some(now)) => {
@@ -60,12 +87,10 @@ fn joined(plan: &Plan, old: &Record, new: &Record) -> Option<String> {
         let images = new.service(key).zip(target.as_ref().and_then(|it| it.image.as_ref()));
         let step = images.filter(|(past, image)| past.image != **image);
         let step = step.map(|(past, image)| format!(" ({} -> {image})", past.image));
-        let detail =
-            plan.actions.iter().find(|it| it.belongs_to(key)).map(|it| format!(": {}", it.detail));
-        let [step, detail] = [step, detail].map(Option::unwrap_or_default);
-        parts.push(format!("a new change of {}{step} waits too{detail}", key.service));
+        let action = plan.actions.iter().find(|action| action.belongs_to(key));
+        parts.extend(action.map(|action| (action, step.unwrap_or_default())));
     }
-    (!parts.is_empty()).then(|| parts.join("; "))
+    parts
 }
 
 /// Describes the IDs that the `earlier` settings lacked, if none of them is for this host although their stack

@@ -2,8 +2,9 @@
 //! fingerprints into the record as `renew accept`, so no later step knows the difference.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::versions::Versions;
 use super::{Target, listed_ids};
@@ -16,6 +17,7 @@ use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::consent::{Consent, ConsentRequest, GivenConsent};
 use crate::sys::env::hostname;
+use crate::sys::sha256::sha256;
 
 /// Brings the consents of a `record` in step with git, and notes what a commit could still accept. Returns
 /// true if the `planned` actions are out of date now.
@@ -25,9 +27,12 @@ pub fn review(
     planned: &[Action],
     record: &mut Record,
 ) -> bool {
-    let is_idle =
-        planned.iter().all(Action::is_idle) && record.pending.consent == Consent::default();
-    if is_idle || scope.is_inner() || target.stacks.fallen_back.is_some() {
+    let Consent { request, given, .. } = &record.pending.consent;
+    let is_idle = planned.iter().all(Action::is_idle) && request.is_none() && given.is_none();
+    // A commit can take back what another has accepted, but not in the middle of that change.
+    let is_under_way =
+        given.is_some() && record.attempts.values().flatten().any(|(_, it)| !it.ended);
+    if is_idle || is_under_way || scope.is_inner() || target.stacks.fallen_back.is_some() {
         return false;
     }
     let Target { stacks, desired, decision, .. } = target;
@@ -40,47 +45,53 @@ pub fn review(
     };
 
     let before = record.accepted.clone();
-    let mut given = std::mem::take(&mut record.pending.consent).given;
+    let Consent { given, n_ended, .. } = record.pending.consent.clone();
     record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.dangers.contains(it)));
-    // A commit can take back what another has accepted, but not in the middle of that change.
-    let is_under_way = record.attempts.values().flatten().any(|(_, attempt)| !attempt.ended);
-    given.take_if(|given| !counts(&given.id) && !is_under_way);
-
     let refused = if has_say { acceptable(&at, &record.accepted) } else { Vec::new() };
-    let dangers = BTreeSet::from_iter(refused.iter().map(|danger| danger.fingerprint.clone()));
-    if !dangers.is_empty() && given.as_ref().is_none_or(|it| !dangers.is_subset(&it.dangers)) {
-        let id = id_of(scope, record, &dangers);
+    let stakes = BTreeSet::from_iter(refused.iter().map(stake_of));
+    let given = given.filter(|given| counts(&given.id) && stakes.is_subset(&given.stakes));
+
+    let mut consent = Consent { given, n_ended, ..Consent::default() };
+    if !refused.is_empty() && consent.given.is_none() {
+        let id = id_of(scope, record, &stakes);
         if counts(&id) {
-            given =
-                Some(GivenConsent { by: listed_ids::writer_of(scope, stacks, &id), id, dangers });
+            let by = listed_ids::writer_of(scope, stacks, &id);
+            let dangers = refused.into_iter().map(|danger| danger.fingerprint).collect();
+            consent.given = Some(GivenConsent { id, by, stakes, dangers });
         } else {
-            record.pending.consent =
-                Consent { request: request(&at, id, &refused), dangers, given: None };
+            consent.request = request_for(&at, id, &refused);
+            consent.stakes = stakes;
         }
     }
-    record.accepted.extend(given.iter().flat_map(|given| given.dangers.clone()));
-    record.pending.consent.given = given;
+    record.accepted.extend(consent.given.iter().flat_map(|given| given.dangers.clone()));
+    record.pending.consent = consent;
     record.accepted != before
 }
 
-/// Forgets a consent that the `new` record has used up. The request gets the ID for its release, which is
+/// Ends a consent whose dangers are gone in the `new` record. The request gets the ID for its release, which is
 /// another if a neighbour's change has gone ahead.
 pub fn settle(scope: RunScope<'_>, new: &mut Record) {
-    let mut consent = std::mem::take(&mut new.pending.consent);
-    if let Some(request) = &mut consent.request {
-        request.id = id_of(scope, new, &consent.dangers);
-    }
-    if let Some(given) = &mut consent.given {
+    if let Some(given) = &mut new.pending.consent.given {
         given.dangers.retain(|it| new.accepted.contains(it));
+        if given.dangers.is_empty() {
+            new.pending.consent.end();
+        }
     }
-    consent.given.take_if(|given| given.dangers.is_empty());
-    new.pending.consent = consent;
+    if let Some(request) = new.pending.consent.request.take() {
+        let id = id_of(scope, new, &new.pending.consent.stakes);
+        new.pending.consent.request = Some(ConsentRequest { id, ..request });
+    }
 }
 
-/// A rollback brings the number of a release back, but never that of the newest one.
-fn id_of(scope: RunScope<'_>, record: &Record, dangers: &BTreeSet<String>) -> String {
-    let release = (record.release, record.newest_release);
-    listed_ids::id_for(scope, &json!([hostname(), scope.name(), release, dangers]).to_string())
+/// The fingerprint of a renamed project does not say which data stays behind.
+fn stake_of(danger: &Danger) -> String {
+    format!("{:.16}", sha256(&format!("{} {}", danger.fingerprint, danger.description)))
+}
+
+/// A rollback brings the number of a release back, but neither that of the newest one nor the count of consents.
+fn id_of(scope: RunScope<'_>, record: &Record, stakes: &BTreeSet<String>) -> String {
+    let moment = (record.release, record.newest_release, record.pending.consent.n_ended);
+    listed_ids::id_for(scope, &json!([hostname(), scope.name(), moment, stakes]).to_string())
 }
 
 /// The dangers of git's changes that nobody has `accepted` on the host; none if any of them needs that.
@@ -96,33 +107,39 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Vec<Danger> {
     refused.retain(|danger| changes.iter().any(|action| danger.is_caused_by(action)));
 
     // A mount also moves if an image drops a `VOLUME`, or if somebody has changed a container or a link.
-    let mut without_images = observed.clone();
-    without_images.images.clear();
-    let of_files = dangers(at.desired, &memory, &without_images);
+    let mut edited = observed.clone();
+    for container in &mut edited.containers {
+        let key = container.key();
+        container.mounts.retain(|mount| is_edited(at, &key, &mount.target));
+    }
+    let of_edits = dangers(at.desired, &memory, &edited);
     let is_covered = |danger: &Danger| match danger.kind {
-        DangerKind::MountMoved => {
-            let mut keys = danger.services.iter().map(|it| ServiceKey::new(&danger.project, it));
-            of_files.contains(danger) && keys.all(|key| has_edited_mounts(at, &key))
-        }
+        DangerKind::MountMoved => of_edits.contains(danger),
         DangerKind::ProjectRenamed | DangerKind::ProjectLeft | DangerKind::Network => true,
         _ => false,
     };
     if refused.iter().all(is_covered) { refused } else { Vec::new() }
 }
 
-/// Returns true if git declares other mounts for a compose service than its release has.
-fn has_edited_mounts(at: &Versions<'_>, key: &ServiceKey) -> bool {
+/// Returns true if git declares another mount at a `target` path than the release has.
+fn is_edited(at: &Versions<'_>, key: &ServiceKey, target: &str) -> bool {
     // The container of a failed first start has no release.
     let Some(past) = at.observation.record.service(key) else { return true };
     let Some((stack, service)) = declared(&at.stacks.list, key) else { return false };
-    let new = stack.model().definition(service);
-    let mut parts =
-        ["/service/volumes", "/service/volumes_from", "/service/tmpfs", "/volumes"].iter();
-    parts.any(|part| past.definition.pointer(part) != new.pointer(part))
+    source_at(&past.definition, target) != source_at(&stack.model().definition(service), target)
+}
+
+/// The type and source of a mount in a `definition`, with the name of its volume.
+fn source_at<'d>(definition: &'d Value, target: &str) -> Option<[&'d Value; 3]> {
+    let mut mounts = definition["service"]["volumes"].as_array()?.iter();
+    let mount =
+        mounts.find(|it| it["target"].as_str().map(Path::new) == Some(Path::new(target)))?;
+    let volume = &definition["volumes"][mount["source"].as_str().unwrap_or_default()];
+    Some([&mount["type"], &mount["source"], &volume["name"]])
 }
 
 /// Returns `None` if git has no file for the line.
-fn request(at: &Versions<'_>, id: String, refused: &[Danger]) -> Option<ConsentRequest> {
+fn request_for(at: &Versions<'_>, id: String, refused: &[Danger]) -> Option<ConsentRequest> {
     let all = at.stacks.list.iter();
     let concerned =
         all.clone().filter(|it| refused.iter().any(|danger| danger.project == it.project()));
