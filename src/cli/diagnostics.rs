@@ -49,12 +49,12 @@ pub fn log_warnings(warnings: &[Diagnostic], detail: Detail) {
 }
 
 fn item(finding: &Diagnostic) -> Item<'_> {
-    let Diagnostic { line, column, path, message, hint, reason, service, .. } = finding;
+    let Diagnostic { file, line, column, path, message, hint, reason, service, .. } = finding;
     Item {
         // An error has no key.
         cause: reason.as_ref().or(hint.as_ref()).unwrap_or(message).clone(),
         service: service.as_deref(),
-        message: format!("{line}:{column}: {path}: {message}"),
+        message: format!("{}:{line}:{column}: {path}: {message}", file.display()),
         remedy: hint.as_deref().unwrap_or_default(),
     }
 }

@@ -1,6 +1,7 @@
-//! `renew validate`: checks the configuration offline and shows how renew reads it. Uses neither
-//! git nor the engine nor the network, and writes nothing but its report.
+//! `renew validate`: checks the configuration offline and shows how renew reads it. Needs neither
+//! the engine nor the network, and leaves nothing but its report.
 
+mod compose;
 mod overlaps;
 mod privileges;
 mod settings;
@@ -12,14 +13,16 @@ use std::path::Path;
 use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
 use serde::Serialize;
 
-use super::clients::clients;
+use super::clients::{clients, default_clients};
 use super::command::{Args, Command, Flag, JSON, Operands, Task, VERBOSE};
 use super::diagnostics::{HOW_TO_SILENCE, Paragraph, paragraphs};
 use super::group::{Detail, FEW, classes};
 use super::load::NO_CONFIG;
 use super::output::{EXIT_SETUP, exit_after};
 use super::screen::Screen;
+use super::signals::Signals;
 use super::table::Table;
+use super::untrusted_text::one_line;
 use crate::cli::output;
 use crate::config::value::{ValueError, warning};
 use crate::config::{self, ConfigFile, Diagnostic, LoadError, Loaded, Service, disk};
@@ -27,18 +30,20 @@ use crate::reconcile::folders_in_working_tree;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 use crate::sys::{env, zone};
+use compose::ComposeCheck;
 
 /// The `validate` command.
 pub(super) const COMMAND: Command = Command {
     name: "validate",
-    summary: "check renew.json, offline",
+    summary: "check renew.json or the stacks, offline",
     task: Task::SetUp,
     help: HELP,
-    options: &[JSON, SCHEMA, STACK_SCHEMA, VERBOSE],
+    options: &[COMPOSE, JSON, SCHEMA, STACK_SCHEMA, VERBOSE],
     operands: Operands::Services,
     run: |file, args| Ok(run_on_stdio(file, args)),
 };
 
+const COMPOSE: Flag = Flag::switch("--compose", "have compose read the stacks of this clone");
 const SCHEMA: Flag = Flag::switch("--schema", "print the JSON Schema of renew.json");
 const STACK_SCHEMA: Flag =
     Flag::switch("--stack-schema", "print the JSON Schema of x-renew in a compose file");
@@ -50,6 +55,13 @@ files group into stacks, each schedule with its next five times, and the
 warnings and errors by cause, with file, line and column. Also checks the
 x-renew of each stack; --verbose, or the NAME of a service, shows where each
 of its settings comes from.
+
+With --compose it checks the clone that you are in, uncommitted edits included.
+That needs git and compose, but no renew.json, engine, key or network. Compose
+reads the stacks that `renew init` would find, or those of the configuration.
+Missing variables and env files get stand-ins, and an error that one of those
+may have caused is a warning. So is a port or container name that two stacks
+claim. It runs no script of the repository, and writes nothing there.
 
 {options}
 
@@ -79,6 +91,16 @@ pub struct ValidationReport {
     pub warnings: Vec<Diagnostic>,
     /// Findings that must be fixed.
     pub errors: Vec<Diagnostic>,
+}
+
+/// The document that `--compose --json` prints.
+#[derive(Serialize)]
+struct ComposeReport {
+    #[serde(flatten)]
+    report: ValidationReport,
+    /// What compose has read; only with `--compose`, and if the check could begin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compose: Option<ComposeCheck>,
 }
 
 /// One service in the report.
@@ -114,8 +136,44 @@ fn run_on_stdio(file: Option<&ConfigFile>, args: &Args) -> u8 {
         ValidateOptions { config: file.cloned(), json: args.has(JSON), schema: args.has(SCHEMA) };
     let detail = if args.operands.is_empty() { Detail::from(args) } else { Detail::Full };
     let layout = Layout { screen: Screen::of_stdout(), detail };
+    if args.has(COMPOSE) && !options.schema {
+        return run_compose(layout, &args.operands, &options);
+    }
     let (out, err) = (&mut io::stdout().lock(), &mut io::stderr().lock());
     run_in((layout, &args.operands), &options, SystemClock::default().now(), out, err)
+}
+
+fn run_compose(layout: Layout, names: &[String], options: &ValidateOptions) -> u8 {
+    let (clock, signals) = (SystemClock::default(), Signals::listen());
+    // The docker settings of a configuration could name a plugin in the repository.
+    let clients = default_clients(&clock, signals.stop.clone());
+    let compose::Checked { compose, services, errors, warnings } =
+        compose::check(&clients, options.config.as_ref());
+    if let Some(code) = signals.exit_code() {
+        return code;
+    }
+    let services =
+        services.into_iter().map(|(it, projects)| described(&it, projects, clock.now(), &Local));
+    let mut report = ValidationReport { services: services.collect(), warnings, errors };
+    let clone = Path::new(compose.as_ref().map_or(".", |it| &it.clone));
+    select(&mut report, names, clone);
+    let code = if report.errors.is_empty() { 0 } else { EXIT_SETUP };
+    if options.json {
+        return output::print_json(&ComposeReport { report, compose }, code);
+    }
+    let mut text = listed_stacks(&report, layout);
+    if let Some(ComposeCheck { version, left_out, .. }) = &compose {
+        if !left_out.is_empty() {
+            let files = one_line(&left_out.join(", "));
+            text += &layout
+                .screen
+                .item("", &format!("in no stack, so checked only for their form: {files}"));
+        }
+        text += &format!("read by compose {version}\n\n");
+    }
+    text += &findings(&report, layout);
+    text += &totals(&report, clone);
+    output::print_text(&text, Vec::new()).max(code)
 }
 
 /// The form of the text.
@@ -212,22 +270,37 @@ where
     let mut services = Vec::new();
     let details = checked.projects.into_iter().zip(asked.by_service).zip(settings.by_service);
     for (service, ((projects, asks), settings)) in loaded.config.services.iter().zip(details) {
-        let mut stacks = Vec::new();
-        for files in &service.stacks {
-            stacks.push(files.iter().map(|file| file.display().to_string()).collect());
-        }
+        let here = service.runs_on(hostnames);
         services.push(ValidatedService {
-            name: service.name.to_string(),
-            stacks,
-            schedule: service.schedule_text.clone(),
-            next: next_ticks(service, now, zone),
             asks,
             settings,
-            projects,
-            here: service.runs_on(hostnames),
+            here,
+            ..described(service, projects, now, zone)
         });
     }
     ValidationReport { services, warnings, errors }
+}
+
+fn described(
+    service: &Service,
+    projects: Vec<String>,
+    now: DateTime<Utc>,
+    zone: &impl TimeZone,
+) -> ValidatedService {
+    let mut stacks = Vec::new();
+    for files in &service.stacks {
+        stacks.push(files.iter().map(|file| file.display().to_string()).collect());
+    }
+    ValidatedService {
+        name: service.name.to_string(),
+        stacks,
+        schedule: service.schedule_text.clone(),
+        next: next_ticks(service, now, zone),
+        asks: None,
+        settings: Vec::new(),
+        projects,
+        here: true,
+    }
 }
 
 /// Adds the services that `discover` finds in the working tree.
@@ -269,19 +342,8 @@ fn write_json(report: &ValidationReport, out: &mut dyn io::Write) -> io::Result<
 
 /// The report as text: stacks, schedules, then warnings and errors.
 fn as_text(report: &ValidationReport, path: &Path, layout: Layout) -> String {
-    let mut text = String::new();
+    let mut text = listed_stacks(report, layout);
     if !report.services.is_empty() {
-        let (shown, rest) =
-            report.services.split_at(if layout.detail.counts(report.services.len()) {
-                FEW
-            } else {
-                report.services.len()
-            });
-        text += &stacks(shown).render(layout.screen.table_width());
-        text.extend(
-            (!rest.is_empty())
-                .then(|| format!("not listed without --verbose: {} more services\n", rest.len())),
-        );
         text += &format!(
             "\n{}\n",
             schedules(report, layout.detail).render(layout.screen.table_width())
@@ -295,16 +357,39 @@ fn as_text(report: &ValidationReport, path: &Path, layout: Layout) -> String {
     if layout.detail == Detail::Full && report.services.iter().any(|it| !it.settings.is_empty()) {
         text += &(origins(report).render(layout.screen.table_width()) + "\n");
     }
-    text += &section("warnings", &report.warnings, layout);
-    text += &section("errors", &report.errors, Layout { detail: Detail::Full, ..layout });
-    text.push_str(&format!(
+    text += &findings(report, layout);
+    if !report.services.is_empty() {
+        text += "compose has not read the files for errors: add --compose\n";
+    }
+    text + &totals(report, path)
+}
+
+fn listed_stacks(ValidationReport { services, .. }: &ValidationReport, layout: Layout) -> String {
+    if services.is_empty() {
+        return String::new();
+    }
+    let (shown, rest) =
+        services.split_at(if layout.detail.counts(services.len()) { FEW } else { services.len() });
+    let mut text = stacks(shown).render(layout.screen.table_width());
+    if !rest.is_empty() {
+        text += &format!("not listed without --verbose: {} more services\n", rest.len());
+    }
+    text
+}
+
+fn findings(report: &ValidationReport, layout: Layout) -> String {
+    section("warnings", &report.warnings, layout)
+        + &section("errors", &report.errors, Layout { detail: Detail::Full, ..layout })
+}
+
+fn totals(report: &ValidationReport, path: &Path) -> String {
+    format!(
         "{}: {}, {}, {}\n",
         path.display(),
         count(report.services.len(), "service"),
         count(report.warnings.len(), "warning"),
         count(report.errors.len(), "error"),
-    ));
-    text
+    )
 }
 
 fn count(number: usize, noun: &str) -> String {

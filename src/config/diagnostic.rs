@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::Place;
 use crate::config::value::ValueError;
-use crate::problem::Cause;
+use crate::problem::{Cause, Problem};
 
 /// Limit for errors, and for warnings. It bounds the work on a hostile file.
 const FINDINGS_MAX: usize = 1_000;
@@ -71,6 +71,12 @@ impl Diagnostic {
             extent: Extent::Place,
             ..Diagnostic::of_file(place.file.as_deref().unwrap_or(file), problem)
         }
+    }
+
+    /// A problem as a finding about a file.
+    pub(crate) fn of_problem(file: &Path, problem: &Problem) -> Diagnostic {
+        let words = ValueError::new(&problem.message, &problem.resolution);
+        Diagnostic::of_file(file, words).because(&problem.cause)
     }
 
     /// Names the service that the finding concerns.

@@ -1,6 +1,7 @@
 //! Stacks by folder. An entry with `discover` is a pattern and a service without a name; with the
 //! folders of a [`Catalogue`] it gives ordinary services, which follow the written ones.
 
+mod all_hosts;
 pub(super) mod catalogue;
 mod choice;
 mod entry;
@@ -25,6 +26,7 @@ use crate::sys::env;
 use crate::sys::sha256::sha256;
 use catalogue::StoredCatalogue;
 
+pub(crate) use all_hosts::AllStacks;
 pub use catalogue::Member;
 pub(crate) use catalogue::{Catalogue, Departure, Extent, Moved, StackFolder, file_in};
 pub(crate) use choice::{Choice, Evidence, Folder, InGit, NoEvidence, Rules};

@@ -62,7 +62,11 @@ fn files_at(path: &Path, has_file: HasFile<'_>) -> Vec<PathBuf> {
 
 /// Parses a configuration, and replaces its folders with the files that the working tree has.
 pub(crate) fn parse_in_tree(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
-    let mut loaded = parse(text, path)?;
+    parse(text, path).map(in_tree)
+}
+
+/// Replaces the folders of a parsed configuration with the files that its `repo.dir` has.
+pub(crate) fn in_tree(mut loaded: Loaded) -> Loaded {
     let dir = loaded.config.repo.dir.clone();
     let has_file = |path: &Path| dir.join(path).is_file();
     for service in loaded.config.services.iter_mut().filter(|service| service.may_have_folders()) {
@@ -80,5 +84,5 @@ pub(crate) fn parse_in_tree(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diag
         let subjects = files.into_iter().map(PlaceKind::ComposeFile);
         loaded.places.extend(subjects.map(|subject| Place { subject, ..place.clone() }));
     }
-    Ok(loaded)
+    loaded
 }

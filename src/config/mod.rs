@@ -20,7 +20,7 @@ use value::folder_pattern::FolderPattern;
 use value::{ValueError, path};
 
 pub use diagnostic::{Diagnostic, Extent};
-pub(crate) use folders::parse_in_tree;
+pub(crate) use folders::{in_tree, parse_in_tree};
 pub use host::{Docker, Heartbeat, Repo, Retention};
 pub use lease::Lease;
 pub(crate) use lease::way_forward;

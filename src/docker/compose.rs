@@ -14,6 +14,7 @@ pub use options::{DependencyScales, Existing, Scope, Up};
 pub use plugin::INSTALL;
 pub(crate) use required::{required_in_copy, with_all_required};
 pub use temp_file::TempFile;
+pub(crate) use unresolved::problem as rejection;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -118,6 +119,21 @@ impl<'a> Compose<'a> {
         };
         let warnings = done.complaint();
         Ok((done.stdout, warnings))
+    }
+
+    /// Like [`Compose::config`], but a rejection is no failure: it has no model, and all of compose's words.
+    pub(crate) fn attempt(
+        &self,
+        scope: &Scope,
+        deadline: Duration,
+    ) -> Result<(Option<Vec<u8>>, String), Problem> {
+        let mut done =
+            self.run(&self.scoped(scope, deadline).args(["config", "--format", "json"]))?;
+        if foreign::compose::cannot_print_ssh_key(&done.complaint()) {
+            done = self.config_with_ssh_keys(scope, deadline)?;
+        }
+        let output = done.complaint();
+        Ok((done.ok().then_some(done.stdout), output))
     }
 
     /// The model without interpolation, as JSON.

@@ -1,11 +1,13 @@
 //! The set of tracked paths, including those in submodules. Changes nothing.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::handle::Git;
 use super::index;
+use super::open::open;
 use super::submodules::{connected, gitmodules};
 use crate::problem::Problem;
 
@@ -93,6 +95,35 @@ pub(crate) fn untracked(git: &Git<'_>, folder: &str) -> Result<Vec<PathBuf>, Pro
         .filter(|path| !path.is_empty())
         .map(|path| OsStr::from_bytes(path).into())
         .collect())
+}
+
+/// Lists the files that `git add --all` would leave in the index, and those of checked out submodules.
+pub(crate) fn committable(git: &Git<'_>) -> Result<BTreeSet<PathBuf>, Problem> {
+    let text = git.check(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?.stdout;
+    let mut files = BTreeSet::new();
+    // A slash ends the name of a repository that is no submodule.
+    for name in text.split(|byte| *byte == 0).filter(|it| !it.is_empty() && !it.ends_with(b"/")) {
+        let file = Path::new(OsStr::from_bytes(name));
+        let place = git.top().join(file);
+        if !place.is_symlink() && place.join(".git").exists() {
+            let module = open(&place, git.deadline, git.exec)?;
+            if module.top() == place {
+                files.extend(committable(&module)?.iter().map(|below| file.join(below)));
+            }
+        } else if !place
+            .symlink_metadata()
+            .is_err_and(|it| it.kind() != std::io::ErrorKind::PermissionDenied)
+        {
+            files.insert(file.to_owned());
+        }
+    }
+    Ok(files)
+}
+
+/// Returns true if git is known to ignore a path, which need not exist.
+pub(crate) fn is_ignored(git: &Git<'_>, path: &Path) -> bool {
+    let path = format!("./{}", path.display());
+    git.run(&["--no-literal-pathspecs", "check-ignore", "-q", "--", &path]).is_ok_and(|it| it.ok())
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ mod elsewhere;
 mod entry;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod guess;
 mod hosts;
 mod inactive;
 mod layout;
@@ -38,6 +39,7 @@ pub(crate) use container::OwnStack;
 pub use draft::Draft;
 pub(crate) use draft::Keys;
 pub(crate) use elsewhere::note_other_clones;
+pub(crate) use guess::guess_stacks;
 pub(crate) use orphans::configure as configure_orphans;
 pub(crate) use output::Earlier;
 pub(crate) use selection::Selection;

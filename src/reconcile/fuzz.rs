@@ -9,6 +9,7 @@ use crate::decide::plan::Policy;
 use crate::decide::waves::waves;
 use crate::fuzz::{Parser, seen, text};
 use crate::git::is_plain;
+use crate::problem::foreign::compose as foreign;
 use crate::reconcile::data::places::targets_of;
 use crate::reconcile::model::addresses::fixes_an_address;
 use crate::reconcile::model::ports::published;
@@ -127,6 +128,9 @@ fn compose_file(input: &[u8]) -> Option<u64> {
     let meant: Vec<bool> = text.lines().map(|line| selection.includes(line)).collect();
     let env_files = [(PathBuf::from("/srv/shop/.env"), text.to_string())];
     let unset = unset_variables(&text, &env_files);
+    let end = foreign::last_word(&text);
+    assert!(!foreign::mentions(&text, end) || text.contains(end), "{end:?}");
+    assert!(foreign::line_number(&text).is_none_or(|it| text.contains(&it.to_string())));
     let redirected = needed::replace_path(&text, "/etc/", "/copy/etc/");
     assert_eq!(needed::replace_path(&redirected, "/etc/", "/copy/etc/"), redirected);
     let shows_all = profiles::shows_all(input);

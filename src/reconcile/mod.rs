@@ -86,5 +86,7 @@ pub use source::validate::refuse_state;
 pub use stack::containment::covers;
 pub use stack::containment::requests::asked_for;
 pub(crate) use stack::overlaps::obstacles_to_overlap;
+pub(crate) use stack::trial::Trial;
+pub(crate) use stack::trial::copy::CloneCopy;
 pub(crate) use stack::working_tree::{host_paths, settings_in_working_tree};
 pub(crate) use verify::coverage::Gap;

@@ -20,7 +20,7 @@ pub mod sealed_mounts;
 pub mod secrets;
 pub mod settings_places;
 pub mod spec;
-mod unset_uses;
+pub mod unset_uses;
 pub mod unset_variables;
 
 use std::cell::{OnceCell, RefCell};

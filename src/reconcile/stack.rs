@@ -14,6 +14,7 @@ pub mod respell;
 pub mod sealed_env;
 pub mod secrets;
 pub mod settings;
+pub mod trial;
 pub mod upgrade;
 pub mod working_tree;
 

@@ -112,6 +112,7 @@ const OTHERS: &[(&str, &[&str])] = &[
     ),
     ("splits a list of paths, and only hashes their metadata", &["git/fingerprint.rs"]),
     ("picks ids from git's log of a branch, which git then checks", &["git/repair.rs"]),
+    ("drops the lines that have the mark of ciphertext", &["reconcile/stack/trial/copy.rs"]),
     ("takes the target of a link as it is", &["git/write_out.rs"]),
     ("cuts a file out of an archive, with checked arithmetic", &["docker/engine/archive.rs"]),
     ("drops entries from a JSON list of the engine", &["docker/engine/view.rs"]),

@@ -25,7 +25,7 @@ pub(crate) struct Entry {
     pub template: Service,
     /// The names of the compose files of each folder; empty for those that compose finds.
     pub files: Vec<String>,
-    exclude: Vec<FolderPattern>,
+    pub(super) exclude: Vec<FolderPattern>,
     pub(super) on_removed: OnRemoved,
     /// The key path and the byte offset of the pattern.
     pub(super) position: (String, usize),

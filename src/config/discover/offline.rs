@@ -56,8 +56,7 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path, folders: &Catal
         }
     }
     for clash in &config.discovery.clashes {
-        let problem = ValueError::new(&clash.message, &clash.resolution);
-        loaded.warnings.push(Diagnostic::of_file(file, problem).because(&clash.cause));
+        loaded.warnings.push(Diagnostic::of_problem(file, clash));
     }
     loaded.places.extend(places(marks, &loaded.text));
     loaded

@@ -12,9 +12,9 @@ use crate::sys::fs::read_bounded;
 impl Config {
     /// Lists the stacks that a pattern reaches. `choose` has the facts for [`Folder::choose`].
     pub(crate) fn folders_on_disk(&self, choose: &dyn Fn(Folder<'_>) -> Choice) -> Catalogue {
-        let root = &self.repo.dir;
+        let (root, host) = (&self.repo.dir, env::hostname());
         let mut found = Catalogue::default();
-        for path in self.discovery.entries.iter().flat_map(|entry| reached(root, entry)) {
+        for path in self.discovery.entries.iter().flat_map(|entry| reached(root, entry, &host)) {
             let place = root.join(&path);
             if self.selects_file(&path) && !place.is_dir() {
                 found.enter_file(path, read_bounded(&place, FILE_BYTES_MAX).ok().as_deref());
@@ -45,7 +45,8 @@ pub(super) fn misnamed(config: &Config, entry: &Entry) -> Vec<String> {
         let ending = name.rsplit('.').next().unwrap_or_default();
         name.contains("compose") && (ending.starts_with('y') || ending == "txt")
     };
-    let (host, mut folders) = (env::hostname(), reached(root, entry));
+    let host = env::hostname();
+    let mut folders = reached(root, entry, &host);
     folders.retain(|it| {
         entry.selects(it, &host)
             && entry.files.is_empty()
@@ -56,11 +57,11 @@ pub(super) fn misnamed(config: &Config, entry: &Entry) -> Vec<String> {
 }
 
 /// The paths that fit the pattern of an entry.
-fn reached(root: &Path, Entry { pattern, .. }: &Entry) -> Vec<String> {
-    let (host, mut folders) = (env::hostname(), vec![String::new()]);
+pub(super) fn reached(root: &Path, Entry { pattern, .. }: &Entry, host: &str) -> Vec<String> {
+    let mut folders = vec![String::new()];
     for _ in 0..pattern.depth() {
         folders = folders.iter().flat_map(|folder| paths_in(root, folder)).collect();
-        folders.retain(|folder| pattern.fits_so_far(folder, &host));
+        folders.retain(|folder| pattern.fits_so_far(folder, host));
     }
     folders
 }

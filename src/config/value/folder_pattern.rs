@@ -50,6 +50,11 @@ impl FolderPattern {
         self.0.pop_if(|last| has_folder && is_yaml(&*last) && !last.contains(['*', '?', '{']))
     }
 
+    /// The name in a matching path that has the name of the host.
+    pub fn host_in<'p>(&self, path: &'p str) -> Option<&'p str> {
+        path.split('/').nth(self.0.iter().position(|part| part.contains(HOST))?)
+    }
+
     /// The number of names in a matching path.
     pub fn depth(&self) -> usize {
         self.0.len()

@@ -19,7 +19,7 @@ const ADDRESSES: [&str; 7] =
 const BYTES_MAX: u64 = 1 << 20;
 
 /// Builds the problem from compose's error. It adds the file names, which YAML errors lack.
-pub(super) fn problem(scope: &Scope, output: &str) -> Problem {
+pub(crate) fn problem(scope: &Scope, output: &str) -> Problem {
     let complaint = &without_warnings(output);
     if lacks_required(complaint) {
         return of_required(scope, output, &required_variables(complaint));

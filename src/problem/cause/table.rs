@@ -443,7 +443,7 @@ causes! {
         UnitRestart = "unit_restart" in Doctor: "Set `Restart=always`.";
         /// Another job or container deploys too, and would undo rollbacks.
         OldTimer = "old_timer", RivalUpdater = "rival_updater" in Doctor: "Turn it off.";
-        /// `renew init` found no compose project in git, or several files to choose from.
+        /// `renew init` or `renew validate --compose` found no compose project in git, or several files to choose from.
         NoStacks = "no_stacks" in Host: "Run it in a clone, give it a git address, or [choose](reference/init.md#choices).";
         /// Other hosts hold all slots.
         LeaseTaken = "lease_taken" in Refused: "Wait, or see [the brake](fleet.md#the-brake).";

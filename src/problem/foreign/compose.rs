@@ -133,3 +133,90 @@ pub(crate) fn missing_file(output: &str) -> Option<&str> {
     let at = ["open /", "stat /"].iter().filter_map(|call| before.rfind(call)).max()?;
     Some(&before[at + "open ".len()..])
 }
+
+/// The kinds of errors of `compose config`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// A file is no YAML mapping.
+    Syntax,
+    /// A key is unknown, or has the wrong kind of value.
+    Shape,
+    /// Something is used and not declared.
+    Incomplete,
+    /// Two compose services have one container name.
+    SameName,
+    /// Compose has not come to read the files.
+    Unread,
+    /// Any other error.
+    Value,
+}
+
+#[rustfmt::skip] // A table.
+const FAULTS: &[(Fault, &[&str])] = &[
+    (Fault::Unread, &[": permission denied"]),
+    (Fault::Syntax, &[" yaml: ", "go-yaml ", "op-level object must be", "empty compose file"]),
+    (Fault::Shape, &[
+        "dditional propert", "must be a list", "must be a array", "must be a mapping",
+        "unexpected type", "invalid interpolation format", "on-string key",
+        "too many colons",
+    ]),
+    (Fault::Incomplete, &[" undefined ", "has neither an image", "no such service"]),
+    (Fault::SameName, &["is already in use by"]),
+];
+
+impl Fault {
+    /// Tells the kind of an error.
+    pub fn of(output: &str) -> Fault {
+        if is_remote_refused(output) {
+            return Fault::Unread;
+        }
+        let output = format!(" {output}");
+        let known = FAULTS.iter().find(|(_, phrases)| phrases.iter().any(|it| output.contains(it)));
+        known.map_or(Fault::Value, |(fault, _)| *fault)
+    }
+
+    /// Returns true if the value of a variable can cause it.
+    pub fn may_lie_in_value(self) -> bool {
+        match self {
+            Fault::Incomplete | Fault::SameName | Fault::Value => true,
+            Fault::Syntax | Fault::Shape | Fault::Unread => false,
+        }
+    }
+}
+
+/// Returns the number in `line 3` or `at L3.C5`, as the parsers of YAML and env files write it.
+pub(crate) fn line_number(output: &str) -> Option<usize> {
+    let found = output.rsplit_once("-L").or(output.rsplit_once(" at L"));
+    // A key that stands twice is "already defined at line 2".
+    let (own, _) = output.split_once(" at line ").unwrap_or((output, ""));
+    let mut rests =
+        found.into_iter().chain(own.rsplit_once(" line ")).chain(output.rsplit_once(" line "));
+    rests.find_map(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok())
+}
+
+/// Returns true if an error has `word` as a whole, and not within a path.
+pub(crate) fn mentions(output: &str, word: &str) -> bool {
+    let goes_on = |c: char| c.is_alphanumeric() || "_-/".contains(c);
+    !word.is_empty()
+        && output.match_indices(word).any(|(at, _)| {
+            !output[..at].ends_with(goes_on) && !output[at + word.len()..].starts_with(goes_on)
+        })
+}
+
+/// Returns true if an error names a key, also as in `undefined volume` and `depends on`.
+pub(crate) fn names_key(output: &str, key: &str) -> bool {
+    let output = output.trim_end().trim_end_matches(": invalid compose project");
+    let undefined = format!("undefined {}", key.trim_end_matches('s'));
+    [key, &undefined, &key.replace('_', " ")].iter().any(|it| mentions(output, it))
+}
+
+/// The end of an error, where compose quotes a value or the name of a file that it cannot use.
+pub(crate) fn last_word(output: &str) -> &str {
+    let end = missing_file(output).unwrap_or(output.trim_end());
+    end.rsplit([' ', '/']).next().unwrap_or_default().trim_matches(['"', '\''])
+}
+
+/// Returns true if an error says that `value` should be `true` or `false`.
+pub(crate) fn wants_switch(output: &str, value: &str) -> bool {
+    output.contains(&format!("invalid boolean: {value}"))
+}

@@ -73,6 +73,19 @@ pub(crate) fn sops_ending(text: &str) -> Option<&'static str> {
     }
 }
 
+/// Returns true for a file that age, git-crypt, gpg, transcrypt or ansible-vault has encrypted as a whole.
+pub(crate) fn is_opaque(text: &str) -> bool {
+    let marks = [
+        "age-encryption.org/",
+        "-----BEGIN AGE",
+        "\0GITCRYPT",
+        "-----BEGIN PGP",
+        "U2FsdGVk",
+        "$ANSIBLE_VAULT",
+    ];
+    marks.iter().any(|mark| text.starts_with(mark))
+}
+
 #[cfg(test)]
 mod tests {
     use super::SopsFormat::{Document, Dotenv};

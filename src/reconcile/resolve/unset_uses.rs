@@ -2,7 +2,7 @@
 //! resolves the stack again with stand-ins for them, and the models are compared. That covers
 //! includes, templates, overrides and env files alike.
 
-mod forms;
+pub mod forms;
 mod places;
 
 use std::collections::BTreeMap;

@@ -42,7 +42,7 @@ fn is_compose_file(text: &str) -> bool {
 }
 
 /// The names after `$` and `${`, even in quotes: a missed one could reveal part of a password.
-fn references(line: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn references(line: &str) -> impl Iterator<Item = &str> {
     line.split('$').skip(1).map(|after| {
         let after = after.strip_prefix('{').unwrap_or(after);
         let end = after.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');

@@ -15,7 +15,7 @@ const DOCUMENTS: &[(&str, &str, &str)] = &[
     ("why", "cli/why.rs", "Document"),
     ("test-notice", "cli/test_notice.rs", "Document"),
     ("doctor", "cli/doctor.rs", "Document"),
-    ("validate", "cli/validate.rs", "ValidationReport"),
+    ("validate", "cli/validate.rs", "ComposeReport"),
     ("accept: services", "cli/accept.rs", "AcceptedPart"),
     ("approve: services", "cli/approve.rs", "ApprovedPart"),
     ("GET /summary", "status/summary.rs", "Summary"),

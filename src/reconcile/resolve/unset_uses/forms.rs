@@ -41,7 +41,7 @@ enum Form {
 }
 
 /// The likeliest stand-ins for all `names`, and then more careful ones for fewer.
-pub(super) fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec<StandIns<'n>> {
+pub(crate) fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec<StandIns<'n>> {
     let files: Vec<Yaml> = texts
         .iter()
         .filter(|(path, _)| !names.is_empty() && is_yaml(path))
