@@ -188,6 +188,10 @@ mod small_host {
     mod memory;
     mod power;
 }
+mod team {
+    mod guide;
+    mod validate;
+}
 mod verify {
     mod main_shapes;
     pub mod ports;

@@ -12,6 +12,13 @@ block stacks/stacks-and-folders.1 | use_services
 renew sync
 write_data wiki
 
+step stacks/turn-a-stack-off.1
+renew sync
+exits 1 wiki_runs
+git revert --no-commit HEAD
+push
+renew sync
+
 step stacks/remove-a-stack.1
 renew sync
 exits 1 wiki_runs
