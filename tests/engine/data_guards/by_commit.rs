@@ -120,11 +120,11 @@ fn a_line_covers_neither_other_data_nor_a_change_that_was_reverted() {
     push(&sandbox, &stack("new", "1"));
     let line = offered_line(&sandbox);
     configure(&sandbox, json!({ "approval_by_commit": true, "windows": closed_window() }));
-    for volume in ["new", "old", "new"] {
+    for volume in ["new", "old"] {
         push_with(&sandbox, &stack(volume, "1"), &line);
         sandbox.renew(["sync"]).expect(0);
     }
-    configure(&sandbox, allowed());
+    push_with(&sandbox, &stack("new", "1"), &line);
     assert_ne!(offered_line(&sandbox), line);
 }
 

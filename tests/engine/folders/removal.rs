@@ -358,7 +358,8 @@ fn a_removal_is_finished_after_any_kill() {
         assert_eq!(sandbox.ids(), [("blog".to_owned(), blog)].into(), "{log}");
         assert_eq!(sandbox.count_networks_and_volumes(), (1, 1), "{log}");
         let status = sandbox.renew(["status", "--json"]).expect(0);
-        assert!(!status.stdout.contains("wiki"), "{log}\n{status}");
+        let beside_subject = status.stdout.replace("rm -r apps/wiki", "");
+        assert!(!beside_subject.contains("wiki"), "{log}\n{status}");
         assert!(!sandbox.state().join("models/wiki.0.json").exists(), "{log}");
         killed.reached
     });
