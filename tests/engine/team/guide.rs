@@ -86,3 +86,18 @@ fn a_stack_is_turned_off_and_on_in_git() {
         assert_eq!(sandbox.shell_in("wiki", "busybox cat /data/page").trim(), "page");
     }
 }
+
+#[test]
+fn an_anonymous_volume_is_not_scaled_away_without_consent() {
+    let Some(sandbox) = discovering(&json!({})) else { return };
+    for (scale, code) in [(1, 0), (0, 3)] {
+        sandbox.push_stacks(&[("wiki", &format!("    volumes: [/data]\n    scale: {scale}\n"))]);
+        sandbox.renew(["sync"]).expect(code);
+        sandbox.runs(&["wiki"]);
+    }
+    let mounts = sandbox.containers()[0]["Mounts"].clone();
+    sandbox.renew(["accept", "wiki"]).expect(0).shows(&["anonymous volume"]);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.runs(&[]);
+    sandbox.docker(["volume", "rm", mounts[0]["Name"].as_str().expect("a name")]);
+}

@@ -50,7 +50,7 @@ pub enum DangerKind {
     VolumeMoved,
     /// A compose service would first start with a blank mount path or password.
     UnsetVariable,
-    /// A whole stack would be taken down, and that may be a mistake or lose track of data.
+    /// A stack or a compose service would be taken down, and that may be a mistake or lose track of data.
     Removal,
     /// The branch has lost commits since data was restored on this host.
     BranchMovedBack,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::danger::{Danger, DangerKind};
-use super::removal::removal;
+use super::removal::{removal, scaled_to_zero};
 use super::renamed::renamed_project;
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, MountSource, moved, moved_volumes};
@@ -22,6 +22,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         add_files_elsewhere(&mut found, stack, desired, memory, observed);
         found.extend(moved_mounts(stack, observed));
         found.extend(mounts_of_removed(stack, memory, observed));
+        found.extend(scaled_to_zero(stack, memory, observed));
         found.extend(moved_by_images(stack, observed));
         found.extend(blank_first_starts(stack, desired, memory, observed));
         found.extend(made_otherwise(stack, memory, observed));
@@ -268,9 +269,8 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
             topology: name.clone(),
             description,
             way_out: format!(
-                "look at `docker {word} inspect {real}` and, in {}, `docker compose config`; \
-                 {rest}",
-                stack.directory
+                "look at `docker {word} inspect {real}` and, in your own clone, `docker compose config`; \
+                 {rest}"
             ),
             fingerprint: format!("topology {} {name}: {before} -> {hash}", stack.project),
         });

@@ -1,22 +1,19 @@
-//! The danger of taking a whole stack down.
+//! The danger of taking a stack or a compose service down.
 
 use std::collections::BTreeSet;
 
 use super::danger::{Danger, DangerKind};
+use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::leaving::Leaving;
 use crate::decide::plan::mounts::MountSource;
-use crate::decide::plan::types::Observed;
+use crate::decide::plan::types::{DesiredStack, Memory, Observed};
 
 /// The dangers of a removal. Each covers a whole project, so that none goes in part.
 pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Danger> {
     let (Leaving { folder, removed, doubt, .. }, mut found) = (leaving, Vec::new());
     for project in removed.iter().map(|key| &key.project).collect::<BTreeSet<_>>() {
-        let keys = removed.iter().filter(|key| key.project == *project);
-        let mut mounts = keys.flat_map(|key| observed.present(key)).flat_map(|it| &it.mounts);
-        let anonymous = mounts.find(|it| matches!(it.source, MountSource::Anonymous(_)));
-        let anonymous = anonymous.map(|mount| {
-            format!("{} is {}, which a revert would not find again", mount.target, mount.source)
-        });
+        let mut keys = removed.iter().filter(|key| key.project == *project);
+        let anonymous = keys.find_map(|key| anonymous_volume(key, observed));
         let reasons: Vec<String> = doubt.map(str::to_owned).into_iter().chain(anonymous).collect();
         found.extend((!reasons.is_empty()).then(|| Danger {
             kind: DangerKind::Removal,
@@ -29,4 +26,32 @@ pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Danger> {
         }));
     }
     found
+}
+
+/// Finds the compose services that would lose an anonymous volume with their last container.
+pub fn scaled_to_zero(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Danger> {
+    let mut found = Vec::new();
+    for (name, _) in stack.services.iter().filter(|(_, service)| service.replicas == 0) {
+        let key = ServiceKey::new(&stack.project, name);
+        // The containers of a change that goes back were never part of a release.
+        let was_on = memory.service(&key).is_some_and(|past| past.replicas > 0);
+        let Some(volume) = anonymous_volume(&key, observed).filter(|_| was_on) else { continue };
+        found.push(Danger {
+            kind: DangerKind::Removal,
+            project: stack.project.clone(),
+            services: BTreeSet::from([name.clone()]),
+            topology: String::new(),
+            description: format!("{name} would have no container: {volume}"),
+            way_out: "revert the commit; or if that data is not needed".to_owned(),
+            fingerprint: format!("removal {}/{name}: scale 0", stack.project),
+        });
+    }
+    found
+}
+
+/// Describes the first anonymous volume of a compose service.
+fn anonymous_volume(key: &ServiceKey, observed: &Observed) -> Option<String> {
+    let mut mounts = observed.present(key).into_iter().flat_map(|container| &container.mounts);
+    let mount = mounts.find(|it| matches!(it.source, MountSource::Anonymous(_)))?;
+    Some(format!("{} is {}, which a revert would not find again", mount.target, mount.source))
 }
