@@ -22,7 +22,7 @@ fn a_commit_accepts_an_edited_mount() {
     nas.sync().expect(0);
     push("new", "");
     nas.sync().expect(3);
-    push("new", text(&nas.renew("status site --json").json(), "/services/0/acceptance/id"));
+    push("new", text(&nas.types("./renew status site --json").json(), "/services/0/acceptance/id"));
     nas.types("docker compose down").expect(0);
     nas.up();
     nas.sync().expect(0);

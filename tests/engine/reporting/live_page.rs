@@ -25,11 +25,13 @@ fn shows(sandbox: &Sandbox, address: SocketAddrV4, moment: &str, parts: &[&str])
         parts.iter().try_fold(&*html, |rest, part| Some(rest.split_once(part)?.1))?;
         Some(html)
     });
-    sandbox.write("page.html", &html);
+    // The pictures show the commands as they are with renew.json in its usual place.
+    let config = format!(" --config {}/renew.json", sandbox.root().display());
+    sandbox.write("page.html", &html.replace(&config, ""));
     sandbox.write("measured.html", &(html + MEASURE));
     let url = |name: &str| format!("file://{}", sandbox.root().join(name).display());
     for width in [390, 1280] {
-        let size = format!("--window-size={width},760");
+        let size = format!("--window-size={width},800");
         browse(sandbox, &url("measured.html"), &[&size, "--dump-dom"])
             .shows(&[&format!(">0 too wide at {width}<")]);
         let Some(folder) = std::env::var_os("SCREENSHOTS") else { continue };
