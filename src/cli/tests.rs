@@ -107,7 +107,7 @@ fn wrong_lines_are_told_apart() {
         ("sync --service=", "--service needs the name of a service"),
         ("accept", "accept needs the name of a service"),
         ("rollback a --to x", "--to needs the number of a release, not x"),
-        ("accept a b", "`accept` takes no b"),
+        ("follow a b", "`follow` takes no b"),
         ("status --watch --check", "status takes --check or --watch"),
         ("logs shop", "there is no command `logs`; did you mean `compose NAME -- logs`?"),
         ("run extra", "`run` takes no extra"),
