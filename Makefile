@@ -1,10 +1,7 @@
-# Shortcuts for cargo and scripts/. docs/internals/testing.md describes the test targets.
-# Add --locked or the like with CARGO_FLAGS; PREFIX and DESTDIR are for `make install`.
-.PHONY: build test test-features test-rest setup-rest thorough crossings histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image
+# Shortcuts for cargo and scripts/. `make help` prints each `###` heading, and the `##` lines above each target.
+.PHONY: build test test-features test-rest setup-rest thorough crossings histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
+.DEFAULT_GOAL := build
 PREFIX ?= /usr/local
-
-build:
-	cargo build --release $(CARGO_FLAGS)
 
 # Older names: STORIES for TESTS, and NIGHTS and NIGHT for SEEDS and SEED of the random rollbacks.
 # Other tests read SEEDS and SEED too, so the last two select only the random rollbacks by default.
@@ -24,141 +21,176 @@ SUPERVISED = RUST_TEST_THREADS=$(THREADS) DEADLINE=$(DEADLINE) scripts/tally \
 	cargo test --config "target.'cfg(all())'.runner=['$(CURDIR)/scripts/supervise-tests']" --no-fail-fast $(CARGO_FLAGS)
 MAIN_FEATURES = $(shell awk '/^[a-z]/ { print $$1 }' tests/engine/main_features.txt)
 
-# Every test that needs no engine, and then one test of each main feature on a real docker engine.
-# What this machine or user cannot run is left out by name; with RENEW_ENGINE_TIER=required it fails.
+### Every day
+
+## Builds target/release/renew, as plain `make` does.
+## Add --locked or the like with CARGO_FLAGS, here and in the tests.
+build:
+	cargo build --release $(CARGO_FLAGS)
+
+## Shows a takeover and rollbacks. KEEP=1 keeps its repository and containers.
+demo:
+	scripts/demo
+
+## Runs every test that needs no docker engine, except the slow `endless`.
+unit:
+	SHARD= $(SUPERVISED) --lib --test local --test repo
+
+## Runs `unit` and `test-features`: five minutes on two cores, once compiled.
+## It names the tests that cannot run here; RENEW_ENGINE_TIER=required fails them.
 test:
 	@scripts/setup test || echo "make test: the tests that need what is missing cannot run; the others follow"
 	cargo test --no-run $(CARGO_FLAGS) --lib --test local --test repo --test engine
 	@scripts/tally $(MAKE) --no-print-directory --keep-going --jobs=1 unit test-features
 
-# The second half of `make test`.
+## Runs `clippy` and checks the format.
+lint: clippy
+	cargo fmt --check
+
+## Writes the reference pages and the schemas from the tables in the source.
+docs:
+	WRITE_DOCS=1 cargo test $(CARGO_FLAGS) --test repo -- --exact reference::the_generated_pages_are_current
+
+## Installs the built program with its units, man page and completions.
+## It takes PREFIX and DESTDIR, and switches nothing on.
+install:
+	packaging/place target/release/renew $(PREFIX) $(DESTDIR)
+
+## Prints this list.
+help:
+	@awk -F: '/^### / { print gap substr($$0, 5) ":"; gap = "\n" } \
+		/^## / { text[++lines] = substr($$0, 4) } \
+		/^[a-z]/ { for (i = 1; i <= lines; i++) printf "  %-14s %s\n", (i == 1 ? $$1 : ""), text[i]; lines = 0 }' \
+		$(firstword $(MAKEFILE_LIST))
+
+### More checks
+
+## Tests each main feature on a real engine: tests/engine/main_features.txt.
 test-features:
 	@SHARD= $(SUPERVISED) --test engine -- --exact $(MAIN_FEATURES)
 
-# The other engine tests that every change must pass, as root. SHARD=2/4 runs a quarter.
+## Runs the other engine tests that every change must pass, as root: 20 minutes.
+## SHARD=2/4 runs a quarter.
 test-rest: setup-rest
 	@RENEW_ENGINE_TIER=required $(SUPERVISED) --test engine -- --exact $(addprefix --skip ,$(MAIN_FEATURES))
 
-# The remaining tests: failures and rare cases. TESTS="heal:: git::" selects some, SHARD=2/4 a quarter.
+## Runs the remaining tests, of failures and rare cases: about an hour.
+## TESTS="heal:: git::" selects some, and SHARD=2/4 a quarter.
 thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
 	RENEW_ENGINE_TIER=required $(SUPERVISED) --test thorough -- $(TESTS)
 
-# States, changes and events that meet, so that every pair occurs. SEED=2 draws other cells,
-# CELLS='Approval:*:Removed' selects some, and RENEW=PATH tries another binary.
+## Runs `test-features` and `test-rest` on the newest engine of `matrix`, as root,
+## with the containerd store and the compose of the image.
+## TESTS="heal:: git::" selects among all engine tests instead.
+## COMPOSE=5.6.1, COMPOSE=newest or COMPOSE_PLUGIN=FILE chooses another compose.
+current: $(if $(TESTS),setup,setup-rest)
+	scripts/matrix current $(if $(TESTS),-- $(TESTS),--main)
+
+## Runs clippy on the program and on all tests.
+# --all-targets leaves out the suites with `test = false`.
+clippy:
+	cargo clippy $(CARGO_FLAGS) --all-targets -- -D warnings
+	cargo clippy $(CARGO_FLAGS) --test '*' -- -D warnings
+
+## Checks the licences, sources and known holes of the crates, with cargo-deny.
+deny:
+	cargo deny check
+
+### Long tests and measurements
+
+## Tests every pair of states, changes and events. SEED=2 draws other cells,
+## CELLS='Approval:*:Removed' selects some, and RENEW=PATH tries another binary.
 crossings: setup-test
 	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' cargo test $(CARGO_FLAGS) --test engine -- crossings:: --skip histories:: --nocapture
 
-# Random histories from SEED on: of stacks whose waits overlap, and of a stack with a busy customer.
-# OF=stacks or OF=data selects one kind.
+## Tests random histories from SEED on. OF=stacks selects stacks whose waits
+## overlap, and OF=data a stack with a busy customer.
 histories: setup-rest
 	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 
-# A hundred thousand ticks of the daemon. Part of `thorough`.
+## Runs a hundred thousand ticks of the daemon. It is part of `thorough`.
 endless:
 	SHARD= $(SUPERVISED) --test endless
 
-# A hundred random rollbacks, then the kill matrix. POINT=change:engine:3:before:all runs one point;
-# RESUME=FILE records progress in FILE and resumes from it.
+## Runs `leases`, a hundred random rollbacks and the kill matrix: several hours.
+## POINT=change:engine:3:before:all runs one point.
+## RESUME=FILE records progress in FILE and resumes from it.
 chaos: setup $(if $(POINT)$(RESUME),,leases)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required cargo test $(CARGO_FLAGS) --test thorough -- self_update::kills --nocapture)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 cargo test $(CARGO_FLAGS) --test thorough -- rollback::random::random_ --nocapture)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: builds::killed:: a_tag_comes_back_after_any_kill a_failed_tag_arrives_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 
-# A hundred kills of the holder of a lease slot: between its requests to etcd, then in a change on three hosts. Part of `chaos`.
+## Kills the holder of a lease slot a hundred times: between its requests to etcd,
+## then in a change on three hosts.
 leases: setup-rest
 	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test thorough -- fleet::lease::no_slot
 	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test engine -- fleet::lease_rollout::
 
-# A daemon that ticks every second for 20 minutes: it must not grow. MINUTES=2 for less.
+## Checks for 20 minutes that a busy daemon does not grow. MINUTES=2 is shorter.
 soak: setup-rest
 	RENEW_ENGINE_TIER=required MINUTES=$(MINUTES) cargo test $(CARGO_FLAGS) --test soak -- --nocapture
 
-# Fuzzes the parsers of untrusted input for a minute. SECONDS=600 runs longer, SEED=7 tries other inputs,
-# PARSER=manifest selects a parser.
+## Fuzzes the parsers of untrusted input for a minute. SECONDS=600 runs longer,
+## SEED=7 tries other inputs, and PARSER=manifest selects a parser.
 fuzz:
 	env SEED=$(or $(SEED),1) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) cargo test $(CARGO_FLAGS) --lib \
 		-- --exact fuzz::runner::parsers_accept_or_reject_any_input --nocapture
 
-# Every test that needs no docker engine, except the slow `endless`.
-unit:
-	SHARD= $(SUPERVISED) --lib --test local --test repo
+## Runs the engine tests on several engines and compose plugins, as root:
+## 45 minutes for each pair on two cores. MATRIX="28.5 20.10/2.40" selects some.
+matrix: setup
+	scripts/matrix $(MATRIX)
 
-# Writes docs/reference/, docs/errors.md and renew.schema.json from the tables in the source.
-docs:
-	WRITE_DOCS=1 cargo test $(CARGO_FLAGS) --test repo -- --exact reference::the_generated_pages_are_current
+## Measures time and memory against their budgets. SECTIONS="hook start" selects
+## some, and ENGINE=current measures on the engine of `current`.
+bench: setup-rest
+	$(if $(ENGINE),scripts/matrix --bench $(ENGINE),cargo bench $(CARGO_FLAGS)) -- $(SECTIONS)
 
-# The manual as a site with search, in target/book.
+### Publishing
+
+## Builds a static binary that runs on any Linux of this architecture.
+release:
+	scripts/release
+
+## Builds Debian packages, tarballs, binaries and SBOMs in dist/.
+## ARCH=amd64 selects one architecture.
+package:
+	packaging/build-deb.sh $(ARCH)
+
+## Builds the container image, as `renew` or IMAGE=NAME.
+## BASE=NAME builds it on another image of Debian 13.
+image:
+	packaging/image/build
+
+## Builds the manual as a site with search, in target/book.
 book:
 	scripts/book
 
-# The pictures of the README: a run of the demo, and the status page.
+## Draws the pictures of the README, as root: the demo and the status page.
 picture: picture-page
 	scripts/demo 2>&1 | scripts/picture
 
-# The page in a real browser, on a host with the name node1. Needs root.
+## Draws only the status page, in a real browser and with the host name node1.
 picture-page: setup
 	mkdir -p target/pictures
 	SCREENSHOTS=$(CURDIR)/target/pictures RENEW_ENGINE_TIER=required unshare --uts sh -c \
 		'hostname node1 && cargo test $(CARGO_FLAGS) --test thorough -- live_page::a_deployment_shows'
 	cp target/pictures/mixed-1280-light.png docs/page.png
 
-# --all-targets leaves out the suites with `test = false`.
-clippy:
-	cargo clippy $(CARGO_FLAGS) --all-targets -- -D warnings
-	cargo clippy $(CARGO_FLAGS) --test '*' -- -D warnings
+### Tools for the tests
 
-lint: clippy
-	cargo fmt --check
-
-# The engine tests against several engines and compose plugins, by hand: MATRIX="28.5 20.10/2.40".
-matrix: setup
-	scripts/matrix $(MATRIX)
-
-# The engine tests of `make test` and `make test-rest` on the newest engine of the matrix, with the containerd
-# store and the compose of the image. TESTS="heal:: git::" selects among all engine tests instead. COMPOSE=5.6.1,
-# COMPOSE=newest or COMPOSE_PLUGIN=FILE chooses another compose.
-current: $(if $(TESTS),setup,setup-rest)
-	scripts/matrix current $(if $(TESTS),-- $(TESTS),--main)
-
-# KEEP=1 keeps the demo's repository and containers.
-demo:
-	scripts/demo
-
-# Measures time and memory against their budgets. SECTIONS="hook start" selects some, and ENGINE=current
-# measures on the engine of `make current`.
-bench: setup-rest
-	$(if $(ENGINE),scripts/matrix --bench $(ENGINE),cargo bench $(CARGO_FLAGS)) -- $(SECTIONS)
-
-# A static binary that runs on any Linux of this architecture.
-release:
-	scripts/release
-
-# dist/: Debian packages, tarballs, binaries and SBOMs. ARCH=amd64 for one architecture.
-package:
-	packaging/build-deb.sh $(ARCH)
-
-# The container image, as `renew` or IMAGE=NAME. BASE=NAME builds it on another image of Debian 13.
-image:
-	packaging/image/build
-
-# Licences, sources and known holes of the crates, with cargo-deny.
-deny:
-	cargo deny check
-
-# Installs the tools of all tests, or only those of `make test-rest` or `make test`.
+## Installs the tools of all tests.
 setup: setup-rest
 	scripts/setup all
 	@scripts/gitea || echo "setup: the test with a real Gitea cannot run"
 
+## Installs the tools of `test-rest`.
 setup-rest:
 	scripts/setup rest
 	packaging/image/base
 	@packaging/image/tools || echo "setup: the tests with real sops or the compose of the image will be left out"
 
+## Installs the tools of `test`.
 setup-test:
 	scripts/setup test
-
-# The program with its units, man page and completions; nothing is switched on.
-install:
-	packaging/place target/release/renew $(PREFIX) $(DESTDIR)

@@ -1,4 +1,4 @@
-# The checks of every change. docs/internals/testing.md describes the make targets.
+# The checks of every change. `make help` describes the targets.
 name: test
 
 on:

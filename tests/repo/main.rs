@@ -8,6 +8,7 @@
 )]
 
 mod docs;
+mod makefile;
 mod reference;
 mod setup;
 mod supervision;
