@@ -198,8 +198,10 @@ fn every_page_is_linked_and_every_link_resolves() {
             let (file, heading) = target.split_once('#').unwrap_or((target, ""));
             let folder = page.parent().expect("a folder");
             let leads_to = if file.is_empty() { page.clone() } else { folder.join(file) };
-            let text = fs::read_to_string(&leads_to)
+            // A picture is no text.
+            let bytes = fs::read(&leads_to)
                 .unwrap_or_else(|_| panic!("{}: no file {target}", page.display()));
+            let text = String::from_utf8_lossy(&bytes);
             let found = heading.is_empty() || headings(&text).contains(heading);
             assert!(found, "{}: no heading {target}", page.display());
             if leads_to != page {
