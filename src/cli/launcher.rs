@@ -19,10 +19,6 @@ pub fn launch(commands: &[Command]) {
     if env::text(SLOT_VARIABLE).is_some() || container::is_inside() {
         return;
     }
-    // The clone that `validate --compose` checks could bring a state directory with a binary.
-    if ["validate", "--compose"].iter().all(|word| std::env::args_os().any(|it| it == *word)) {
-        return;
-    }
     let Some((file, kind)) = scan(commands, Parser::from_env()) else { return };
     let dir = SlotDir::at(&last_good::find_state_dir(&file.path));
     if !dir.is_trusted() {
