@@ -14,6 +14,7 @@ pub mod clone;
 mod command;
 pub mod differences;
 mod discovery;
+pub(crate) mod ending;
 pub mod fast_forward;
 pub mod fetch;
 pub mod filtered;

@@ -103,11 +103,6 @@ impl Git<'_> {
         Ok(whole)
     }
 
-    /// The last 64 KiB of a file, as text. Neither renew nor git holds a large file whole.
-    pub(crate) fn ending(&self, entry: TreeEntry<'_>) -> Result<String, Problem> {
-        self.tail_of(&["-c", "core.bigFileThreshold=8m", "cat-file", "blob", entry.oid])
-    }
-
     /// The content of one path of a commit, if it has that path.
     ///
     /// # Errors

@@ -74,6 +74,11 @@ impl Files {
         self.work(|| super::fs::read_bounded(path, limit))
     }
 
+    /// Reads the last so many `bytes` of a regular file.
+    pub(crate) fn read_end(self, path: &Path, bytes: u64) -> io::Result<Vec<u8>> {
+        self.work(|| super::fs::read_end(path, bytes))
+    }
+
     /// Selects those of `paths` for which the user lacks a permission.
     pub(crate) fn denied<'p>(
         self,

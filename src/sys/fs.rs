@@ -3,7 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "the replacement of these calls")]
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Component, Path, PathBuf};
@@ -61,6 +61,16 @@ pub fn read_bounded(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 /// Like [`read_bounded`], as lossy UTF-8. Returns an empty text on any error.
 pub fn text_or_empty(path: &Path, limit: u64) -> String {
     String::from_utf8_lossy(&read_bounded(path, limit).unwrap_or_default()).into_owned()
+}
+
+/// Reads the last so many `bytes` of a regular file.
+pub(super) fn read_end(path: &Path, bytes: u64) -> io::Result<Vec<u8>> {
+    let mut file = open_regular(&handle_of(path)?, path)?;
+    let start = file.metadata()?.len().saturating_sub(bytes);
+    file.seek(SeekFrom::Start(start))?;
+    let mut content = Vec::new();
+    file.take(bytes).read_to_end(&mut content)?;
+    Ok(content)
 }
 
 /// Checks that [`read_bounded`] would read a file, without opening it.

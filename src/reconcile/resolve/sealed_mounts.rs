@@ -10,7 +10,7 @@ use super::decrypt::{Use, decrypt};
 use super::env_file::BYTES_MAX;
 use super::recipe::in_commit;
 use crate::config::Service;
-use crate::git::EntryKind;
+use crate::git::{EntryKind, ending};
 use crate::problem::foreign::decrypt::{has_mac, sops_ending};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
@@ -103,7 +103,7 @@ impl SealedMounts<'_> {
         let Some(large) = export.entry(file).filter(|entry| entry.size > BYTES_MAX) else {
             return Ok(sops_ending(&text_or_empty(&export.root().join(file), BYTES_MAX)).is_some());
         };
-        let is_sealed = has_mac(&self.resolver.git.ending(large)?);
+        let is_sealed = has_mac(&ending::read(self.resolver.git, large)?);
         if is_sealed && self.service.decrypt_files {
             return Err(Problem::setup(
                 Cause::EncryptedValue,

@@ -82,3 +82,26 @@ fn a_large_file_arrives_without_being_held_in_memory() {
     sandbox.renew_by_shell(r#"ulimit -d 131072; exec "$@""#, ["sync"]).expect(0);
     assert_eq!(sandbox.host.join("large").metadata().expect("the file").len(), 150 << 20);
 }
+
+#[test]
+fn a_large_mounted_file_that_has_changed_is_not_read_for_a_later_commit() {
+    let Some(sandbox) = three_running() else { return };
+    let _server = GitServer::start(&sandbox);
+    let stack = format!("{THREE}    volumes: [./large:/large:ro]\n");
+    let checksum = "echo sops_mac=ENC[AES256_GCM,data:x,iv:y,tag:z,type:str]";
+    // The server sends the second version as a difference.
+    for script in ["yes line | head -c 100M", checksum] {
+        shell(&sandbox, &format!("{script} >>author/large"));
+        sandbox.commit(&[("compose.yaml", &stack)], "A large file");
+        sandbox.renew(["sync"]).expect(0);
+    }
+    let limited = |command| sandbox.renew_by_shell(r#"ulimit -d 131072; exec "$@""#, [command]);
+    for (tag, meanwhile) in [("web:2", ":"), ("web:3", "touch SANDBOX/large")] {
+        shell(&sandbox, meanwhile);
+        sandbox.publish(tag);
+        sandbox.commit(&[("compose.yaml", &stack.replace("web:1", tag))], "A later commit");
+        limited("plan").expect(0).shows(&["sealed_file"]);
+        limited("sync").expect(0);
+        assert!(sandbox.version("web").starts_with(tag));
+    }
+}
