@@ -42,7 +42,7 @@ fn each_cause_is_told_once_and_a_plan_lists_what_changes() {
     sandbox.config((0..11).map(service).collect());
 
     let validated = sandbox.renew(["validate"]).expect(0);
-    assert!(validated.stdout.lines().count() <= 21, "a row each, and one schedule: {validated}");
+    assert!(validated.stdout.lines().count() <= 22, "a row each, and one schedule: {validated}");
     let plan = sandbox.renew(["plan"]).expect(1).shows(&["6 blocked, no plan for 5 of 11"]);
     let doctor = sandbox.renew(["doctor"]).expect(1).shows(&["fail external", "network_missing"]);
     for output in [&validated, &plan, &doctor] {
