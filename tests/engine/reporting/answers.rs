@@ -110,20 +110,24 @@ fn health_comes_from_the_engine_and_is_unknown_while_that_hangs() {
         wait_for(words, 300, || Some(summary()).filter(|it| answers(it) == words))
     };
     summary_with(GREEN);
-    wait_for("the first runs", 300, || (sandbox.metric("renew_workers_busy") == 0.0).then_some(()));
+    // Each view gives the engine a few seconds, and says "unknown" if other tests keep it busy for longer.
+    let comes_true =
+        |what, is_true: &dyn Fn() -> bool| wait_for(what, 300, || is_true().then_some(()));
 
     sandbox.writes_nothing(|| {
         shell(&sandbox, "rm verdicts/shop-1.good; docker stop SANDBOX-blog-blog-1");
         let summary = summary_with("failure: blog matches stopped, shop matches unhealthy");
         assert_eq!((&summary["running"], &summary["needs_human"]), (&json!(0), &json!(0)));
-        assert!(
+        comes_true("the page", &|| {
             ask(address, "GET /", "", "")
                 .body
                 .contains("<h1>0 of 2 services as declared, 1 not working")
-        );
-        assert_eq!(exit_code_now(&sandbox), 2);
+        });
+        comes_true("the answer of wait", &|| exit_code_now(&sandbox) == 2);
         shell(&sandbox, "docker rm -f SANDBOX-shop-shop-1");
-        sandbox.renew(["metrics"]).shows(&[r#"compose_service="shop",health="down"} 1"#]);
+        comes_true("the metrics", &|| {
+            sandbox.renew(["metrics"]).stdout.contains(r#"compose_service="shop",health="down"} 1"#)
+        });
     });
 
     engine.be_silent(true);
