@@ -1,4 +1,4 @@
-//! The budgets of the README, measured: a table for each section. Run with `cargo bench`.
+//! The budgets for time and memory, measured: a table for each section. Run with `cargo bench`.
 //!
 //! A section is a function that adds rows; to measure something else, write one and list it.
 
@@ -29,6 +29,8 @@ mod host;
 mod idle;
 #[path = "renew_bench/memory.rs"]
 mod memory;
+#[path = "renew_bench/outage.rs"]
+mod outage;
 #[path = "renew_bench/push.rs"]
 mod push;
 #[path = "renew_bench/round.rs"]
@@ -48,12 +50,14 @@ mod support;
 mod table;
 #[path = "renew_bench/validate.rs"]
 mod validate;
+#[path = "renew_bench/watch.rs"]
+mod watch;
 
 use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 16] = [
+const SECTIONS: [Section; 17] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("control", control::measure),
@@ -66,6 +70,7 @@ const SECTIONS: [Section; 16] = [
     ("start", start::measure),
     ("heal", heal::measure),
     ("hook", hook::measure),
+    ("outage", outage::measure),
     ("hook-growth", hook::growth),
     ("growth", round::growth),
     ("push", push::measure),

@@ -31,7 +31,7 @@ const BUILT_STACK: &str = r#"services:
     command: [sh, -c, "trap 'exit 0' TERM; busybox httpd -f -h / & wait"]
 "#;
 const DOCKERFILE: &str = "FROM IMAGES/base:1\nCOPY page /\nRUN cat /page >/index.html\n";
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub fn measure(table: &mut Table) {
     let Some(sandbox) = memory::sandbox() else { return };
@@ -105,7 +105,8 @@ pub fn until_answered(address: SocketAddr, version: usize) -> (Duration, Duratio
     }
 }
 
-fn ask(address: SocketAddr) -> Option<usize> {
+/// The version that answers, if one does.
+pub fn ask(address: SocketAddr) -> Option<usize> {
     let mut stream = TcpStream::connect_timeout(&address, 3 * POLL_INTERVAL).ok()?;
     stream.set_read_timeout(Some(3 * POLL_INTERVAL)).ok()?;
     stream.write_all(b"GET / HTTP/1.0\r\n\r\n").ok()?;

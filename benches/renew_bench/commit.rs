@@ -57,7 +57,7 @@ fn costs(table: &mut Table, stacks: usize) -> Option<Costs> {
         };
         (0..ROUNDS).map(once).sum::<Duration>() / ROUNDS
     };
-    let folder = sandbox.host.join(sandbox.fill(&path(0))).with_file_name("");
+    let folder = host.folder(0);
     let costs = Costs {
         by_hand: mean(&bump, &|| by_hand(&folder, BY_HAND)),
         bump: mean(&bump, &sync),

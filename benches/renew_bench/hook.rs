@@ -26,10 +26,11 @@ pub fn measure(table: &mut Table) {
     let Some(served) = Served::open(40) else { return };
     let [ours, theirs] = in_turn(ROUNDS, &|| served.bump_by_hook(1), &|| served.bump_by_hand(1));
     compare(table, "40 stacks, one bump until it answers", [ours.wall, theirs.wall], 1.5);
-    compare(table, "its processor time", [ours.cpu, theirs.cpu], 3.0);
+    compare(table, "its processor time", [ours.cpu, theirs.cpu], 2.0);
     let [ours, theirs] =
         in_turn(3, &|| served.bump_by_hook(ANSWERING), &|| served.bump_by_hand(ANSWERING));
     compare(table, "ten bumps in one commit", [ours.wall, theirs.wall], 1.0);
+    compare(table, "their processor time", [ours.cpu, theirs.cpu], 1.5);
     let theirs = served.removals(&|n| served.up_by_hand(n));
     served.host.sandbox.amend_config(|config| config["heal_on_events"] = true.into());
     served.host.sandbox.control("POST /reload", "");
@@ -148,11 +149,7 @@ impl Served {
     }
 
     fn up_by_hand(&self, n: usize) {
-        let sandbox = &self.host.sandbox;
-        by_hand(
-            &sandbox.host.join(sandbox.fill(&path(n))).with_file_name(""),
-            "docker compose up -d",
-        );
+        by_hand(&self.host.folder(n), "docker compose up -d");
     }
 
     /// The median time from the removal of a container until it answers again.

@@ -1,6 +1,6 @@
 //! A host with many stacks in one repository, each a service of its own.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -31,6 +31,11 @@ impl Host {
         sandbox.commit(&files, "The stacks");
         sandbox.host_pull();
         Some(Host { server: GitServer::start(&sandbox), sandbox })
+    }
+
+    /// The folder of a stack in the host's clone.
+    pub fn folder(&self, n: usize) -> PathBuf {
+        self.sandbox.host.join(self.sandbox.fill(&path(n))).with_file_name("")
     }
 
     /// Configures the first so many stacks, with these defaults.

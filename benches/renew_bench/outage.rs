@@ -118,7 +118,7 @@ impl Site {
         let sandbox = &self.host.sandbox;
         sandbox.renew(["sync"]).expect(0);
         let by_sync = self.crashes(&|| {
-            sandbox.renew(["sync"]).expect(2).shows(&["rolled back"]);
+            sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back"]);
         });
         sandbox.amend_config(|config| config["run_on_start"] = false.into());
         let (_daemon, listener) = sandbox.start_listening();
@@ -130,7 +130,7 @@ impl Site {
                 sleep(Duration::from_secs(5));
                 (last_run() != before).then_some(())
             });
-            sandbox.renew(["status", "s0"]).shows(&["rolled back"]);
+            sandbox.renew(["status", "s0", "--json"]).shows(&["rolled_back"]);
         });
         [("renew sync", by_sync), ("the daemon", by_daemon)]
     }

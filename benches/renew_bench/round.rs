@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::host::{Host, fetch_time};
 use crate::table::{Figure, Table};
-use crate::{cpu, idle};
+use crate::{cpu, idle, watch};
 
 /// The time for which the daemon is measured.
 const WATCHED_S: u32 = 30;
@@ -35,13 +35,16 @@ pub fn measure(table: &mut Table) {
 /// 400 stacks against 40.
 pub fn growth(table: &mut Table) {
     let Some(host) = Host::open(400, 1) else { return };
-    let [few, many] = [(40, 2), (400, 10)].map(|(stacks, period_s)| {
+    let [(few, few_views), (many, many_views)] = [(40, 2), (400, 10)].map(|(stacks, period_s)| {
         start(&host, stacks, period_s);
         table.figure("settled stacks of 1", Figure::Count(stacks as u64), None);
-        rounds(table, &host, period_s)
+        (rounds(table, &host, period_s), watch::measure(table, &host))
     });
     table.ratio("400 stacks, times 40: the daemon's round", many[0], few[0], Some(11.0));
     table.ratio("  renew sync", many[1], few[1], Some(11.0));
+    for (n, view) in watch::VIEWS.iter().enumerate() {
+        table.ratio(&format!("  {view}"), many_views[n], few_views[n], Some(12.0));
+    }
 }
 
 /// Starts the first so many stacks, and waits until they count as settled.
