@@ -118,7 +118,7 @@ pub(crate) fn judge(period: Period, sign: Sign, excuse: Option<Excuse>, time: Ti
         ) => Ruling::Wait,
         (Sign::TurnedUnhealthy, Some(_), Left) => Ruling::Wait,
         // These restarts count if it crashes again once the neighbour has proved ready.
-        (Sign::Restarted { .. }, Some(Excuse::Resuming), Left) => Ruling::Wait,
+        (Sign::Restarted { .. }, Some(Excuse::Doubtful), Left) => Ruling::Wait,
         (Sign::Restarted { .. }, Some(_), Left) => Ruling::Forgive,
 
         // A backup may take longer than any timeout, and the old version needs the database too.

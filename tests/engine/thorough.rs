@@ -251,6 +251,7 @@ mod verify {
     pub mod broken_check;
     pub mod busy;
     mod crashes;
+    mod crowd;
     pub mod evidence;
     pub mod failure_attribution;
     mod further_shapes;

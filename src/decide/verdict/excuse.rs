@@ -13,8 +13,9 @@ const USUAL_STOP: TimeDelta = TimeDelta::seconds(10);
 /// The ways in which a neighbour explains a failure, the weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Excuse {
-    /// renew has only stopped and started it, and it is not known to be ready yet.
-    Resuming,
+    /// It was most likely ready, but that is not known: renew has only stopped and started it, or has
+    /// never seen it down.
+    Doubtful,
     /// It has crashed, is unhealthy or has just started.
     Unready,
     /// Somebody stopped it.
@@ -45,6 +46,8 @@ pub(crate) enum Readiness {
     Healthy(DateTime<Utc>),
     /// It has no health check, and listened by this time.
     Listening(DateTime<Utc>),
+    /// The same for a bystander without data, if this was the first look at it.
+    NeverSeenDown(DateTime<Utc>),
     /// It has no health check, and renew has only stopped and started it. Unless it is found at work, it
     /// is ready at this time.
     Resumed(DateTime<Utc>),
@@ -124,8 +127,10 @@ pub(crate) fn excuse(
                 && at - since <= times.timeout
                 && ready_at(of, since).is_none_or(|ready| run.start < ready) =>
         {
-            let is_resumed = matches!(of.readiness, Readiness::Resumed(_));
-            Some(if is_resumed { Excuse::Resuming } else { Excuse::Unready })
+            match of.readiness {
+                Readiness::Resumed(_) | Readiness::NeverSeenDown(_) => Some(Excuse::Doubtful),
+                _ => Some(Excuse::Unready),
+            }
         }
         NeighbourState::Running { sick_since: None, .. } => None,
         NeighbourState::Running { sick_since: Some(since), .. }
@@ -150,7 +155,7 @@ pub(crate) fn excuse(
 /// bystander: a database may listen long before it answers.
 fn ready_at(of: &Neighbour, started: DateTime<Utc>) -> Option<DateTime<Utc>> {
     match (of.readiness, of.relation) {
-        (Readiness::Healthy(at) | Readiness::Resumed(at), _)
+        (Readiness::Healthy(at) | Readiness::Resumed(at) | Readiness::NeverSeenDown(at), _)
         | (Readiness::Listening(at), Relation::Bystander) => Some(at),
         (Readiness::Portless, Relation::Bystander) => Some(started + PORTLESS_START),
         (Readiness::Unknown | Readiness::Listening(_) | Readiness::Portless, _) => None,

@@ -8,7 +8,7 @@ use super::Period::{Probation, Soak, Verification};
 use super::Ruling::{Fail, Forgive, Good, LastTry, Leave, Wait};
 use super::Time::{Left, Up};
 use super::activity::{WorkCounters, is_at_work};
-use super::excuse::Excuse::{NeededAndStopped, Resuming, Stopped, Unready};
+use super::excuse::Excuse::{Doubtful, NeededAndStopped, Stopped, Unready};
 use super::excuse::{ChangeTimes, Neighbour, NeighbourState, Readiness, Relation, excuse};
 use super::{Sign, judge};
 
@@ -38,7 +38,7 @@ fn a_change_fails_only_on_evidence() {
         (Verification, restarted(3, 3), None, Left, Fail),
         // A late dependency excuses restarts, but only for a while.
         (Verification, restarted(9, 9), Some(Unready), Left, Forgive),
-        (Verification, restarted(9, 9), Some(Resuming), Left, Wait),
+        (Verification, restarted(9, 9), Some(Doubtful), Left, Wait),
         (Verification, restarted(9, 1), None, Left, Wait),
         (Verification, restarted(9, 1), Some(Unready), Up, Fail),
         (Verification, restarted(9, 1), Some(NeededAndStopped), Up, Leave),
@@ -124,7 +124,7 @@ fn only_a_neighbour_that_the_old_version_needed_excuses_a_failure() {
 /// The neighbour started at 1,001, and the container fails at 1,050.
 #[test]
 fn a_neighbour_excuses_only_starts_from_before_it_came_up() {
-    use Readiness::{Healthy, Listening, Portless, Resumed, Unknown};
+    use Readiness::{Healthy, Listening, NeverSeenDown, Portless, Resumed, Unknown};
     use Relation::{Bystander, Dependency, Other};
     for (relation, readiness, started, expected) in [
         (Dependency, Healthy(at(1005)), 1004, Some(Unready)),
@@ -133,8 +133,10 @@ fn a_neighbour_excuses_only_starts_from_before_it_came_up() {
         (Bystander, Unknown, 1049, Some(Unready)),
         (Bystander, Listening(at(1005)), 1004, Some(Unready)),
         (Bystander, Listening(at(1005)), 1006, None),
+        (Bystander, NeverSeenDown(at(1005)), 1004, Some(Doubtful)),
+        (Bystander, NeverSeenDown(at(1005)), 1006, None),
         (Other, Listening(at(1005)), 1006, Some(Unready)),
-        (Dependency, Resumed(at(1007)), 1006, Some(Resuming)),
+        (Dependency, Resumed(at(1007)), 1006, Some(Doubtful)),
         (Dependency, Resumed(at(1007)), 1008, None),
         (Bystander, Portless, 1010, Some(Unready)),
         (Bystander, Portless, 1012, None),

@@ -1,5 +1,7 @@
 //! Error messages of the docker engine, and the status text in its list of containers.
 
+use chrono::TimeDelta;
+
 /// A fact in the status text of a container, such as `Up 5 seconds (health: starting)`.
 /// Durations are those of `HumanDuration` in docker/go-units.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +28,19 @@ impl StatusText {
                 is_up && (status.contains(" second") || status.contains("About a minute"))
             }
         }
+    }
+}
+
+/// The time for which a container has run at least, by its `status`. Of hours and days it counts one hour.
+pub(crate) fn least_uptime(status: &str) -> TimeDelta {
+    let number = |word: &str| word.parse::<u8>().map_or(0, i64::from);
+    match Vec::from_iter(status.split(' '))[..] {
+        ["Up", count, "seconds", ..] => TimeDelta::seconds(number(count)),
+        ["Up", "About", "a", "minute", ..] => TimeDelta::minutes(1),
+        ["Up", count, "minutes", ..] => TimeDelta::minutes(number(count)),
+        ["Up", "About", "an", "hour", ..]
+        | ["Up", _, "hours" | "days" | "weeks" | "months" | "years", ..] => TimeDelta::hours(1),
+        _ => TimeDelta::zero(),
     }
 }
 

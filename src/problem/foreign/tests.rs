@@ -60,6 +60,21 @@ fn status_texts() {
 }
 
 #[test]
+fn an_uptime_is_never_overestimated() {
+    for (status, seconds) in [
+        ("Up Less than a second", 0),
+        ("Up 45 seconds (healthy)", 45),
+        ("Up About a minute", 60),
+        ("Up 7 minutes", 420),
+        ("Up 2 hours", 3600),
+        ("Up 3 fortnights", 0),
+        ("Restarting (1) 5 seconds ago", 0),
+    ] {
+        assert_eq!(super::engine::least_uptime(status).num_seconds(), seconds, "{status}");
+    }
+}
+
+#[test]
 fn causes_of_failed_pulls() {
     for (message, expected) in [
         ("pull access denied for web, repository does not exist", Cause::PullDenied),

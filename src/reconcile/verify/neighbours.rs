@@ -16,6 +16,7 @@ use crate::decide::verdict::excuse::{
 use crate::decide::verdict::exits::ExitLog;
 use crate::docker::engine::{Container, Inspected, State, signal_times};
 use crate::problem::Problem;
+use crate::problem::foreign::engine::{StatusText, least_uptime};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::written_by;
 use crate::reconcile::observe::checks::overlook;
@@ -95,7 +96,10 @@ impl Neighbours {
         let (engine, now) = (clients.engine()?, clients.clock.now());
         let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
         let mut list = Vec::new();
-        for container in around(clients, failing, &setting.key)? {
+        let mut suspects = around(clients, failing, &setting.key)?;
+        let listed = clients.clock.now();
+        suspects.retain(|it| signalled.contains_key(&it.id) || !is_long_up(it, listed, setting));
+        for container in suspects {
             let Some(mut inspected) = engine.inspect(&container.id)? else { continue };
             overlook(&setting.checks, &container.key(), &mut inspected);
             let signal = signalled.get(&container.id).copied();
@@ -105,6 +109,7 @@ impl Neighbours {
             let mut relation = setting.relation(&container.key());
             let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
                 && !names(failing, &inspected);
+            let holds_data = !written_by(&container).is_empty();
             let mut readiness = Readiness::Unknown;
             match &mut state {
                 NeighbourState::Running { .. } | NeighbourState::Crashed(_)
@@ -126,6 +131,9 @@ impl Neighbours {
                         Some(it) if was_own_stop => {
                             it.of_resumed(clients, &inspected, *since, relation)?
                         }
+                        Some(it) if relation == Relation::Bystander && !holds_data => {
+                            it.of_bystander((container.id.clone(), *since), present())
+                        }
                         Some(it) => it.earliest((container.id.clone(), *since), present()),
                         None => present(),
                     };
@@ -134,7 +142,6 @@ impl Neighbours {
                 _ if was_own_stop && inspected.state == State::Exited => continue,
                 _ => {}
             }
-            let holds_data = !written_by(&container).is_empty();
             list.push((container.name, Neighbour { relation, state, holds_data, readiness }));
         }
         Ok(Neighbours { list, times: setting.times })
@@ -186,6 +193,18 @@ pub fn around(
         !other.belongs_to(key) && (other.project == key.project || is_on_network)
     });
     Ok(all)
+}
+
+/// Returns true if the list from that time shows that a neighbour has run for too long to excuse anything. On a
+/// crowded network the inspections of all would take seconds, while the site is down.
+fn is_long_up(neighbour: &Container, listed: DateTime<Utc>, setting: &Setting) -> bool {
+    let ChangeTimes { changed, well_since, timeout } = setting.times;
+    let started_by = listed - least_uptime(&neighbour.status);
+    let is_proven = well_since.is_some_and(|well| started_by <= well)
+        && !setting.unproven.contains(&neighbour.key());
+    neighbour.state == State::Running
+        && !StatusText::Unhealthy.is_in(&neighbour.status)
+        && (is_proven || changed - started_by > timeout)
 }
 
 /// Returns true if a variable or an argument of `container` has a name or an address of `other`.

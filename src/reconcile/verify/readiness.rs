@@ -1,6 +1,6 @@
 //! Finds the evidence that a neighbour has come up since its last start. Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 
@@ -38,6 +38,8 @@ pub(super) fn of(seen: &Inspected, since: DateTime<Utc>, now: DateTime<Utc>) -> 
 #[derive(Default)]
 pub(super) struct Recollection {
     first: BTreeMap<Start, Readiness>,
+    /// The bystanders that have had their first look.
+    bystanders: BTreeSet<Start>,
     /// The measurements of resumed containers, each with the time at which it may end.
     meters: BTreeMap<Start, (Meter, DateTime<Utc>)>,
 }
@@ -46,11 +48,22 @@ impl Recollection {
     /// The first evidence since a start, given the `present` one.
     pub fn earliest(&mut self, start: Start, present: Readiness) -> Readiness {
         match present {
-            Readiness::Healthy(_) | Readiness::Listening(_) | Readiness::Resumed(_) => {
-                *self.first.entry(start).or_insert(present)
-            }
+            Readiness::Healthy(_)
+            | Readiness::Listening(_)
+            | Readiness::NeverSeenDown(_)
+            | Readiness::Resumed(_) => *self.first.entry(start).or_insert(present),
             Readiness::Unknown | Readiness::Portless => present,
         }
+    }
+
+    /// The same for a bystander without data.
+    pub fn of_bystander(&mut self, start: Start, present: Readiness) -> Readiness {
+        let is_first_look = self.bystanders.insert(start.clone());
+        let present = match present {
+            Readiness::Listening(at) if is_first_look => Readiness::NeverSeenDown(at),
+            other => other,
+        };
+        self.earliest(start, present)
     }
 
     /// The same for a container that renew has only stopped and started.
@@ -103,5 +116,24 @@ impl Recollection {
         let meter = Meter::start(clients, &start.0)?;
         self.meters.extend(meter.map(|meter| (start, (meter, now + RESUMED_AFTER))));
         Ok(Readiness::Resumed(now + RESUMED_AFTER))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Readiness::{Listening, NeverSeenDown, Unknown};
+    use super::{ContainerId, DateTime, Recollection, TimeDelta};
+
+    #[test]
+    fn a_bystander_that_was_seen_without_its_port_is_a_full_excuse() {
+        let at = |seconds| DateTime::UNIX_EPOCH + TimeDelta::seconds(seconds);
+        let start = (ContainerId("a".to_owned()), at(0));
+        for (first, expected) in
+            [(Listening(at(1)), NeverSeenDown(at(1))), (Unknown, Listening(at(2)))]
+        {
+            let mut looks = Recollection::default();
+            looks.of_bystander(start.clone(), first);
+            assert_eq!(looks.of_bystander(start.clone(), Listening(at(2))), expected);
+        }
     }
 }
