@@ -246,8 +246,14 @@ fn uncommitted<'n>(
     if sought.is_empty() {
         return Ok(BTreeSet::new());
     }
-    // Usually the content is that of the commit that was checked out before the branch moved.
-    let before = &moves.from.before.as_ref().unwrap_or(&moves.from.head).id;
+    // Usually the content is that of the commit that was checked out before the branch moved. If another
+    // pass has moved it, that is mostly the parent, whose files a partial clone might have to download.
+    let head = &moves.from.head;
+    let before = match &moves.from.before {
+        Some(before) => before.id.clone(),
+        None if head == moves.target && !git.is_partial() => format!("{}^", head.id),
+        None => head.id.clone(),
+    };
     let mut feed = Vec::new();
     for (oid, name) in sought {
         feed.extend_from_slice(format!("{oid}\n{before}:").as_bytes());

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex, Weak};
 
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree, malformed};
@@ -12,6 +13,7 @@ use super::submodules::gitmodules;
 use super::{promisor, sparse};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Problem, Trouble};
+use crate::sys::mutex::locked;
 
 /// The listing of a tree and its submodules, while it is being built.
 #[derive(Debug, Default)]
@@ -42,6 +44,23 @@ pub fn list(git: &Git<'_>, tree: &str) -> Result<Listing, Problem> {
     add_repository(git, &own, &above, &mut whole)?;
     let mut listing = parse(whole.text.into_bytes(), tree)?.within_limits(tree)?;
     (listing.submodules, listing.unavailable) = (whole.submodules, whole.unavailable);
+    Ok(listing)
+}
+
+/// As [`list`]. The runs that one commit causes share its listing, for as long as one of them holds it.
+pub(crate) fn shared(git: &Git<'_>, tree: &str) -> Result<Arc<Listing>, Problem> {
+    static LAST: Mutex<(String, Weak<Listing>)> = Mutex::new((String::new(), Weak::new()));
+    let depends_on_clone =
+        git.submodules.is_some() || sparse::stamp(git).is_some() || git.is_partial();
+    if depends_on_clone {
+        return list(git, tree).map(Arc::new);
+    }
+    let (last_tree, last) = locked(&LAST).clone();
+    if let Some(listing) = last.upgrade().filter(|_| last_tree == tree) {
+        return Ok(listing);
+    }
+    let listing = Arc::new(list_without_submodules(git, tree)?);
+    *locked(&LAST) = (tree.to_owned(), Arc::downgrade(&listing));
     Ok(listing)
 }
 

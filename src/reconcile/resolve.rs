@@ -174,8 +174,8 @@ impl<'a> Resolver<'a> {
         let listing = match self.revision.listing.as_ref().or(self.memory.listing.get()) {
             Some(listing) => listing,
             None => {
-                let listed = git::tree::list(self.git, self.tree())?;
-                self.memory.listing.get_or_init(|| Arc::new(listed))
+                let listed = git::tree::shared(self.git, self.tree())?;
+                self.memory.listing.get_or_init(|| listed)
             }
         };
         let kind = |path: &Path| listing.entry(path.to_str()?).map(|entry| entry.kind);

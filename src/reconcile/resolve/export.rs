@@ -92,8 +92,7 @@ impl Export {
             return Err(problem.clone());
         }
         let fail = |cause: io::Error| WriteError::from(cause).into_problem(parent);
-        let listing =
-            listing.map_or_else(|| git::tree::list(git, &target.tree).map(Arc::new), Ok)?;
+        let listing = listing.map_or_else(|| git::tree::shared(git, &target.tree), Ok)?;
         let space = TempDir::create_in(parent).map_err(fail)?;
         let surroundings = Surroundings::make(space.path(), git.top()).map_err(fail)?;
         let root = surroundings.place(git.top());

@@ -24,9 +24,9 @@ pub fn check_commit(
     if commits::head(state).is_some_and(|(id, tree)| id == wanted.id && tree == wanted.tree) {
         return Ok(None);
     }
-    let listing = git::tree::list(git, &wanted.tree)?;
+    let listing = git::tree::shared(git, &wanted.tree)?;
     refuse_state(&config.state_dir, git.top(), &listing)?;
-    Ok(Some(Arc::new(listing)))
+    Ok(Some(listing))
 }
 
 /// Returns the check for a first clone, whose working tree does not exist yet.
