@@ -24,11 +24,15 @@ pub(crate) enum Deed {
 }
 
 /// What users get after a run that had an error or no verdict.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Serving {
     OldVersion,
     Unknown,
+    /// These compose services are down, and others run.
+    AllBut(String),
     Nothing,
+    /// It waits for its first start.
+    NotYet,
 }
 
 /// The reason why a problem is no longer open.
@@ -100,7 +104,7 @@ impl Deed {
 }
 
 /// The title of a problem of a service.
-pub(super) fn of_problem(name: EventName, serving: Serving) -> Option<String> {
+pub(super) fn of_problem(name: EventName, serving: &Serving) -> Option<String> {
     let what = match name {
         EventName::RolledBack => "rolled back",
         EventName::Failed => "failed",
@@ -111,5 +115,7 @@ pub(super) fn of_problem(name: EventName, serving: Serving) -> Option<String> {
         Serving::OldVersion => format!("{what}, the old version serves"),
         Serving::Unknown => format!("{what}, and may be down"),
         Serving::Nothing => format!("{what}, and is down"),
+        Serving::AllBut(names) => format!("{what}, with {names} down"),
+        Serving::NotYet => what.to_owned(),
     })
 }

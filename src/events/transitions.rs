@@ -156,7 +156,7 @@ impl<'a> News<'a> {
                 .filter(|_| line.level != EventLevel::Info)
                 .and_then(|it| it.runs_now.clone());
             if let (Known(name), Some(serving)) =
-                (&line.event, run.details.and_then(|it| it.serving))
+                (&line.event, run.details.and_then(|it| it.serving.as_ref()))
             {
                 line.title = line.title.take().or_else(|| title::of_problem(*name, serving));
             }

@@ -32,10 +32,7 @@ pub(crate) fn look_at_health(
     let engine = clients.engine()?;
     let mut projects: BTreeMap<String, Vec<Container>> = BTreeMap::new();
     for container in engine.all_compose_containers()? {
-        let is_spare = is_temporary(&container.name) || Outgoing::of(&container).is_some();
-        if !is_spare || container.state == State::Running {
-            projects.entry(container.project.clone()).or_default().push(container);
-        }
+        projects.entry(container.project.clone()).or_default().push(container);
     }
     let volumes = LazyCell::new(|| engine.volume_settings().map_err(Problem::from));
     let (state, mut sight) = (StateDir::at(&config.state_dir), EngineSight::new());
@@ -55,13 +52,18 @@ pub(crate) fn look_at_health(
     Ok(sight)
 }
 
-fn of_service<'c>(
+/// The health of each compose service that is in the `record` or has one of the `containers`.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(crate) fn of_service<'c>(
     clients: &Clients<'_>,
     record: &Record,
     containers: impl Iterator<Item = &'c Container>,
 ) -> Result<BTreeMap<ServiceKey, Health>, Problem> {
     let mut all = BTreeMap::from_iter(record.services().map(|(key, _)| (key, Vec::new())));
-    for container in containers {
+    let is_spare = |it: &Container| is_temporary(&it.name) || Outgoing::of(it).is_some();
+    for container in containers.filter(|it| !is_spare(it) || it.state == State::Running) {
         all.entry(container.key()).or_default().extend(of_container(clients, record, container)?);
     }
     let summed = all.into_iter().map(|(key, containers)| {

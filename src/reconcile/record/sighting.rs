@@ -1,7 +1,8 @@
 //! Asks the engine what a failed or undecided run has left, for the status. Changes nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::answers::Health;
 use crate::decide::plan::{Reason, ServiceKey};
 use crate::docker::engine::{Container, State};
 use crate::docker::temporary_name::is_temporary;
@@ -10,6 +11,7 @@ use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::checks::runs_unchecked;
+use crate::reconcile::observe::health;
 use crate::reconcile::report::ServiceReport;
 use crate::secrets::hide;
 use crate::state::Record;
@@ -26,7 +28,11 @@ pub(super) fn look(
     let record = cx.state.record(&report.name)?;
     let members = members(&record, report);
     let mut containers = Vec::new();
-    for project in members.iter().map(|key| &key.project).collect::<BTreeSet<_>>() {
+    let mut projects = BTreeSet::from_iter(members.iter().map(|key| &key.project));
+    if !record.is_release() {
+        projects.extend(report.actions.iter().map(|action| &action.project));
+    }
+    for project in projects {
         containers.extend(cx.clients.engine()?.containers_with_outgoing(project)?);
     }
     containers.retain(|container| !is_temporary(&container.name));
@@ -51,65 +57,94 @@ pub(super) fn look(
             seen.down.insert(key);
         }
     }
-    Ok((seen, runs_now(&record, report, &containers)))
-}
-
-/// Says if users are hurt. They miss neither a one-shot nor a compose service that is new.
-fn runs_now(
-    record: &Record,
-    report: &ServiceReport,
-    containers: &[Container],
-) -> (Serving, String) {
-    let (name, mut down, mut failing, mut new) = (&report.name, Vec::new(), Vec::new(), Vec::new());
-    let mut is_unproven = false;
-    // One that the release has scaled to 0 is missed if git wants it back, or if nothing else runs.
-    let is_wanted = |key: &ServiceKey| {
+    containers.retain(|it| matters(&record, report, &it.key()));
+    let mut health = health::of_service(cx.clients, &record, containers.iter())?;
+    // One that is idle on purpose is missed only if git wants it back, or if nothing else runs.
+    let is_missed = |key: &ServiceKey| {
         report.actions.iter().any(|it| it.belongs_to(key) && !it.is_quiet())
             || containers.iter().all(|it| it.state != State::Running)
     };
-    let lasting = record.services().filter(|(_, past)| !past.completed);
-    for (key, past) in lasting.filter(|(key, past)| past.replicas > 0 || is_wanted(key)) {
-        let mut running =
+    health.retain(|key, health| match health {
+        Health::Finished if !record.is_release() => false,
+        Health::Stopped | Health::Finished => matters(&record, report, key) && is_missed(key),
+        _ => matters(&record, report, key),
+    });
+    let name = &report.name;
+    if health.is_empty() && !record.is_release() {
+        return Ok((seen, (Serving::NotYet, format!("renew has not deployed {name} yet."))));
+    }
+    Ok((seen, runs_now(name, &health, doubt(&record, report, &containers))))
+}
+
+/// Users miss neither a one-shot nor a compose service that is new beside a release.
+fn matters(record: &Record, report: &ServiceReport, key: &ServiceKey) -> bool {
+    match record.service(key) {
+        Some(past) => !past.completed,
+        None if record.is_release() => false,
+        None => report.actions.iter().any(|it| it.belongs_to(key) && it.reason != Reason::Orphan),
+    }
+}
+
+/// Says if users are hurt, from the `health` of the compose services that they would miss.
+fn runs_now(
+    name: &str,
+    health: &BTreeMap<ServiceKey, Health>,
+    doubt: Option<String>,
+) -> (Serving, String) {
+    use Health::{
+        Crashing, Down, Finished, Healthy, Running, Starting, Stopped, Unhealthy, Unknown,
+    };
+    let those = |kinds: &[Health]| {
+        let found = health.iter().filter(|(_, health)| kinds.contains(health));
+        let names = Vec::from_iter(found.map(|(key, _)| key.service.as_str()));
+        (!names.is_empty()).then(|| names.join(", "))
+    };
+    if let Some(lost) = those(&[Down, Stopped, Finished, Crashing]) {
+        let absent =
+            those(&[Down, Stopped, Finished]).map(|it| format!("no container of {it} runs"));
+        let crashing = those(&[Crashing]).map(|it| format!("docker keeps restarting {it}"));
+        let why = Vec::from_iter(absent.into_iter().chain(crashing)).join(", and ");
+        return match those(&[Running, Healthy, Starting, Unhealthy, Unknown]) {
+            Some(_) => (Serving::AllBut(lost), format!("{name} is partly down: {why}.")),
+            None => (Serving::Nothing, format!("{name} is down: {why}.")),
+        };
+    }
+    let unhealthy = those(&[Unhealthy]).map(|it| format!("not every container of {it} is healthy"));
+    let unknown =
+        those(&[Starting, Unknown]).map(|it| format!("the health of {it} is not known yet"));
+    match unhealthy.or(doubt).or(unknown) {
+        Some(why) => (Serving::Unknown, format!("{name} may be down: {why}.")),
+        None => (Serving::OldVersion, "The old version serves.".to_owned()),
+    }
+}
+
+/// The reason why containers that look well may not be those of a good release.
+fn doubt(record: &Record, report: &ServiceReport, containers: &[Container]) -> Option<String> {
+    let (mut new, mut is_unproven) = (Vec::new(), !record.is_release());
+    for (key, past) in record.services() {
+        let Some(attempt) = record.attempt(&key) else { continue };
+        let running =
             containers.iter().filter(|it| it.belongs_to(&key) && it.state == State::Running);
-        let is_changed = record.attempt(&key).is_some_and(|attempt| !attempt.has_goal(past));
-        match running.clone().find(|it| past.containers.contains(&it.id.0)).or(running.next()) {
-            None => down.push(key.service),
-            Some(one) if !works(record, one) => failing.push(key.service),
-            Some(one) if !past.containers.contains(&one.id.0) && is_changed => {
-                new.push(key.service)
-            }
-            Some(_) => is_unproven |= !is_changed && record.attempt(&key).is_some(),
+        let ids = Vec::from_iter(running.map(|it| &it.id.0));
+        if ids.is_empty() {
+            continue;
         }
+        if attempt.has_goal(past) {
+            is_unproven = true;
+        } else if !ids.into_iter().any(|id| past.containers.contains(id)) {
+            new.push(key.service);
+        }
+    }
+    if !new.is_empty() {
+        let new = new.join(", ");
+        return Some(format!("the new version of {new} runs, and is not known to work"));
     }
     // A container that keeps crashing runs for a moment each time.
     let stays_bad = report.error.as_ref().is_some_and(|it| {
         it.cause == Cause::RollbackFailed
             || it.cause.speaks_against_target() && !record.went_back && record.attempts.is_empty()
     });
-    if !record.is_release() {
-        (Serving::Nothing, format!("{name} is down: it has not had a good start yet."))
-    } else if !down.is_empty() {
-        (Serving::Nothing, format!("{name} is down: no container of {} runs.", down.join(", ")))
-    } else if !failing.is_empty() {
-        let failing = failing.join(", ");
-        (
-            Serving::Unknown,
-            format!("{name} is down or failing: the health check of {failing} fails."),
-        )
-    } else if !new.is_empty() {
-        let new = new.join(", ");
-        (
-            Serving::Unknown,
-            format!("{name} may be down: the new version of {new} runs, and is not known to work."),
-        )
-    } else if stays_bad || is_unproven {
-        (
-            Serving::Unknown,
-            format!("{name} may be down: its containers run, and are not known to work."),
-        )
-    } else {
-        (Serving::OldVersion, "The old version serves.".to_owned())
-    }
+    (stays_bad || is_unproven).then(|| "its containers run, and are not known to work".to_owned())
 }
 
 /// The compose services of the release, and those that git adds and that have failed.
@@ -143,4 +178,28 @@ fn image_of(container: &Container, record: &Record) -> SeenImage {
         None => &container.image_ref,
     };
     SeenImage { declared: hide(declared), service, id }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Health::{Crashing, Down, Healthy, Running, Starting, Unhealthy};
+    use super::{ServiceKey, Serving, runs_now};
+
+    #[test]
+    fn a_service_is_down_only_if_all_of_it_is() {
+        let but_worker = || Serving::AllBut("worker".to_owned());
+        for (all, serving, words) in [
+            (&[Healthy, Running][..], Serving::OldVersion, "The old version serves."),
+            (&[Healthy, Down], but_worker(), "partly down: no container of worker runs."),
+            (&[Healthy, Crashing], but_worker(), "partly down: docker keeps restarting worker."),
+            (&[Down, Crashing], Serving::Nothing, "shop is down: no container of web runs, and"),
+            (&[Unhealthy], Serving::Unknown, "shop may be down"),
+            (&[Starting], Serving::Unknown, "shop may be down"),
+        ] {
+            let keys = ["web", "worker"].map(|name| ServiceKey::new("shop", name));
+            let health = keys.into_iter().zip(all.iter().copied()).collect();
+            let said = runs_now("shop", &health, None);
+            assert!(said.0 == serving && said.1.contains(words), "{all:?}: {said:?}");
+        }
+    }
 }

@@ -59,7 +59,7 @@ fn an_outage_is_measured_beside_a_busy_health_check_and_has_no_figure_until_it_e
     push(&sandbox, &(crashing(1) + "x-renew: {on_failure: keep}\n"));
     sandbox.renew(["sync"]).expect(2);
     let failed = events(&sandbox, "failed").pop().expect("an event");
-    assert_eq!(failed["runs_now"], "app is down: no container of web runs.");
+    assert_eq!(failed["runs_now"], "app is partly down: no container of web runs.");
     assert!(failed["change"]["actions"][0]["down_ms"].is_null());
 }
 

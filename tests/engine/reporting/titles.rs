@@ -148,7 +148,7 @@ fn a_new_stack_is_started_by_its_commit_and_removed_with_it() {
     sandbox.renew(["sync"]).expect(3);
     let hint = "apps/links/.env.sops stands for `.env` only if encrypted_env names it";
     let refused = expect(&sandbox, &["links refused"]);
-    assert!(refused.contains(hint), "{refused}");
+    assert!(refused.contains(hint) && !refused.contains("is down"), "{refused}");
     let status = sandbox.renew(["status"]).stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(status.contains(hint), "{status}");
 
