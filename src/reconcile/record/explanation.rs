@@ -1,11 +1,8 @@
 //! Explains a change as caused by a commit or by an event outside git. Does no I/O.
-//! A commit is not the cause merely because it is the newest.
+//! A commit is not the cause merely because it is the newest, and a cause that was not seen is not named.
 
 use crate::decide::plan::{Action, Gist, Reason, networks_in_words};
 use crate::reconcile::report::Baseline;
-
-/// The most files that an explanation lists as candidates.
-const FILES_MAX: usize = 3;
 
 /// Returns whether the commit caused any of the actions, and the other causes. `moved` is true if
 /// files that the service uses changed since the previous release.
@@ -27,12 +24,11 @@ pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<
         // An action has one reason, but a moved tag may arrive together with a new definition.
         if is_unexplained || matches!(action.gist, Gist::Redefined(_)) {
             by_commit |= moved;
-            if action.reason != Reason::Files {
-                found.extend(baseline.edited.chunks(1).map(outside));
+            if action.reason != Reason::Files || !moved {
+                let edited = baseline.edited.iter();
+                found
+                    .extend(edited.map(|file| format!("{file} changed on this host, outside git")));
             }
-        }
-        if found.is_empty() && !moved {
-            found.push(outside(&baseline.untracked));
         }
         for other in found {
             if !others.contains(&other) {
@@ -106,18 +102,6 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     }
 }
 
-/// Attributes a change to the untracked files that compose reads.
-fn outside(files: &[String]) -> String {
-    match files {
-        [] => "the configuration of renew, or how compose reads the same files".to_owned(),
-        [one] => format!("{one} changed on this host, outside git"),
-        some if some.len() <= FILES_MAX => {
-            format!("one of these changed on this host, outside git: {}", some.join(", "))
-        }
-        _ => "a file changed that compose reads and git does not have".to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::causes;
@@ -158,6 +142,11 @@ mod tests {
                 Baseline { untracked: vec![".env".to_owned()], ..Baseline::default() };
             baseline.images.insert(action.key(), "web:1".to_owned());
             let told = format!("{action:?} {moved}");
+            if words == ".env changed" {
+                let unseen = causes(std::slice::from_ref(&action), &baseline, moved);
+                assert_eq!(unseen, (false, Vec::new()), "nobody has written the file: {told}");
+                baseline.edited.push(".env".to_owned());
+            }
             let (found, others) = causes(&[action], &baseline, moved);
             assert_eq!(found, by_commit, "{told}");
             assert_eq!(others.is_empty(), words.is_empty(), "{told}: {others:?}");
