@@ -3,10 +3,11 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::config::NotifyOn;
+use crate::config::{Config, NotifyOn};
 use crate::decide::named::named_enum;
 use crate::decide::outcome::Outcome;
 use crate::problem::Cause;
+use crate::secrets::hide;
 use crate::state::StoredKey;
 use crate::state::history::HistoryEntry;
 
@@ -75,6 +76,40 @@ pub struct EventLine {
 }
 
 impl EventLine {
+    /// A line about the host, which has no number yet.
+    pub(crate) fn new(
+        name: EventName,
+        message: &str,
+        config: &Config,
+        host: &str,
+        now: DateTime<Utc>,
+    ) -> EventLine {
+        EventLine {
+            seq: 0,
+            ts: now,
+            level: name.level(),
+            event: StoredKey::Known(name),
+            reason: name.to_string(),
+            msg: hide(message),
+            title: None,
+            run: None,
+            host: host.to_owned(),
+            instance: config.instance.clone(),
+            service: None,
+            resolution: String::new(),
+            since: None,
+            closes: None,
+            opened_as: Vec::new(),
+            result: None,
+            commit: None,
+            uid: None,
+            runs_now: None,
+            same_failure: false,
+            audience: Audience::All,
+            change: None,
+        }
+    }
+
     /// Returns true if the line has this type.
     pub fn is(&self, name: EventName) -> bool {
         self.event == StoredKey::Known(name)

@@ -396,29 +396,11 @@ impl<'a> News<'a> {
     }
 
     fn line(&self, name: EventName, service: Option<&str>, message: &str) -> EventLine {
+        let Occasion { config, host, now, run } = self.at;
         EventLine {
-            seq: 0,
-            ts: self.at.now,
-            level: name.level(),
-            event: Known(name),
-            reason: name.to_string(),
-            msg: hide(message),
-            title: None,
-            run: self.at.run.map(str::to_owned),
-            host: self.at.host.to_owned(),
-            instance: self.at.config.instance.clone(),
+            run: run.map(str::to_owned),
             service: service.map(str::to_owned),
-            resolution: String::new(),
-            since: None,
-            closes: None,
-            opened_as: Vec::new(),
-            result: None,
-            commit: None,
-            uid: None,
-            runs_now: None,
-            same_failure: false,
-            audience: Audience::All,
-            change: None,
+            ..EventLine::new(name, message, config, host, now)
         }
     }
 }

@@ -8,9 +8,8 @@ use super::deliver::Post;
 use super::preset::Notice;
 use super::select::is_for_people;
 use crate::config::{Config, Notify};
-use crate::events::{Audience, EventLevel, EventLine, EventName};
+use crate::events::{EventLevel, EventLine, EventName};
 use crate::secrets::hide;
-use crate::state::StoredKey::Known;
 use crate::sys::clock::Clock;
 use crate::sys::env::hostname;
 use crate::sys::exec::Exec;
@@ -54,29 +53,13 @@ fn test(config: &Config, index: usize, post: &Post<'_>) -> Trial {
 }
 
 fn line(config: &Config, index: usize, receiver: &Notify, clock: &dyn Clock) -> EventLine {
+    let message = format!("This is a test of notify[{index}].");
     EventLine {
-        seq: 0,
-        ts: clock.now(),
         // A phone shows mere information in silence, which would look like a failed test.
         level: if is_for_people(receiver) { EventLevel::Warn } else { EventLevel::Info },
-        event: Known(EventName::Note),
         reason: "test_notice".to_owned(),
-        msg: format!("This is a test of notify[{index}]."),
         title: Some("sends a test notice".to_owned()),
-        run: None,
-        host: hostname(),
-        instance: config.instance.clone(),
-        service: None,
         resolution: "nothing needs to be done".to_owned(),
-        since: None,
-        closes: None,
-        opened_as: Vec::new(),
-        result: None,
-        commit: None,
-        uid: None,
-        runs_now: None,
-        same_failure: false,
-        audience: Audience::All,
-        change: None,
+        ..EventLine::new(EventName::Note, &message, config, &hostname(), clock.now())
     }
 }
