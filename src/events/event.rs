@@ -151,9 +151,21 @@ pub struct RunDetails<'a> {
 /// Something that has happened to a wait which goes on. Only one run finds it.
 #[derive(Debug, Clone)]
 pub(crate) struct Aside {
-    pub news: Lasting,
+    pub reason: String,
+    /// Free of secrets, as is the advice.
+    pub message: String,
+    pub advice: Vec<(Remedy, String)>,
     /// The event that says the same, if the run has one.
     pub told_by: Option<EventName>,
+}
+
+/// The command that a piece of advice is about. A line names each once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Remedy {
+    Approve,
+    Accept,
+    Plan,
+    Compose,
 }
 
 impl<'a> RunEvent<'a> {

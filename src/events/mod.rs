@@ -19,8 +19,8 @@ mod transitions;
 
 pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
 pub use condition::Lasting;
-pub(crate) use event::Aside;
 pub(crate) use event::PAUSE;
+pub(crate) use event::{Aside, Remedy};
 pub use event::{Event, RunDetails, RunEvent};
 pub(crate) use findings::{Finding, Findings, Role};
 pub use line::{Audience, EventLevel, EventLine, EventName};

@@ -178,8 +178,7 @@ pub(crate) struct Questions {
 impl Questions {
     /// The parts that the table of actions does not show.
     pub fn notes(&self, service: &str) -> impl Iterator<Item = String> {
-        let own =
-            self.asides.iter().filter(|it| it.told_by.is_none()).map(|it| it.news.message.clone());
+        let own = self.asides.iter().filter(|it| it.told_by.is_none()).map(|it| it.message.clone());
         own.chain(self.consent.as_ref().map(|it| it.advice(service)))
     }
 }

@@ -1,12 +1,11 @@
 //! The news of a run that is said once, and opens no problem.
 
-use std::collections::BTreeSet;
-
 use super::News;
-use crate::events::condition::Lasting;
-use crate::events::event::{Aside, RunDetails};
-use crate::events::line::EventName;
+use crate::decide::outcome::Outcome;
+use crate::events::event::{Aside, Remedy, RunDetails};
+use crate::events::line::{EventLine, EventName};
 use crate::problem::Cause;
+use crate::secrets::hide;
 
 impl News<'_> {
     /// Tells what is new beside the state of a service.
@@ -17,33 +16,79 @@ impl News<'_> {
                 self.lines.iter().filter(|line| aside.told_by.is_some_and(|it| line.is(it)));
             lines.any(|line| Cause::from_key(&line.reason) != Cause::NeedsApproval)
         };
+        let warning = details.new_warning.as_ref().map(|it| Aside {
+            reason: it.reason.clone(),
+            message: hide(&it.message),
+            advice: vec![(Remedy::Compose, hide(&it.resolution))],
+            told_by: None,
+        });
         let untold =
-            Vec::from_iter(details.asides.iter().filter(|it| !is_told(it)).map(|it| &it.news));
-        let warning = details.new_warning.as_ref();
-        let warning = warning
-            .map(|it| Lasting::new(EventName::Deferred, &it.reason, &it.message, &it.resolution));
-        for aside in untold.into_iter().chain(&warning) {
-            self.warn(service, aside);
-        }
-    }
-
-    /// Adds a warning to the line that tells of the wait or the failure, or else gives it its own.
-    fn warn(&mut self, service: &str, Lasting { reason, message, resolution, .. }: &Lasting) {
+            Vec::from_iter(details.asides.iter().filter(|it| !is_told(it)).chain(&warning));
+        // They join the line that tells of the wait or the failure, or else get their own.
         let mut lines = self.lines.iter_mut();
         if let Some(line) = lines.rfind(|line| !line.resolution.is_empty() && !line.same_failure) {
-            line.msg += &format!("; {message}");
-            line.resolution = with_advice(&line.resolution, resolution);
-            return;
+            append(line, &untold);
+        } else if let Some(first) = untold.first() {
+            let line = self.add(EventName::Deferred, Some(service), "");
+            line.reason.clone_from(&first.reason);
+            append(line, &untold);
         }
-        let line = self.add(EventName::Deferred, Some(service), message);
-        line.reason.clone_from(reason);
-        line.resolution.clone_from(resolution);
     }
 }
 
-/// Joins two pieces of advice, and says each part once.
-fn with_advice(first: &str, second: &str) -> String {
-    let mut seen = BTreeSet::new();
-    let parts = first.split("; ").chain(second.split("; "));
-    Vec::from_iter(parts.filter(|part| seen.insert(*part))).join("; ")
+fn append(line: &mut EventLine, asides: &[&Aside]) {
+    let join = |text: &mut String, more: &str| {
+        text.push_str(if text.is_empty() { "" } else { "; " });
+        text.push_str(more);
+    };
+    let mut named = remedies_of(line);
+    for aside in asides {
+        join(&mut line.msg, &aside.message);
+        for (remedy, words) in &aside.advice {
+            if !named.contains(remedy) {
+                named.push(*remedy);
+                join(&mut line.resolution, words);
+            }
+        }
+    }
+}
+
+/// The remedies that a line of this kind names by itself.
+fn remedies_of(line: &EventLine) -> Vec<Remedy> {
+    if line.resolution.is_empty() {
+        Vec::new()
+    } else if line.asks_approval() {
+        vec![Remedy::Approve]
+    } else if line.is(EventName::Deferred) {
+        vec![Remedy::Plan]
+    } else if line.is(EventName::Refused) && line.reason == Outcome::Refused.name() {
+        vec![Remedy::Plan, Remedy::Accept]
+    } else {
+        Vec::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Aside, EventLine, Remedy, append};
+
+    #[test]
+    fn a_line_names_each_remedy_once() {
+        let advice = vec![(Remedy::Approve, "approve".into()), (Remedy::Accept, "accept".into())];
+        let aside = Aside { reason: String::new(), message: "news".into(), advice, told_by: None };
+        for (event, reason, own, expected) in [
+            ("deferred", "needs_approval", "own", "own; accept"),
+            ("refused", "refused", "own", "own; approve"),
+            ("failed", "exited", "own", "own; approve; accept"),
+            ("deferred", "refused", "", "approve; accept"),
+        ] {
+            let line = serde_json::json!({
+                "seq": 0, "ts": "2026-01-01T00:00:00Z", "level": "info", "host": "a", "msg": "",
+                "event": event, "reason": reason, "resolution": own,
+            });
+            let mut line: EventLine = serde_json::from_value(line).unwrap();
+            append(&mut line, &[&aside, &aside]);
+            assert_eq!((&*line.msg, &*line.resolution), ("news; news", expected));
+        }
+    }
 }

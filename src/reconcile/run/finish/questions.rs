@@ -3,12 +3,13 @@
 use crate::config::stack_settings::IdList;
 use crate::decide::plan::{Action, Reason};
 use crate::decide::settings::Block;
-use crate::events::{Aside, EventName, Lasting};
+use crate::events::{Aside, EventName, Remedy};
 use crate::problem::Cause;
 use crate::reconcile::report::Questions;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::pending::PendingChange;
 
@@ -22,7 +23,9 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     let mut asides = Vec::new();
     let mut tell = |reason: &str, message: &str, told_by| {
         asides.push(Aside {
-            news: Lasting::new(EventName::Deferred, reason, message, &advice),
+            reason: reason.to_owned(),
+            message: hide(message),
+            advice: advice.clone(),
             told_by,
         });
     };
@@ -54,10 +57,15 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     }
 }
 
-fn advice(service: &str, record: &Record) -> String {
-    let mut ways = Vec::from_iter(record.approvals.request.iter().map(|it| it.advice(service)));
-    ways.extend(record.pending.consent.request.iter().map(|it| it.advice(service)));
-    if ways.is_empty() { format!("see `renew plan {service}`") } else { ways.join("; ") }
+fn advice(service: &str, record: &Record) -> Vec<(Remedy, String)> {
+    let (approval, consent) = (&record.approvals.request, &record.pending.consent.request);
+    let mut ways =
+        Vec::from_iter(approval.iter().map(|it| (Remedy::Approve, hide(&it.advice(service)))));
+    ways.extend(consent.iter().map(|it| (Remedy::Accept, hide(&it.advice(service)))));
+    if ways.is_empty() {
+        ways.push((Remedy::Plan, format!("see `renew plan {service}`")));
+    }
+    ways
 }
 
 /// The changes that have come to wait with an earlier one, each with the step of its image in words. The request
