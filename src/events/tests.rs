@@ -12,7 +12,7 @@ use crate::decide::outcome::Outcome;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::state::StateDir;
 use crate::state::event_summary::EventSummary;
-use crate::state::history::UncheckedImage;
+use crate::state::history::{HistoryEntry, UncheckedImage};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::fs::Stamp;
 
@@ -96,6 +96,21 @@ fn a_problem_gets_a_line_when_it_begins_changes_or_ends() {
         assert_eq!(stamps() == before, expected.is_empty(), "no news, no write: {run:?}");
     }
     assert_eq!(totals(&host.state).services["shop"].failures, 3);
+    let lines = read_after(&host.state, None, 2).unwrap();
+    let end = &lines[0].msg;
+    assert!(end.ends_with("has ended") && !end.contains("no space"), "{end}");
+}
+
+#[test]
+fn a_change_comes_before_the_restarts_that_it_causes() {
+    let history: Value =
+        serde_json::from_str(include_str!("../../tests/golden/history-v1.json")).unwrap();
+    let mut change: HistoryEntry = serde_json::from_value(history["entries"][0].clone()).unwrap();
+    let mut db = change.actions[0].clone();
+    (db.compose_service, db.reason) = ("db".into(), "dependent".into());
+    change.actions.insert(0, db);
+    let said = super::transitions::describe(Outcome::Changed, &change);
+    assert_eq!(said, "changed: web (recreate, image), with a restart of db");
 }
 
 #[test]

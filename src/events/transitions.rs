@@ -19,7 +19,7 @@ use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::event_summary::{Concern, OpenProblem};
-use crate::state::history::{HistoryEntry, UncheckedImage};
+use crate::state::history::{HistoryEntry, PastAction, UncheckedImage};
 use crate::state::reported::ReportedProblem;
 
 /// Time for which the repository or a registry may be unusable before that counts as stale. Most
@@ -372,15 +372,25 @@ impl<'a> News<'a> {
         let Some(index) = self.open.iter().position(|open| open.concern == *concern) else {
             return;
         };
-        let OpenProblem { topics, problem, instance, quiet, .. } = self.open.remove(index);
+        let OpenProblem { topics, problem, instance, quiet, compose_services, .. } =
+            self.open.remove(index);
         // The end of a wait is the change itself, which has its own line.
         if matches!(concern, Concern::Pending(_)) {
             return;
         }
-        let lead = ending
-            .title()
-            .map_or("recovered from".to_owned(), |it| format!("{it}; its last problem"));
-        let message = format!("{lead}: {}", problem.message.lines().next().unwrap_or_default());
+        let quoted = problem.message.lines().next().unwrap_or_default();
+        let message = match (concern, ending.title()) {
+            // The title names the service. The old error and its advice would read as news.
+            (Concern::Service(_), title) => {
+                let names = Vec::from_iter(compose_services).join(", ");
+                let of = if names.is_empty() { "" } else { " of " };
+                let (lead, since) =
+                    (title.unwrap_or("recovered"), problem.since.format("%F %R UTC"));
+                format!("{lead}: the problem{of}{names} that began at {since} has ended")
+            }
+            (_, Some(title)) => format!("{title}; its last problem: {quoted}"),
+            (_, None) => format!("recovered from: {quoted}"),
+        };
         let line = self.add(EventName::Recovered, concern.service(), &message);
         line.title = ending.title().map(str::to_owned);
         (line.since, line.closes, line.opened_as) =
@@ -443,10 +453,19 @@ fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
     Some(Lasting::new(EventName::Deferred, run.result.name(), &message, &advice))
 }
 
-fn describe(result: Outcome, change: &HistoryEntry) -> String {
-    let mut actions = Vec::new();
-    for action in &change.actions {
-        actions.push(format!("{} ({}, {})", action.compose_service, action.action, action.reason));
+pub(super) fn describe(result: Outcome, change: &HistoryEntry) -> String {
+    // Those that only follow another must not hide the change.
+    let has_lead = change.actions.iter().any(|it| it.reason != Known(Reason::Dependent));
+    let (mut actions, mut followers) = (Vec::new(), Vec::new());
+    for PastAction { compose_service, action, reason, .. } in &change.actions {
+        if has_lead && *reason == Known(Reason::Dependent) {
+            followers.push(compose_service.as_str());
+        } else {
+            actions.push(format!("{compose_service} ({action}, {reason})"));
+        }
+    }
+    if !followers.is_empty() {
+        actions.push(format!("with a restart of {}", followers.join(", ")));
     }
     match result {
         Outcome::Refused | Outcome::Deferred | Outcome::Quarantined => {

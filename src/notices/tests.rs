@@ -386,5 +386,13 @@ fn a_person_hears_of_a_failure_once_and_first_what_runs() {
             && text.contains("web:\n| too new\n| at line 3\nHealth check of web: refused"),
         "{text}"
     );
+    let actions = &mut failure.change.as_mut().unwrap().actions;
+    actions.push(actions[0].clone());
+    actions[1].compose_service = "worker".into();
+    let text = body(failure.clone());
+    assert!(
+        text.contains("Image of web, worker: ") && text.matches("web:2").count() == 1,
+        "{text}"
+    );
     assert!(!body(EventLine { level: events::EventLevel::Info, ..failure }).contains("too new"));
 }

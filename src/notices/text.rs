@@ -153,10 +153,19 @@ fn describe_change(
         lines.push(format!("At commit: {}", short_id(&change.commit)));
     }
     lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
+    let mut told = Vec::new();
     for action in &change.actions {
-        let images = image_change(&action.image);
-        lines.extend(images.map(|images| format!("Image of {}: {images}", action.compose_service)));
-        lines.extend(action.image.releases().map(|address| format!("Releases: {address}")));
+        if let Some(images) = image_change(&action.image).filter(|it| !told.contains(it)) {
+            let alike = change
+                .actions
+                .iter()
+                .filter(|it| image_change(&it.image).as_ref() == Some(&images));
+            let names = Vec::from_iter(alike.map(|it| it.compose_service.as_str())).join(", ");
+            lines.push(format!("Image of {names}: {images}"));
+            told.push(images);
+        }
+        let link = action.image.releases().map(|address| format!("Releases: {address}"));
+        lines.extend(link.filter(|link| !lines.contains(link)));
         let why = action.stopped_first.as_ref().map(|why| markup.quote(why));
         lines.extend(why.map(|why| format!("{} stopped first: {why}", action.compose_service)));
     }

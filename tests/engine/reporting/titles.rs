@@ -156,6 +156,8 @@ fn a_new_stack_is_started_by_its_commit_and_removed_with_it() {
     sandbox.renew(["sync"]).expect(0);
     let started = expect(&sandbox, &["links started", "links no longer refused"]);
     assert!(started.contains("Add links") && !started.contains("Cause:"), "{started}");
+    let ended = events(&sandbox, "recovered").remove(0);
+    assert!(!text(&ended, "/msg").contains(hint), "{ended}");
 
     sandbox.push_after("rm -r apps/links");
     sandbox.renew(["sync"]).expect(0);
