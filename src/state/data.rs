@@ -233,26 +233,38 @@ impl DataCopy {
         if let CopyStage::SetAside(until) = self.stage { Some(until) } else { None }
     }
 
-    /// Says what it is and where.
-    pub(crate) fn describe(&self) -> String {
-        let DataCopy { of, release, .. } = self;
-        let (size, path, taken) = (bytes(self.bytes), self.path.display(), second(self.taken));
-        let id = self.id();
+    /// Says what it is.
+    fn what(&self) -> String {
+        let (DataCopy { of, release, .. }, taken) = (self, second(self.taken));
         match self.set_aside_at().map(second) {
-            Some(until) => format!(
-                "{of} went back; the data with writes from {taken} until {until} is set \
-                 aside in {path} ({size}), the former folder of the snapshot, as copy {id}"
-            ),
-            None => format!(
-                "{of} has a snapshot of {taken} for release {release} in {path} ({size}), as copy {id}"
-            ),
+            Some(until) => {
+                format!(
+                    "{of} went back; the data with writes from {taken} until {until} is set aside"
+                )
+            }
+            None => format!("{of} has a snapshot of {taken} for release {release}"),
         }
+    }
+
+    /// Says what it is and how large.
+    pub(crate) fn summary(&self) -> String {
+        format!("{} ({})", self.what(), bytes(self.bytes))
+    }
+
+    /// Says all about it, for the history.
+    pub(crate) fn describe(&self) -> String {
+        let (what, path) = (self.what(), self.path.display());
+        format!("{what} in {path} ({}), as copy {}", bytes(self.bytes), self.id())
     }
 
     /// The same for data that was just set aside, with the commands for it.
     pub(crate) fn describe_with_commands(&self, service: &str) -> String {
-        let (what, restore, id) = (self.describe(), self.offer(service), self.id());
-        format!("{what}; {restore}, and `renew discard {service} --copy {id}` deletes it")
+        format!("{}; {}", self.describe(), self.commands(service).join(", and "))
+    }
+
+    /// The commands that restore and delete it, with all its other parts.
+    pub(crate) fn commands(&self, service: &str) -> [String; 2] {
+        [self.offer(service), format!("`renew discard {service} --copy {}` deletes it", self.id())]
     }
 
     /// The command that restores it, with its effect.

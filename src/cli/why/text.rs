@@ -45,12 +45,16 @@ pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>) -> Vec<Passage
         lines.push(format!("  {name} was made {how}: not as git declares"));
     }
     let ServiceStatus { name, record, copies, .. } = service;
-    lines.extend(record.data.listed().map(|copy| match &copies.offered {
-        Some(offered) if offered.is_beside(copy) => {
-            format!("  {}", copy.describe_with_commands(name))
+    let listed = Vec::from_iter(record.data.listed());
+    let offered = copies.offered.as_ref();
+    let last_offered = offered.and_then(|it| listed.iter().rposition(|copy| it.is_beside(copy)));
+    for (at, copy) in listed.iter().enumerate() {
+        lines.push(format!("  {}", copy.summary()));
+        lines.push(format!("    as copy {} in {}", copy.id(), copy.path.display()));
+        if Some(at) == last_offered {
+            lines.extend(copy.commands(name).map(|command| format!("  -> {command}")));
         }
-        _ => format!("  {}", copy.describe()),
-    }));
+    }
     if let Some(copy) =
         record.data.going_back(record, &Release::of(record)).first().filter(|_| record.is_release())
     {

@@ -80,6 +80,8 @@ fn a_rollback_with_data_names_one_copy_and_the_way_on() {
     deploy(&sandbox, &app("2", ""), 0, &["app updated to 2", "app recovered"]);
 
     let typed = sandbox.renew(["rollback", "app", "--with-data"]).expect(0).stdout;
+    let about_data = typed.lines().find(|it| it.contains("set aside")).expect("a line");
+    assert!(about_data.len() < 200 && !about_data.contains('`'), "{typed}");
     let held = expect(&sandbox, &["app rolled back by hand to 1, with its data"]);
     assert!(
         held.contains("push a fix, and then run `renew") && held.contains("follow app "),
@@ -87,7 +89,8 @@ fn a_rollback_with_data_names_one_copy_and_the_way_on() {
     );
 
     // The time in the name of the folder names the copy too.
-    let folder = typed.split_whitespace().find(|it| it.contains("_data.2")).expect("a folder");
+    let why = sandbox.renew(["why", "app"]).stdout;
+    let folder = why.split_whitespace().rfind(|it| it.contains("_data.2")).expect("a folder");
     let (_, stamp) = folder.rsplit_once("_data.").expect("a time");
     sandbox.renew(["discard", "app", "--copy", stamp]).expect(0);
     assert!(!fs::exists(folder).expect("an answer"));

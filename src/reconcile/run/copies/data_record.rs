@@ -219,13 +219,16 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
         // Then the data that is set aside is the copy on which the ordered release has just failed.
         let is_undone =
             record.order.as_ref().is_some_and(|it| matches!(it.stage, OrderStage::Undoing { .. }));
-        let describe = |copy: &DataCopy| match is_undone {
-            true => copy.describe(),
-            false => copy.describe_with_commands(name),
+        let parts = Vec::from_iter(data.at(CopyStage::SetAside(until)));
+        let offered = parts.last().filter(|_| !is_undone);
+        let describe = |copy: &&DataCopy| match offered == Some(copy) {
+            true => copy.describe_with_commands(name),
+            false => copy.describe(),
         };
-        report.set_aside = data.at(CopyStage::SetAside(until)).map(describe).collect();
-        report.notes.extend(report.set_aside.clone());
-        let left_out = DataCopy::left_out_of(data.at(CopyStage::SetAside(until)));
+        report.set_aside = parts.iter().map(describe).collect();
+        report.notes.extend(parts.iter().map(|copy| copy.summary()));
+        report.notes.extend(offered.iter().flat_map(|copy| copy.commands(name)));
+        let left_out = DataCopy::left_out_of(parts);
         report
             .notes
             .extend(left_out.map(|names| format!("not in the copy, and so not back: {names}")));
