@@ -71,6 +71,11 @@ impl Cause {
             Blame::None | Blame::Disturbed => false,
         }
     }
+
+    /// Returns true if the remedy lies on the host. After any other rollback it is a fix or a retry.
+    pub(crate) fn keeps_advice_after_rollback(&self) -> bool {
+        matches!(self, Cause::MountMissing | Cause::Killed)
+    }
 }
 
 impl fmt::Display for Cause {

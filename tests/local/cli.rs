@@ -483,17 +483,17 @@ fn why_works_without_an_engine() {
         "  the target of web is not tried again: it failed: web exited with code 3",
         "  -> push another one; `renew retry shop` tries it again now",
         "Last change: 2026-11-21 03:00 +00:00, by sync: rolled_back",
-        "  web exited with code 3",
-        "  -> look at `docker logs shop-web-1`",
-        "  web is quarantined: not tried again before a new version comes, or",
-        "    `renew retry shop`",
+        "  web is quarantined",
         "  commit d2a63e1c8722 by Ada: A newer web",
         "  the previous release was at commit 9ccd61476638",
-        "  gate open: the other hosts could spare this one",
+        "  the other hosts could spare this one",
         "  recreate web (image), down for 2.1 s",
         "    registry.example/web:1 -> registry.example/web:2 (aa -> bb)",
     ] {
         assert!(said.out.lines().any(|other| other == line), "{line}\nis not in\n{}", said.out);
+    }
+    for once in ["`renew retry", "exited with code 3"] {
+        assert_eq!(said.out.matches(once).count(), 1, "{once} in\n{}", said.out);
     }
     assert!(said.out.contains("What happened since is not known: "), "{}", said.out);
     plain(&said);

@@ -9,9 +9,10 @@ use crate::cli::screen::Screen;
 use crate::cli::{last_output, releases, untrusted_text};
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::Reason;
+use crate::problem::Cause;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::Release;
-use crate::state::StoredKey::Known;
+use crate::state::StoredKey::{self, Known};
 use crate::state::data::REPLACES;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
 use crate::status::ServiceStatus;
@@ -82,8 +83,7 @@ pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>) -> Vec<Passage
             // A revert has ended the failure, so the advice no longer applies.
             lines.extend(error.map(|error| format!("  over by now: {}", error.message)));
         } else {
-            push_error(error, &mut lines);
-            push_quarantine(entry, &service.name, &mut lines);
+            push_failure(service, entry, error, &mut lines);
         }
         text.extend([
             Passage::Said(lines),
@@ -170,7 +170,7 @@ fn push_change(entry: &HistoryEntry, lines: &mut Vec<String>) {
         lines.push(format!("  the previous release was at commit {}", short(from)));
     }
     if let Known(gate) = entry.gate {
-        lines.extend(meaning(gate).map(|meaning| format!("  gate {gate}: {meaning}")));
+        lines.extend(meaning(gate).map(|meaning| format!("  {meaning}")));
     }
     for done in &entry.actions {
         push_action(done, lines);
@@ -181,22 +181,43 @@ fn meaning(gate: Gate) -> Option<&'static str> {
     match gate {
         Gate::Unasked => None,
         Gate::Open => Some("the other hosts could spare this one"),
-        Gate::Bypassed => Some("the service was down here already"),
+        Gate::Bypassed => Some("the other hosts did not count: it was down here already"),
         Gate::Refused => Some("the other hosts could not spare this one"),
     }
 }
 
-/// Appends the compose services that the change left in quarantine.
-fn push_quarantine(entry: &HistoryEntry, name: &str, lines: &mut Vec<String>) {
+/// Returns true if the advice for a result is to push a fix or to retry.
+fn advises_retry(result: &StoredKey<Outcome>, error: Option<&StoredProblem>) -> bool {
+    matches!(result, Known(Outcome::RolledBack | Outcome::Quarantined))
+        && error.is_some_and(|it| !Cause::from_key(&it.reason).keeps_advice_after_rollback())
+}
+
+/// Appends the `error` of a change and what it left in quarantine, as far as the state has not said that.
+fn push_failure(
+    service: &ServiceStatus,
+    entry: &HistoryEntry,
+    error: Option<&StoredProblem>,
+    lines: &mut Vec<String>,
+) {
+    let (name, above) = (&service.name, service.error());
+    let is_advised = service.history.last.iter().any(|last| advises_retry(&last.result, above));
+    let advises = advises_retry(&entry.result, error);
+    if is_advised && advises {
+        let news =
+            error.filter(|it| above.is_none_or(|above| !above.message.contains(&it.message)));
+        lines.extend(news.into_iter().flat_map(message_lines));
+    } else {
+        push_error(error, lines);
+    }
     for failed in &entry.quarantined {
         let member = &failed.compose_service;
         lines.push(match (&failed.with, failed.until) {
             (Some(with), _) => format!("  {member} went back with {with} and is retried with it"),
             (None, Some(until)) => format!("  {member} is tried again from {} on", minute(until)),
-            (None, None) => format!(
-                "  {member} is quarantined: not tried again before a new version comes, or \
-                 `renew retry {name}`"
-            ),
+            (None, None) if is_advised || advises => format!("  {member} is quarantined"),
+            (None, None) => {
+                format!("  {member} is quarantined until a new version or `renew retry {name}`")
+            }
         });
     }
 }
@@ -204,11 +225,15 @@ fn push_quarantine(entry: &HistoryEntry, name: &str, lines: &mut Vec<String>) {
 /// Appends an error and its resolution.
 fn push_error(error: Option<&StoredProblem>, lines: &mut Vec<String>) {
     let Some(error) = error else { return };
-    lines.extend(untrusted_text::lines(&error.message).map(|line| format!("  {line}")));
+    lines.extend(message_lines(error));
     // The reader has just typed that command.
     let advice = error.resolution.split("; ").filter(|part| !part.starts_with("`renew why "));
     let advice = advice.collect::<Vec<_>>().join("; ");
     lines.extend((!advice.is_empty()).then(|| format!("  -> {advice}")));
+}
+
+fn message_lines(error: &StoredProblem) -> impl Iterator<Item = String> {
+    untrusted_text::lines(&error.message).map(|line| format!("  {line}"))
 }
 
 fn push_action(done: &PastAction, lines: &mut Vec<String>) {

@@ -192,8 +192,9 @@ fn conclude(
     if !restored.is_empty() {
         report.notes.push(format!("went back: {}", names(restored)));
     }
-    let is_of_host = |error: &Problem| matches!(error.cause, Cause::MountMissing | Cause::Killed);
-    if let Some(error) = report.error.as_mut().filter(|error| !is_of_host(error)) {
+    if let Some(error) =
+        report.error.as_mut().filter(|error| !error.cause.keeps_advice_after_rollback())
+    {
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(

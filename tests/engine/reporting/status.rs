@@ -210,7 +210,7 @@ fn after_a_revert_why_no_longer_asks_for_a_fix() {
         sandbox.commit(&[("compose.yaml", &web(more))], "Another web");
         sandbox.renew(["sync"]).expect(code);
         let why = sandbox.renew(["why", "app"]).shows(&["exited with code 3"]);
-        assert_eq!(why.stdout.contains("`renew retry"), code == 2, "{why}");
+        assert_eq!(why.stdout.matches("`renew retry").count(), usize::from(code == 2), "{why}");
         assert!(!why.stdout.contains("`renew why"), "{why}");
     }
 }
