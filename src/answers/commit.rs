@@ -93,6 +93,7 @@ impl CommitAnswer {
         let message = match (&counted[..], result) {
             ([], CommitResult::Success) => "this host has nothing to deploy".to_owned(),
             ([one], CommitResult::Success) => format!("{} runs this commit", one.name),
+            ([_, _], CommitResult::Success) => "both services run this commit".to_owned(),
             (all, CommitResult::Success) => format!("all {} services run this commit", all.len()),
             _ => list(&lacks),
         };

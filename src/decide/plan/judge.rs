@@ -211,7 +211,7 @@ fn image_drift(
         (None, _) => {
             let platform = service.policy.platform.as_ref().map(|it| format!(" for {it}"));
             let (image, platform) = (&service.image, platform.unwrap_or_default());
-            let detail = format!("{image}{platform} is not on this host yet");
+            let detail = format!("{image}{platform} is new to this host");
             Some(Decision::new(Step::Recreate, Reason::Image, detail).pulling(true))
         }
         (Some(_), Registry::Newer) if service.policy.fetch.follows() => {
@@ -220,7 +220,7 @@ fn image_drift(
         }
         (Some(_), _) => {
             let detail = match containers.len() {
-                1 => format!("{} is another image than the one that runs", service.image),
+                1 => format!("{} is another image than before", service.image),
                 n => format!("{stale} of {n} containers have another image than {}", service.image),
             };
             let step = containers.iter().find_map(|it| image.versions.get(&it.image_id)?.step());

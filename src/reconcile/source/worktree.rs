@@ -355,8 +355,8 @@ impl<'a> Worktree<'a> {
         *self.differences.borrow_mut() = None;
         let saved = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
         self.report_saved_work(&lock, git::saved::with_submodules(self.git, saved, save_as), None);
-        let paths = if count == 1 { "path" } else { "paths" };
-        log::info!("restored {count} {paths} from commit {id}; git shows that as a local edit");
+        let files = if count == 1 { "file" } else { "files" };
+        log::info!("restored {count} {files} from commit {id}; git shows that as a local edit");
         let behind = self.differences()?;
         self.move_tree(self.git, &[], &behind.iter().collect::<Vec<_>>())?;
         Ok(())
@@ -401,8 +401,8 @@ impl<'a> Worktree<'a> {
             }
         })?;
         if count > 0 {
-            let paths = if count == 1 { "path" } else { "paths" };
-            log::info!("moved {count} {paths} to {}", short(&target.id));
+            let files = if count == 1 { "file" } else { "files" };
+            log::info!("checked out {count} {files} of commit {}", short(&target.id));
         } else {
             // Only the branch moved, so the differences can usually be derived without git.
             let remaining: Option<Vec<Move>> =

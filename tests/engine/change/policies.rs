@@ -497,7 +497,7 @@ fn observe_mode_changes_nothing() {
     run.result("app", "observed");
     let said = detail(&sandbox, "web");
     assert!(
-        said.starts_with("wanted: recreate (image), ") && said.ends_with("is not on this host yet"),
+        said.starts_with("wanted: recreate (image), ") && said.ends_with("is new to this host"),
         "{said}"
     );
     sandbox.runs(&["web"]);

@@ -58,10 +58,7 @@ fn a_deployment_is_followed_through_a_kill_a_failure_and_its_fix() {
         });
         sandbox.on_terminal((100, 30), "sync", &[("TERM", "xterm"), ("SCREEN", &screen)]).expect(0);
     });
-    sandbox
-        .renew(["wait", "--commit", &bad])
-        .expect(0)
-        .shows(&["as part of", "all 2 services run"]);
+    sandbox.renew(["wait", "--commit", &bad]).expect(0).shows(&["as part of", "both services run"]);
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn a_commit_is_green_only_when_all_of_it_runs() {
     let (_daemon, listener) = sandbox.start_listening();
     let sync = |name: &str| sandbox.control(&format!("POST /services/{name}/sync"), "");
     sync("blog");
-    assert_eq!(gitea.state_with(&readme, "all 2 services run this commit"), "success");
+    assert_eq!(gitea.state_with(&readme, "both services run this commit"), "success");
     let page = ask(listener, "GET /", "", "").body;
     let link = format!("http://{address}/ops/stacks/commit/{readme}");
     assert!(page.contains(&format!("href=\"{link}\"")) && !page.contains(token), "{page}");
@@ -134,6 +134,6 @@ fn a_commit_is_green_only_when_all_of_it_runs() {
     assert_eq!(gitea.state_with(&waiting, "renew resume shop"), "pending");
     let revert = push(&sandbox, "shop", 1);
     sandbox.control("POST /services/shop/resume", "");
-    assert_eq!(gitea.state_with(&revert, "all 2 services run this commit"), "success");
+    assert_eq!(gitea.state_with(&revert, "both services run this commit"), "success");
     assert_eq!(gitea.state_with(&waiting, "overtaken"), "failure", "it has never run");
 }
