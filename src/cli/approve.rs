@@ -32,7 +32,7 @@ Approves the change of service NAME that `approval` keeps waiting. The notice,
 that the last run has asked for. The next run makes it.
 
 An approval is for one exact target: definition, image, files and env file.
-Any other target asks anew. Windows, the health gate and the lease still apply,
+Any other target asks anew. Windows, `peer_urls` and the lease still apply,
 and a refused change still needs `renew accept`. A commit can approve too: see
 docs/updates.md.
 

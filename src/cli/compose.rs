@@ -157,7 +157,7 @@ fn refuse_fetching(name: &str, record: &Record, arguments: &[OsString]) -> Resul
             return Err(Problem::setup(
                 Cause::StartsByHand,
                 format!(
-                    "`{option}` could start the new image of {}, which renew holds back",
+                    "`{option}` could start the new image of {}, which renew has not deployed",
                     change.key.service
                 ),
                 format!("leave that option out, or put `--as-it-is` before `{name}`"),

@@ -25,7 +25,6 @@ const WORDS: &[(&str, &str)] = &[
     ("held", "stays on an earlier release after `renew rollback`"),
     ("back-off", "the growing pause before something that failed is tried again"),
     ("window", "the hours in which renew.json allows changes"),
-    ("health gate", "allows a change only while enough other hosts are healthy"),
     ("lease slot", "the turn of one host of a cluster to change a service"),
 ];
 /// The line of a command's help that stands for the list of its options.

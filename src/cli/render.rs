@@ -47,7 +47,7 @@ struct ServicePart<'r> {
     name: &'r str,
     /// The [result](reference/reasons.md#results); `None` in a plan.
     result: Option<&'static str>,
-    /// The decision of [the gate](reference/reasons.md#the-gate).
+    /// [Whether the other hosts could spare this one](reference/reasons.md#the-gate).
     gate: &'static str,
     /// The first thing that went wrong.
     error: Option<history::StoredProblem>,

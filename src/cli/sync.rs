@@ -50,7 +50,7 @@ const WAIT: Flag =
 /// Acts past windows and back-offs.
 pub const NOW: Flag = Flag::switch(
     "--now",
-    "wait for no window, back-off or image_min_age; a pause, a hold, a quarantine and the health gate still count",
+    "wait for no window, back-off or image_min_age; a pause, a hold, a quarantine and the health of other hosts still count",
 );
 
 const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--now] [--wait]

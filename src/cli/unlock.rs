@@ -115,6 +115,6 @@ fn describe(Unlocked { name, holder, was_held }: &Unlocked) -> String {
     let holder = holder.as_deref().unwrap_or("this host");
     match was_held {
         true => format!("{name}: the slot of {holder} is free"),
-        false => format!("{name}: {holder} held no slot"),
+        false => format!("{name}: {holder} had no slot"),
     }
 }

@@ -38,8 +38,8 @@ const HELP: &str = "Usage: renew [--config PATH] why NAME [--json]
 
 Explains the last change of service NAME: its time and its cause, the
 action on each compose service and its reason, the old and the new image, the
-keys that changed (never their values), the downtime, the decision of the
-health gate, and the result. Above that it shows the last error and pending
+keys that changed (never their values), the downtime, the health of the
+other hosts, and the result. Above that it shows the last error and pending
 changes. If docker is reachable, it also reports containers that have exited or
 disappeared since then, and whether renew had a part in that.
 

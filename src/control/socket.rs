@@ -44,7 +44,7 @@ impl Socket {
         let mut lock_path = path.as_os_str().to_owned();
         lock_path.push(".lock");
         let lock = Lock::try_take(Path::new(&lock_path)).map_err(|error| match error {
-            LockError::Busy(holder) => taken(path, &format!("held by {holder}")),
+            LockError::Busy(holder) => taken(path, &format!("locked by {holder}")),
             LockError::Io(..) => unusable(error.to_string()),
         })?;
         remove_stale(path)?;

@@ -327,7 +327,7 @@ impl Daemon<'_> {
                 SchedulerAction::Skipped { service, count } => {
                     self.runs.skipped(&service);
                     if count.is_power_of_two() {
-                        log::warn!("{service}: previous run not finished, ticks skipped: {count}");
+                        log::warn!("{service}: previous run not finished, runs skipped: {count}");
                     }
                 }
                 SchedulerAction::Stopped => self.finished = true,

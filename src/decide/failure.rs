@@ -11,7 +11,7 @@ use super::plan::ServiceKey;
 use super::rollback::{ChangedServices, kept, tied_to, with_bound};
 
 /// The reason why a good compose service keeps its new version.
-pub(crate) const KEPT: &str = "it is good, holds data and has no tie to what failed";
+pub(crate) const KEPT: &str = "it is good, holds data and is independent of what failed";
 
 /// Compose services, each with a reason that follows "because".
 pub(crate) type Reasons = BTreeMap<ServiceKey, String>;

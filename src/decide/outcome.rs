@@ -19,14 +19,14 @@ named_enum! {
         /// purpose.
         /// - exit code: 0
         Unverified = "unverified",
-        /// At least one change was refused, by the gate, by the [lease](fleet.md#lease), by `pre_script` or
+        /// At least one change was refused, for too few healthy peers, by the [lease](fleet.md#lease), by `pre_script` or
         /// by renew itself; nothing failed.
         /// - exit code: 3
         Refused = "refused",
         /// At least one change waits, mostly for its window; nothing failed.
         /// - exit code: 0
         Deferred = "deferred",
-        /// There is drift, and the service is only observed.
+        /// Something differs from git, and the service is only observed.
         /// - exit code: 0
         Observed = "observed",
         /// A person paused the service: nothing was observed, pulled, moved or healed.

@@ -50,7 +50,7 @@ pub(super) fn of_cover(Cover { project, copied, left_out, unlisted }: &Cover) ->
         message += &format!("; left out: {}", left_out.join("; "));
     }
     if !left_out.is_empty() && !copied.is_empty() {
-        message += "; so what is tied to that goes back only by your command";
+        message += "; so data that belongs with that goes back only by your command";
     }
     if !unlisted.is_empty() {
         message += &format!("; not listed: {}", unlisted.join(", "));

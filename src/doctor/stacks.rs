@@ -68,7 +68,7 @@ fn of_service(
 
 fn of_gap(gap: Gap, names: &str) -> Finding {
     let unchecked =
-        format!("no health check and no owed port, so only a crash fails an update: {names}");
+        format!("no health check and no port to check, so only a crash fails an update: {names}");
     let problem = match gap {
         Gap::PortsOff => {
             return Finding::ok("verify", format!("{unchecked} (verify.ports is off)"));

@@ -175,9 +175,9 @@ fn an_hour_without_a_registry_is_stale() {
 fn the_failure_of_an_overdue_holder_is_said_once() {
     let host = Host::new(json!({}));
     for (message, expected) in [
-        ("for over 30 minutes one has been held by alpha", "refused"),
-        ("after a failure one is held by alpha because web failed", "refused"),
-        ("after a failure one is held by alpha because web failed", ""),
+        ("for over 30 minutes one has been taken by alpha", "refused"),
+        ("after a failure one is taken by alpha because web failed", "refused"),
+        ("after a failure one is taken by alpha because web failed", ""),
     ] {
         let problem = Problem::new(Trouble::Refused, Cause::LeaseTaken, message, "");
         let run = RunEvent::stopped("shop", Outcome::Refused, &problem);

@@ -72,7 +72,7 @@ fn remove_stale(git: &Git<'_>, clock: &dyn Clock, problem: &Problem) -> Result<(
         if age <= STALE_S {
             kept.push(format!("{shown} is {} s old", age.max(0)));
         } else if let Some(holder) = holder_of(git, &lock) {
-            kept.push(format!("{shown} may be held by process {holder}"));
+            kept.push(format!("{shown} may be in use by process {holder}"));
         } else if let Err(cause) = git.files().remove(&lock) {
             kept.push(format!("{shown} cannot be removed: {cause}"));
         } else {

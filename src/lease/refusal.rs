@@ -146,7 +146,7 @@ impl fmt::Display for Blocker {
         };
         let named: Vec<String> = holders.iter().take(HOLDERS_SHOWN).map(describe).collect();
         let more = if holders.len() > named.len() { " and others" } else { "" };
-        write!(f, "{lead}held by {}{more}", named.join(", "))
+        write!(f, "{lead}taken by {}{more}", named.join(", "))
     }
 }
 

@@ -77,7 +77,7 @@ pub struct RunStatus {
     pub result: StoredKey<Outcome>,
     /// The problem, if the runs failed.
     pub error: Option<StoredProblem>,
-    /// The answer of the quorum gate.
+    /// [Whether the other hosts could spare this one](reference/reasons.md#the-gate).
     pub gate: StoredKey<Gate>,
     /// Compose services with a pending change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -179,7 +179,7 @@ pub struct HistoryEntry {
     pub trigger: String,
     /// The result of the run.
     pub result: StoredKey<Outcome>,
-    /// The answer of the quorum gate.
+    /// [Whether the other hosts could spare this one](reference/reasons.md#the-gate).
     pub gate: StoredKey<Gate>,
     /// The problem, if the run failed.
     pub error: Option<StoredProblem>,

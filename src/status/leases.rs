@@ -65,7 +65,7 @@ fn describe(
         ),
         (None, None) => (
             if granted { "held" } else { "requested" },
-            format!("this host {} {slot}", if granted { "holds" } else { "may hold" }),
+            format!("this host {} {slot}", if granted { "has" } else { "may have" }),
             format!("a run gives it back when the change is verified; {unlock}"),
         ),
     };

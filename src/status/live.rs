@@ -86,13 +86,13 @@ impl LiveComponent {
 pub struct LiveService {
     /// Its name.
     pub name: String,
-    /// Time of its next tick.
+    /// Time of its next scheduled run.
     pub next: Option<DateTime<Utc>>,
     /// The run in progress.
     pub running: Option<LiveRun>,
     /// The id of the run that was asked for and has not begun.
     pub wanted: Option<String>,
-    /// Number of ticks skipped since the daemon started, because a run was in progress.
+    /// Number of runs skipped since the daemon started, because a run was in progress.
     pub skipped: u64,
     /// The last run that ended.
     pub last: Option<LiveEnd>,

@@ -74,7 +74,7 @@ pub struct ServicePart<'s> {
     answers: AnswersPart<'s>,
     /// What is wrong.
     error: Option<ProblemSince>,
-    /// The decision of [the gate](reference/reasons.md#the-gate).
+    /// [Whether the other hosts could spare this one](reference/reasons.md#the-gate).
     gate: Option<&'s StoredKey<Gate>>,
     /// The compose services with a pending change.
     waits: &'s [PendingService],
@@ -185,7 +185,7 @@ struct FailurePart<'s> {
     result: &'s StoredKey<Outcome>,
     /// What was wrong.
     error: Option<ProblemSince>,
-    /// The decision of [the gate](reference/reasons.md#the-gate).
+    /// [Whether the other hosts could spare this one](reference/reasons.md#the-gate).
     gate: &'s StoredKey<Gate>,
     /// The changes that were pending.
     waits: &'s [PendingService],

@@ -39,7 +39,7 @@ pub enum LockError {
 impl std::fmt::Display for LockError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            LockError::Busy(holder) => write!(f, "busy: held by {holder}"),
+            LockError::Busy(holder) => write!(f, "busy: locked by {holder}"),
             LockError::Io(path, cause) => write!(f, "cannot lock {}: {cause}", path.display()),
         }
     }

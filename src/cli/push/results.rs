@@ -286,7 +286,7 @@ fn notes(row: &Row<'_>, errand: Errand<'_>, origin: &Origin<'_>) -> Vec<String> 
             lines.push("  -> if this push is the fix, push it to the holder first: `renew fleet status` shows it with lease_kept".to_owned());
         }
         if has_result(service, Outcome::Refused) && is_run {
-            lines.push(format!("{subject}: the host keeps the commit, and tries it at each tick"));
+            lines.push(format!("{subject}: the host keeps the commit, and tries it in each run"));
         }
         if has_result(service, Outcome::Held) {
             lines.push(format!("{subject}: held until `renew push follow {host} {name}`"));

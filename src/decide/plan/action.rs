@@ -221,7 +221,7 @@ named_enum! {
         /// - actions: `none`
         /// - what you can do: `renew compose NAME -- build`, or `"build": true`
         NeedsBuild = "needs_build",
-        /// A person froze the container with `docker pause`, or ran `renew rollback`; any drift waits.
+        /// A person froze the container with `docker pause`, or ran `renew rollback`; any change waits.
         /// - actions: `none`
         /// - what you can do: `docker unpause`; `renew follow NAME`
         Held = "held",

@@ -231,7 +231,7 @@ causes! {
         KeyIgnored = "key_ignored" in Warning: "Install a newer compose.";
         /// [`verify.ports`](rules/failures.md#a-version-that-never-listens) cannot see the ports of a container.
         PortsUnseen = "ports_unseen" in Warning: "Rely on a health check there.";
-        /// A compose service has neither a health check nor a port that it owes, or [its check has never passed](rules/failures.md#a-check-that-has-never-passed).
+        /// A compose service has neither a health check nor a declared port that it listens on, or [its check has never passed](rules/failures.md#a-check-that-has-never-passed).
         Unchecked = "unchecked" in Warning: "Add or repair a `healthcheck`, or name its port under `expose`.";
         /// A compose service with `start_first` [cannot run twice](start-first.md#when-a-change-stops-first).
         StopsFirst = "stops_first" in Warning: "Remove the obstacle, or give it the order `together`.";
@@ -271,12 +271,12 @@ causes! {
         StateWrite = "state_write", Export = "export", TempDir = "temp_dir" in Host: "Free space, or make it writable.";
         /// A newer renew wrote the state.
         StateNewer = "state_newer" in Host: "Upgrade renew.";
-        /// A process has held the service beyond its longest timeout.
+        /// A process has locked the service beyond its longest timeout.
         BusyTooLong = "busy_too_long" in Daemon: "End that process; the next run continues its work.";
         /// Another run has the service or project, or there are too many requests.
         Busy = "busy", ProjectBusy = "project_busy" in Daemon: "Try again.";
         /// A bug ended one run.
-        Panic = "panic" in Daemon: "Please report it. The next tick tries again.";
+        Panic = "panic" in Daemon: "Please report it. The next run tries again.";
         /// A run or the daemon does not respond.
         WorkerStuck = "worker_stuck", DaemonSilent = "daemon_silent" in Daemon: "`systemctl restart renew`";
         /// Another daemon has the socket.
@@ -446,7 +446,7 @@ causes! {
         /// `renew init` or `renew validate --compose` found no compose project in git, or several files to choose from.
         NoStacks = "no_stacks" in Host: "Run it in a clone, give it a git address, or [choose](reference/init.md#choices).";
         /// Other hosts hold all slots.
-        LeaseTaken = "lease_taken" in Refused: "Wait, or see [the brake](fleet.md#the-brake).";
+        LeaseTaken = "lease_taken" in Refused: "Wait, or see [how a failure stops the others](fleet.md#the-brake).";
         /// The lease server does not answer.
         LeaseUnreachable = "lease_unreachable" in Refused: "Repair it, or remove `lease`.";
         /// The address, group or certificate of the lease is wrong.

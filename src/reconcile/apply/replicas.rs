@@ -117,7 +117,7 @@ impl OneByOne {
                 _ if self.outdated.is_empty() && self.surplus.is_empty() => return Ok(verdict),
                 Verdict::Bad(_) | Verdict::Undecided(_) => return Ok(verdict),
                 Verdict::Starting if matches!(self.phase, Phase::Soak(_)) => {
-                    let why = "a new replica was stopped or started again in its soak";
+                    let why = "a new replica was stopped or started again while it was verified";
                     return Ok(Verdict::Undecided(why.to_owned()));
                 }
                 // The run would record a change that is still starting as carried out.

@@ -280,7 +280,7 @@ fn a_pull_that_hangs_keeps_no_other_service_waiting() {
         (status["daemon"]["services"][0]["last"]["result"] == "failed").then_some(())
     });
     let said = stop_and_read_log(daemon);
-    assert!(said.contains("ticks skipped: 1"), "{said}");
+    assert!(said.contains("runs skipped: 1"), "{said}");
     drop(hangs);
 }
 

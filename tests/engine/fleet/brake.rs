@@ -322,7 +322,7 @@ fn waiting_for_a_holder_is_no_problem_until_it_is_overdue_or_fails() {
         assert_eq!(cron.stderr.is_empty(), check == 0, "{cron}");
         let again = hosts.renew("a", &["sync", "--json"]).expect(3).json();
         assert_eq!(again["services"][0]["error"]["reason"], "lease_taken");
-        hosts.renew("a", &["status", "--check"]).expect(check).shows(&[&format!("held by {id}")]);
+        hosts.renew("a", &["status", "--check"]).expect(check).shows(&[&format!("taken by {id}")]);
         assert_eq!(events(&hosts, "a"), expected);
     }
 }

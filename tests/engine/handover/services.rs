@@ -180,7 +180,7 @@ fn a_handover_works_under_the_daemon() {
     let said = daemon.finish().expect(0).stderr;
     // The only expected problem is that the compose files are missing before the first push.
     let warnings =
-        said.lines().filter(|line| line.contains("WARN") && !line.contains("ticks skipped"));
+        said.lines().filter(|line| line.contains("WARN") && !line.contains("runs skipped"));
     assert_eq!(warnings.filter(|line| !line.contains("has no file")).count(), 0, "{said}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.settled();

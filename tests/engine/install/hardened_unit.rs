@@ -119,7 +119,7 @@ fn a_whole_change_works_under_the_hardening_of_the_packaged_unit() {
     assert_eq!([machine.renew("ActiveState"), machine.renew("NRestarts")], ["active", "0"]);
     let warned = machine.call(&["journalctl", "-q", "-p", "warning", "-t", "renew"]);
     // A run may take longer than the interval between ticks.
-    assert!(warned.stdout.lines().all(|line| line.contains("ticks skipped")), "{warned}");
+    assert!(warned.stdout.lines().all(|line| line.contains("runs skipped")), "{warned}");
     machine.call(&["systemctl", "stop", "renew"]).expect(0);
     assert_eq!(machine.renew("Result"), "success");
     for (place, owner) in [("/srv/stacks", "renew-owner"), ("/var/lib/renew", "root")] {

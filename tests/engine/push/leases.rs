@@ -70,7 +70,7 @@ fn a_batch_takes_turns_at_the_lease_and_a_failed_host_blocks_the_others() {
         .as_operator("fleet status")
         .expect(2)
         .shows(&["app on h1 (lease_kept)", "`renew push unlock h1 app`"]);
-    sandbox.as_operator("push unlock h2 app").expect(0).shows(&["held no slot"]);
+    sandbox.as_operator("push unlock h2 app").expect(0).shows(&["had no slot"]);
     sandbox.as_operator("push h1 h0 --json").expect(0).hosts_are(&["changed"; 2]);
     sandbox.as_operator("push h2 --plan --exit-code").expect(0);
     assert!(etcd.holders("app").is_empty());

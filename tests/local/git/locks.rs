@@ -121,7 +121,7 @@ fn a_lock_stays_while_a_git_works_in_the_tree() {
         waiting.join().unwrap();
         said
     });
-    assert!(said.unwrap_err().message.contains("may be held by process"));
+    assert!(said.unwrap_err().message.contains("may be in use by process"));
     fetch(&world).unwrap();
 }
 

@@ -113,7 +113,7 @@ fn survey(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<Survey, Proble
     // If the move of a database's folder is refused, the folder that git names is not its data.
     for owner in plan.actions.iter().filter(|action| action.reason == Reason::Refused) {
         let why = format!("the change of {} is refused ({})", owner.compose_service, owner.detail);
-        let obstacle = impossible(why, "settle that first");
+        let obstacle = impossible(why, "resolve that first");
         for (place, wanted) in &mut listed {
             if !ties.owners(&[place.clone()].into()).contains(&owner.key()) {
                 continue;

@@ -180,7 +180,7 @@ pub fn warning(
         return Ok(None);
     }
     let message = format!(
-        "`docker compose up -d` by hand would start what renew holds back: {}",
+        "`docker compose up -d` by hand would start what renew has not deployed: {}",
         versions.join(", ")
     );
     let mut resolution = use_renew_compose(scope.name());

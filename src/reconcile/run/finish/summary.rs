@@ -106,7 +106,7 @@ pub fn finish(
         if !scope.is_beside_build()
             && let Err(problem) = slot_return::settle(scope, plan, applied, result)
         {
-            report.notes.push(format!("the lease slot may still be held: {problem}"));
+            report.notes.push(format!("the lease slot may still be taken: {problem}"));
         }
     }
     if let Err(problem) = result.clone() {
