@@ -90,13 +90,16 @@ impl CommitAnswer {
         };
         let is_stuck = lacks.iter().any(|(lack, _)| matches!(lack, Lack::Failed | Lack::Person));
         let needs_person = is_stuck && !counted.iter().any(|it| it.is_deploying());
-        let message = match (&counted[..], result) {
+        let mut message = match (&counted[..], result) {
             ([], CommitResult::Success) => "this host has nothing to deploy".to_owned(),
             ([one], CommitResult::Success) => format!("{} runs this commit", one.name),
             ([_, _], CommitResult::Success) => "both services run this commit".to_owned(),
             (all, CommitResult::Success) => format!("all {} services run this commit", all.len()),
             _ => list(&lacks),
         };
+        if result == CommitResult::Success && scope == Scope::Host {
+            message.extend(counted.iter().flat_map(|it| exceptions(it)).take(NAMED_MAX));
+        }
         CommitAnswer { result, message, needs_person }
     }
 
@@ -104,6 +107,15 @@ impl CommitAnswer {
     pub fn pending(message: impl Into<String>) -> CommitAnswer {
         CommitAnswer { result: CommitResult::Pending, message: message.into(), needs_person: false }
     }
+}
+
+/// Names the compose services that differ from git, and do not count because they are only observed.
+fn exceptions(service: &ServiceAnswers) -> impl Iterator<Item = String> {
+    let observed =
+        service.all().into_iter().filter(|it| it.waits_for() == Some(&Known(WaitsFor::Mode)));
+    observed.map(|it| {
+        format!("; {} is only observed, differs and is {}", it.name_in(&service.name), it.health)
+    })
 }
 
 fn list(lacks: &[(Lack, String)]) -> String {

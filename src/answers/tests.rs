@@ -177,3 +177,17 @@ fn only_what_is_known_to_run_is_a_success() {
         assert_eq!(after(events), expected);
     }
 }
+
+#[test]
+fn a_success_names_what_is_only_observed() {
+    let Host { head, record, mut compared, .. } = Host::new();
+    compared.positions = vec![(web(), Position::waits(WaitsFor::Mode))];
+    let stored = Stored { record: &record, pause: None, compared: Some(compared), change: None };
+    let mut shop = ServiceAnswers::of("shop", Some(Arc::new(head.clone())), stored);
+    shop.sight = Some(ServiceSight::default());
+    let answer = CommitAnswer::of(Some(&head), &[&shop], Scope::Host);
+    assert_eq!(
+        answer.message,
+        "shop runs this commit; shop/web is only observed, differs and is down"
+    );
+}

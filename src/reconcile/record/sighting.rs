@@ -73,7 +73,13 @@ pub(super) fn look(
     if health.is_empty() && !record.is_release() {
         return Ok((seen, (Serving::NotYet, format!("renew has not deployed {name} yet."))));
     }
-    Ok((seen, runs_now(name, &health, doubt(&record, report, &containers))))
+    let (serving, mut sentence) = runs_now(name, &health, doubt(&record, report, &containers));
+    let unreleased = seen.down.iter().filter(|key| record.service(key).is_none());
+    let unreleased = Vec::from_iter(unreleased.map(|key| key.service.as_str()));
+    if serving == Serving::OldVersion && !unreleased.is_empty() {
+        sentence = format!("The old version serves, without {}.", unreleased.join(", "));
+    }
+    Ok((seen, (serving, sentence)))
 }
 
 /// Users miss neither a one-shot nor a compose service that is new beside a release.

@@ -167,3 +167,16 @@ fn a_new_stack_is_started_by_its_commit_and_removed_with_it() {
     let removed = expect(&sandbox, &["links removed"]);
     assert!(removed.contains("its volumes and data stay"), "{removed}");
 }
+
+#[test]
+fn a_notice_names_the_new_compose_service_that_the_old_version_lacks() {
+    let Some(sandbox) = running(json!({}), &app("1", "")) else { return };
+    listen(&sandbox);
+    push(
+        &sandbox,
+        &app("1", "  db: {image: 'IMAGES/web:1', command: /no-such, restart: always}\n"),
+    );
+    sandbox.renew(["sync"]).expect(2);
+    let told = ["failed", "rolled_back"].map(|name| events(&sandbox, name)).concat();
+    assert_eq!(told[0]["runs_now"], "The old version serves, without db.");
+}
