@@ -42,3 +42,19 @@ pub(crate) fn write_own() -> Result<PathBuf, Problem> {
         if container::is_of_init(&script.path) { Earlier::MovesAside } else { Earlier::Stays };
     script.write(earlier).map(|()| script.path)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    #[test]
+    fn the_script_does_not_pretend_to_check_another_clone() {
+        let script = super::SCRIPT.replace("=FOLDER", "=/");
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", &script, "renew", "validate", "--compose"]).env("PATH", "/nonexistent");
+        for (typed_in, complaint) in [("/usr", "only its own clone"), ("/", "docker")] {
+            let output = shell.current_dir(typed_in).output().unwrap();
+            assert!(String::from_utf8_lossy(&output.stderr).contains(complaint), "{output:?}");
+        }
+    }
+}

@@ -7,6 +7,13 @@ files=FILES
 folder=FOLDER
 
 [ $# -gt 0 ] || set -- --help
+if [ ! . -ef "$folder" ]; then
+    case " $* " in *" --compose "*)
+        echo "renew: in its container, renew can check only its own clone" >&2
+        echo "  -> type this in $folder, or install renew to check another clone" >&2
+        exit 1 ;;
+    esac
+fi
 # renew's advice names this script as it can be typed.
 typed=
 [ ! "$(command -v renew)" -ef "$0" ] || typed=renew
