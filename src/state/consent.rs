@@ -56,7 +56,7 @@ impl ConsentRequest {
             Some(file) => {
                 format!("so does a commit with `accepted: [{}]` under `x-renew` in {file}", self.id)
             }
-            None => "a commit could with \"approval_by_commit\": true in renew.json".to_owned(),
+            None => "so could a commit if renew.json had \"approval_by_commit\": true".to_owned(),
         };
         format!(
             "`renew accept {service}` lets it go ahead, and {by_commit}; neither moves any data"

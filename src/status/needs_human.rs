@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::live::Live;
 use super::service::ServiceStatus;
+use crate::decide::answers::WaitsFor;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Reason, ServiceKey};
 use crate::problem::{Cause, Parts, Problem};
@@ -139,8 +140,7 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
         parts.extend(forever.then_some(Attention { since: Some(pause.since), ..part }));
         return parts;
     }
-    let troubled =
-        status.history.last.as_ref().and_then(|last| trouble(name, last, &status.record));
+    let troubled = status.history.last.as_ref().and_then(|last| trouble(status, last));
     if let Some(mut part) = troubled {
         part.since = status.result_since();
         if let Some(seen) = seen_after_rollback(status) {
@@ -155,7 +155,7 @@ pub fn of_service(status: &ServiceStatus, now: DateTime<Utc>) -> Vec<Attention> 
     let hides_refusal =
         failed.flat_map(|last| &last.waits).any(|it| it.reason == Known(Reason::Refused));
     if hides_refusal && status.record.pending.consent.request.is_some() {
-        parts.push(refusal(name, &status.record));
+        parts.push(refusal(status));
     }
     parts.extend(unasked(name, &status.history.unasked));
     for (compose_service, how) in status.record.unlike() {
@@ -220,7 +220,8 @@ fn unasked(name: &str, images: &[UncheckedImage]) -> Vec<Attention> {
 }
 
 /// Describes the failure or refusal of the last run.
-fn trouble(name: &str, last: &RunStatus, record: &Record) -> Option<Attention> {
+fn trouble(status: &ServiceStatus, last: &RunStatus) -> Option<Attention> {
+    let name = status.name.as_str();
     if let Some(error) = &last.error {
         // The message is about a container that is gone by now.
         let lead = if last.result == Known(Outcome::RolledBack) {
@@ -243,10 +244,15 @@ fn trouble(name: &str, last: &RunStatus, record: &Record) -> Option<Attention> {
         let resolution = "check the other hosts; the next run asks again";
         return Some(Attention::new(Some(name), "gate", message, resolution));
     }
-    Some(refusal(name, record))
+    Some(refusal(status))
 }
 
-fn refusal(name: &str, record: &Record) -> Attention {
+fn refusal(ServiceStatus { name, record, answers, .. }: &ServiceStatus) -> Attention {
+    let awaits = |what| answers.all().iter().any(|it| it.waits_for() == Some(&Known(what)));
+    if !record.accepted.is_empty() && awaits(WaitsFor::NextRun) && !awaits(WaitsFor::Accept) {
+        let resolution = format!("the next run makes it, or `renew sync {name}` does now");
+        return Attention::new(Some(name), "refused", "a refused change was accepted", resolution);
+    }
     if let Some(request) = &record.pending.consent.request {
         return Attention::new(Some(name), "refused", request.describe(), request.advice(name));
     }

@@ -254,7 +254,11 @@ fn pending(status: &HostStatus) -> Vec<String> {
                 Known(Reason::Quarantined) => &failed_change(service, &wait.compose_service),
                 _ => &wait.detail,
             };
-            lines.push(format!("  {name}/{} ({}): {detail}", wait.compose_service, wait.reason));
+            let colon = if detail.is_empty() { "" } else { ": " };
+            lines.push(format!(
+                "  {name}/{} ({}){colon}{detail}",
+                wait.compose_service, wait.reason
+            ));
         }
         let awaits_tool = record.left_down.iter().any(|entry| entry.stopped_by.is_some());
         if service.is_outside_windows

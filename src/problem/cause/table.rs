@@ -223,7 +223,7 @@ causes! {
         ConfigInRepository = "config_in_repository" in Warning: "Move `renew.json` out of the repository.";
         /// A dependent with `restart: true` [is recreated after an overlap](start-first.md#a-proxy-that-restarts).
         RestartsProxy = "restarts_proxy" in Warning: "If it is the proxy, remove `restart: true`.";
-        /// A container gets a [file of sops](secrets.md#sealed-files) as ciphertext.
+        /// A container gets a [file of sops](secrets.md#encrypted-files) as ciphertext.
         SealedFile = "sealed_file" in Warning: "Set `decrypt_files`, unless the program decrypts the file itself.";
         /// A container gets a [reference to a secret](secrets.md#references), such as `op://…`, in place of its value.
         UnresolvedReference = "unresolved_reference" in Warning: "Print the value with `env_command`, unless the program looks it up itself.";
@@ -446,7 +446,7 @@ causes! {
         /// `renew init` or `renew validate --compose` found no compose project in git, or several files to choose from.
         NoStacks = "no_stacks" in Host: "Run it in a clone, give it a git address, or [choose](reference/init.md#choices).";
         /// Other hosts hold all slots.
-        LeaseTaken = "lease_taken" in Refused: "Wait, or see [how a failure stops the others](fleet.md#the-brake).";
+        LeaseTaken = "lease_taken" in Refused: "Wait, or see [how a failure stops the others](fleet.md#a-failure-stops-the-other-hosts).";
         /// The lease server does not answer.
         LeaseUnreachable = "lease_unreachable" in Refused: "Repair it, or remove `lease`.";
         /// The address, group or certificate of the lease is wrong.

@@ -164,6 +164,7 @@ fn a_dropped_container_and_a_volume_that_differs_are_warnings() {
     sandbox.renew(["wait"]).expect(3).shows(&["renew accept shop"]);
     sandbox.renew(["accept", "shop"]).expect(0);
     assert_eq!(exit_code_now(&sandbox), 4, "the next run is enough");
+    sandbox.renew(["status"]).shows(&["was accepted", "sync shop"]);
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(answers(&status(&sandbox)), GREEN);
     assert_eq!(reasons(), ["orphan", "volume_differs"]);

@@ -120,6 +120,14 @@ fn a_deployment_shows_beside_an_earlier_failure() {
         &sandbox,
         address,
         "mixed",
-        &["Can wait", "service-blog", ">matches<", "verifying shop", "service-wiki", ">failed<"],
+        &[
+            "Can wait",
+            "service-blog",
+            ">matches<",
+            ">starting<",
+            "verifying shop",
+            "service-wiki",
+            ">failed<",
+        ],
     );
 }

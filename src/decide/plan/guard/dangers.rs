@@ -247,10 +247,10 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
             continue;
         };
         let real = stack.real_names.get(name).map_or(name.as_str(), String::as_str);
-        let (word, _) = name.split_once(' ').unwrap_or(("", name));
-        let (kind, description, rest) = if word == "volume" {
+        let (kind, look, description, rest) = if name.starts_with("volume ") {
             (
                 DangerKind::Volume,
+                format!("docker volume inspect {real}"),
                 format!("{name} ({real}) is declared differently now; the existing one is kept"),
                 "to get the new one, give the volume another key in git, and another `name` if it has one; \
                  or to go on with the old one",
@@ -258,8 +258,10 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
         } else {
             (
                 DangerKind::Network,
+                // Under a new name it does not exist yet.
+                "docker ps --format '{{.Names}} {{.Networks}}'".to_owned(),
                 format!("{name} ({real}) changed, which is done for the whole stack or not at all"),
-                "to let the whole stack stop and be recreated",
+                "if the whole stack may stop and be recreated, and no other stack needs the old network",
             )
         };
         found.push(Danger {
@@ -269,8 +271,7 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
             topology: name.clone(),
             description,
             way_out: format!(
-                "look at `docker {word} inspect {real}` and, in your own clone, `docker compose config`; \
-                 {rest}"
+                "look at `{look}` and, in your own clone, `docker compose config`; {rest}"
             ),
             fingerprint: format!("topology {} {name}: {before} -> {hash}", stack.project),
         });

@@ -58,7 +58,7 @@ pub fn note_new_data(scope: RunScope<'_>, plan: &Plan, record: &Record, notes: &
     // No rollback fails for the sake of a note.
     for data in candidates::only_data(scope.cx, new.clone()).unwrap_or(new).keys() {
         let note = format!(
-            "{data} is new and is not taken back: the next version that mounts it finds what is there"
+            "{data} is not taken back: the next version that mounts it finds what is there"
         );
         if !notes.contains(&note) {
             notes.push(note);
