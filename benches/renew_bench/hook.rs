@@ -87,7 +87,11 @@ struct Served {
 impl Served {
     fn open(stacks: usize) -> Option<Served> {
         let host = commit::running(stacks)?;
-        host.sandbox.amend_config(|config| config["run_on_start"] = false.into());
+        host.sandbox.amend_config(|config| {
+            config["run_on_start"] = false.into();
+            // The answering stacks give their compose service another name.
+            config["defaults"]["remove_orphans"] = true.into();
+        });
         let (daemon, listener) = host.sandbox.start_listening();
         let answering =
             (0..stacks).rev().take(ANSWERING).map(|n| (n, free_address().into())).collect();

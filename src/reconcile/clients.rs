@@ -5,6 +5,7 @@ pub mod engine_look;
 mod fallback;
 pub mod freshness;
 mod lookup_failure;
+mod model_slots;
 pub mod process_cache;
 mod registries;
 pub mod remote;

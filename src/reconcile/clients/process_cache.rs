@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::download::DownloadSlot;
+use super::model_slots::ModelSlots;
 use super::remote::RemoteRequests;
 use crate::docker::digest::Digest;
 use crate::state::Silences;
@@ -28,6 +29,7 @@ pub struct ProcessCache {
     pub(crate) download: Arc<DownloadSlot>,
     /// The last output of each service's `env_command`.
     pub(crate) env_outputs: Mutex<BTreeMap<String, EnvOutput>>,
+    pub(crate) models: ModelSlots,
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,
     answers: Mutex<BTreeMap<String, CachedDigest>>,
     silences: Mutex<Silences>,

@@ -92,19 +92,21 @@ impl Stacks {
             if let Some(cached) = &cached {
                 resolver.reuse_version(cached);
             }
-            let valid = cached.filter(|cached| {
+            let holds = |cached: &Resolved| {
                 obstacle.is_none()
                     && cached.spec == spec.key_text()
                     && cached.decryption == settings_hash(service)
                     && (service.contained.is_none() || cached.reached.is_some())
                     && is_current(resolver, cached, &spec, &env, now)
-            });
-            let result = match (&obstacle, valid) {
+            };
+            let result = match (&obstacle, cached.filter(holds)) {
                 (Some(problem), _) => Err(problem.clone()),
                 (None, Some(cached)) => Ok(cached),
-                (None, None) => clients
-                    .while_prefetching_info(|| run_compose(service, &spec, &env, resolver, clients))
-                    .inspect(|fresh| cache(state, lock, index, fresh)),
+                (None, None) => {
+                    let place = CachePlace { service, index, state, lock };
+                    let compose = || run_compose(service, &spec, &env, resolver, clients);
+                    place.fill(clients, resolver, &holds, &compose)
+                }
             };
             let (spec, resolved) = match result {
                 Ok(resolved) => (spec, resolved),
@@ -302,11 +304,40 @@ fn run_compose(
     }
 }
 
-/// Caches a resolved stack. A failure is only logged, because a full disk must not prevent healing.
-fn cache(state: &StateDir, lock: Option<&ServiceLock>, index: usize, fresh: &Resolved) {
-    let Some(lock) = lock else { return };
-    if let Err(problem) = state.cache(lock, index, fresh) {
-        log::warn!("{problem}");
+/// The place of a stack in the cache, which only the run with the `lock` may write.
+struct CachePlace<'a> {
+    service: &'a Service,
+    index: usize,
+    state: &'a StateDir,
+    lock: Option<&'a ServiceLock>,
+}
+
+impl CachePlace<'_> {
+    /// Takes the model that another run has just resolved if it `holds`, and else one from `compose`. A failure
+    /// to store it is only logged, because a full disk must not prevent healing.
+    fn fill(
+        self,
+        clients: &Clients<'_>,
+        resolver: &Resolver<'_>,
+        holds: &dyn Fn(&Resolved) -> bool,
+        compose: &dyn Fn() -> Result<Resolved, Problem>,
+    ) -> Result<Resolved, Problem> {
+        let CachePlace { service, index, state, lock } = self;
+        let slot =
+            clients.process_cache().map(|it| it.models.of(service, index, resolver.all_services()));
+        let slot = slot.unwrap_or_default();
+        let (_turn, left) = slot.take();
+        if let Some(stored) = state.cached(service.name.as_str(), index).filter(holds) {
+            return Ok(stored);
+        }
+        let model =
+            left.filter(holds).map_or_else(|| clients.while_prefetching_info(compose), Ok)?;
+        match lock.map(|lock| state.cache(lock, index, &model)) {
+            None => slot.leave(&model),
+            Some(Err(problem)) => log::warn!("{problem}"),
+            Some(Ok(())) => {}
+        }
+        Ok(model)
     }
 }
 

@@ -101,3 +101,26 @@ fn a_touched_service_goes_first_but_after_one_whose_network_it_lacks() {
     assert_eq!(host.deliver("2")[1], "s5 changed");
     sandbox.runs(&["web3", "web5"]);
 }
+
+#[test]
+fn runs_with_orphans_resolve_each_changed_stack_once() {
+    let Some(host) = Host::settled(1) else { return };
+    let sandbox = &host.sandbox;
+    for version in ["2", "3"] {
+        for n in 0..3 {
+            let text = format!(
+                "services: {{app{n}: {{image: 'IMAGES/web:1', {ALONE}, hostname: v{version}}}}}"
+            );
+            sandbox.commit(&[(&format!("SANDBOX-{n}/compose.yaml"), &text)], "Another name");
+        }
+        sandbox.forget_started();
+        host.deliver(version);
+        let started = sandbox.started();
+        assert_eq!(
+            started.iter().filter(|it| it.line.contains(" config ")).count(),
+            3,
+            "{started:#?}"
+        );
+        assert_eq!(sandbox.container("app2")["Config"]["Hostname"], format!("v{version}"));
+    }
+}
