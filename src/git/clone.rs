@@ -218,6 +218,7 @@ fn run_clone(
         (Cause::GitFetch, _) if has_unknown_authority(&done.complaint()) => trust_authority(),
         (Cause::GitFetch, _) => git
             .disk_remedy(&done.complaint())
+            .or_else(|| unreachable::mount_for(source.url))
             .unwrap_or_else(|| "check repo.url, the network and the git server".to_owned()),
         (Cause::GitAuth, None) => format!(
             "let `git ls-remote {}` work without a prompt as the user that renew runs as, or \

@@ -58,7 +58,7 @@ pub(crate) mod torn;
 pub mod tracked;
 pub mod tree;
 mod trust;
-mod unreachable;
+pub(crate) mod unreachable;
 mod unsupported;
 pub(crate) mod web;
 pub mod worktree_hash;

@@ -1,5 +1,7 @@
 //! Runs commands that contact a remote, and explains their failures to an operator. Never retries.
 
+use std::path::Path;
+
 use super::access::url_of;
 use super::handle::Git;
 use super::redact;
@@ -69,7 +71,9 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
             git.credentials.hint.clone().unwrap_or(by_hand),
         );
     }
-    let resolution = match GitMessage::NoRepository.is_in(&complaint) {
+    let is_missing = GitMessage::NoRepository.is_in(&complaint);
+    let mount = is_missing.then(|| mount_for(&url_of(git, name).ok()?)).flatten();
+    let resolution = mount.unwrap_or_else(|| match is_missing {
         true if name == remote => format!(
             "add it (`git -C {top} remote add {name} URL`), or correct repo.remote or repo.url"
         ),
@@ -81,12 +85,21 @@ pub(super) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) ->
         false => git
             .disk_remedy(&complaint)
             .unwrap_or_else(|| "check the network and the git server".to_owned()),
-    };
+    });
     Problem::setup(
         Cause::GitFetch,
         format!("cannot fetch {branch} from {remote}: {complaint}"),
         format!("{resolution}; the last fetched target stays in use"),
     )
+}
+
+/// The advice for a remote in a folder of the host that renew's container lacks.
+pub(crate) fn mount_for(url: &str) -> Option<String> {
+    let folder =
+        Some(Path::new(url.trim_start_matches("file://"))).filter(|it| it.is_absolute())?;
+    (!container::sees(folder)).then(|| {
+        format!("renew's container cannot see {}; mount it at the same path", folder.display())
+    })
 }
 
 /// The advice for a server whose certificate no known authority has signed.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::draft::{Draft, Keys, absolute};
 use super::output::{Earlier, Output};
 use crate::git::host_keys::SshServer;
+use crate::git::unreachable::mount_for;
 use crate::git::{self, CredentialFiles, Git};
 use crate::problem::foreign::git::has_unknown_authority;
 use crate::problem::{Cause, Problem};
@@ -93,13 +94,14 @@ fn hand_over(file: &Path, git: &Git<'_>, draft: &mut Draft) {
 
 /// The advice for a remote that `init` cannot read. The usual one names fields of a file that does not
 /// exist yet.
-pub(super) fn advice(problem: &Problem) -> Option<&'static str> {
+pub(super) fn advice(url: &str, problem: &Problem) -> Option<&'static str> {
     match problem.cause {
         Cause::GitAuth => {
             Some("name a key or token that may read it, with --ssh-key or --token-file")
         }
         Cause::NoSuchBranch => Some("name a branch with --branch"),
         Cause::GitFetch if has_unknown_authority(&problem.message) => None,
+        Cause::GitFetch if mount_for(url).is_some() => None,
         Cause::GitFetch => Some("check the address, the network and the git server"),
         _ => None,
     }

@@ -128,7 +128,7 @@ fn clone<'e>(
     let (source, top) = (CloneSource { url, remote: "origin", branch: &branch }, real(dir));
     let check = |listing: &Listing| refuse_state(&top.join(".renew"), &top, listing);
     git::clone::create(&source, dir, access, &check, GIT_DEADLINE, exec).map_err(|problem| {
-        match access::advice(&problem) {
+        match access::advice(url, &problem) {
             Some(advice) => problem.with_resolution(advice.to_owned()),
             None => problem,
         }

@@ -40,6 +40,17 @@ fn with_another_path_on_the_host_nothing_changes() {
 }
 
 #[test]
+fn a_remote_folder_out_of_sight_is_not_blamed_on_the_network() {
+    let Some(nas) = Nas::open() else { return };
+    nas.init("", "file://ROOT/other.git")
+        .expect(1)
+        .shows(&[&nas.fill("cannot see ROOT/other.git")]);
+    nas.install();
+    nas.edit("/remote.git/d");
+    nas.sync().expect(1).shows(&[&nas.fill("cannot see ROOT/remote.git")]);
+}
+
+#[test]
 fn data_out_of_sight_is_unknown_and_its_change_waits_for_the_printed_line() {
     let Some(nas) = Nas::open() else { return };
     nas.install();
