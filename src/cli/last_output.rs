@@ -1,6 +1,7 @@
 //! Formats the last output of failed containers and of their health checks.
 
 use super::untrusted_text::one_line;
+use crate::problem::{Problem, ask_for_output, look_at_logs};
 use crate::state::history::ContainerEvidence;
 
 /// Quotes the output, with `indent` before each line.
@@ -14,13 +15,27 @@ pub fn lines(all: &[ContainerEvidence], indent: &str) -> Vec<String> {
         let name = evidence.subject(all);
         match &evidence.silent {
             Some(why) => quote(&format!("{name} left no output: {why}"), &[]),
-            None => quote(&format!("{name} wrote last:"), &evidence.output),
+            None => quote(&format!("{name} wrote last:"), evidence.output_once()),
+        }
+        if evidence.output_once().len() < evidence.output.len() {
+            quote("  (repeats left out)", &[]);
         }
         if !evidence.health.is_empty() {
             quote(&format!("the health check of {name} said last:"), &evidence.health);
         }
     }
     lines
+}
+
+/// A problem of a `service` without the advice that would show no more than the `quoted` output.
+pub fn without_pointers(problem: &Problem, service: &str, quoted: &[ContainerEvidence]) -> Problem {
+    let adds_nothing = |advice: &str, evidence: &ContainerEvidence| {
+        advice == ask_for_output(service)
+            || evidence.silent.is_some() && advice == look_at_logs(&evidence.container)
+    };
+    let mut steps = Vec::from_iter(problem.resolution.split("; "));
+    steps.retain(|advice| !quoted.iter().any(|evidence| adds_nothing(advice, evidence)));
+    problem.clone().with_resolution(steps.join("; "))
 }
 
 #[cfg(test)]
@@ -39,6 +54,10 @@ mod tests {
         };
         for (evidence, expected) in [
             (evidence(&["a", "b"], &[], None), vec![" web wrote last:", "   | a", "   | b"]),
+            (
+                evidence(&["a", "a"], &[], None),
+                vec![" web wrote last:", "   | a", "   (repeats left out)"],
+            ),
             (
                 evidence(&[], &["no"], Some("it wrote nothing")),
                 vec![

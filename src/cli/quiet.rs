@@ -200,7 +200,11 @@ fn made_progress(service: &ServiceReport) -> bool {
 
 fn resolved_line(key: &str, entry: &ReportedProblem, now: DateTime<Utc>) -> String {
     let name = if key.starts_with('~') { "renew" } else { key };
-    let message = one_line(entry.message.lines().next().unwrap_or_default());
+    let message = match entry.reason == EventName::Refused.name() {
+        // Its message has advice, which is not to be followed any more.
+        true => "a change was refused".to_owned(),
+        false => one_line(entry.message.lines().next().unwrap_or_default()),
+    };
     format!("{name}: resolved, it began {}: {message}", ago(entry.since, now))
 }
 

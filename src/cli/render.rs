@@ -177,13 +177,14 @@ fn table(
 ) -> Table {
     let mut table = Table::new(&["SERVICE", "COMPOSE SERVICE", "ACTION", "REASON", "DETAIL"]);
     for service in &report.services {
-        for action in service.actions.iter().filter(|action| shown(action)) {
+        let rows = Vec::from_iter(service.actions.iter().filter(|action| shown(action)));
+        for (index, action) in rows.iter().enumerate() {
             table.row(&[
                 service.name.as_str(),
                 &action.compose_service,
                 &step(service, action),
                 action.reason.name(),
-                &one_line(&for_reader(&action.detail)),
+                &one_line(&for_reader(&brief::detail(action, &rows[..index]))),
             ]);
         }
     }
@@ -328,13 +329,15 @@ pub fn is_news(action: &Action) -> bool {
 pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Result<()> {
     let of_pass: Vec<Item<'_>> = report.problems.iter().map(|it| brief::item(None, it)).collect();
     write_groups(err, &of_pass, Detail::Full, |_| "renew".to_owned())?;
-    let mut items = Vec::new();
+    let mut told = Vec::new();
     for service in &report.services {
+        let name = service.name.as_str();
         let all = service.error.iter().chain(&service.obstacles);
         for same in classes(all, |a, b| a.cause == b.cause && a.resolution == b.resolution) {
-            items.push(brief::item(Some(&service.name), same[0]));
+            told.push((name, last_output::without_pointers(same[0], name, &service.evidence)));
         }
     }
+    let items = Vec::from_iter(told.iter().map(|(name, problem)| brief::item(Some(name), problem)));
     let stops_all = items.len() == report.services.len()
         && items.iter().all(|item| item.message == items[0].message);
     match stops_all {
@@ -424,8 +427,9 @@ fn write_groups(
 mod tests {
     use super::{Detail, plan, problems};
     use crate::decide::plan::{Action, ImagePair, Reason, Step};
-    use crate::problem::{Cause, Problem};
+    use crate::problem::{Cause, Problem, ask_for_output, look_at_logs};
     use crate::reconcile::{Report, ServiceReport};
+    use crate::state::history::ContainerEvidence;
 
     fn stopped(names: &[&str]) -> Report {
         let problem = Problem::setup(Cause::GitFailed, "fatal: \u{1b}[31ma\n\n\tb\n", "mend it");
@@ -444,6 +448,31 @@ mod tests {
             problems(&mut output, &stopped(names), Detail::Brief).unwrap();
             let expected = format!("{subject}: fatal: \\u{{1b}}[31ma\n     b\n  -> mend it\n");
             assert_eq!(String::from_utf8(output).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn no_advice_leads_to_output_that_is_quoted_or_empty() {
+        let of = |container: &str, silent: Option<&str>| ContainerEvidence {
+            container: container.to_owned(),
+            silent: silent.map(str::to_owned),
+            ..ContainerEvidence::default()
+        };
+        for (evidence, advice, is_shown) in [
+            (vec![], ask_for_output("a"), true),
+            (vec![of("web", None)], ask_for_output("a"), false),
+            (vec![of("web", None)], look_at_logs("web"), true),
+            (vec![of("db", Some("nothing"))], look_at_logs("web"), true),
+            (vec![of("web", Some("nothing"))], look_at_logs("web"), false),
+        ] {
+            let problem = Problem::engine(Cause::Exited, "exited", format!("mend it; {advice}"));
+            let services = vec![ServiceReport { evidence, ..ServiceReport::stopped("a", problem) }];
+            let mut output = Vec::new();
+            problems(&mut output, &Report { services, ..Report::default() }, Detail::Brief)
+                .unwrap();
+            let output = String::from_utf8(output).unwrap();
+            assert!(output.contains("-> mend it"), "{output}");
+            assert_eq!(output.contains(&advice), is_shown, "{output}");
         }
     }
 

@@ -172,12 +172,8 @@ fn describe_change(
 }
 
 /// Adds the last lines of the program, and then the last one of its health check.
-fn quote_output(
-    name: &str,
-    ContainerEvidence { output, health, .. }: &ContainerEvidence,
-    markup: Markup,
-    lines: &mut Vec<String>,
-) {
+fn quote_output(name: &str, evidence: &ContainerEvidence, markup: Markup, lines: &mut Vec<String>) {
+    let (output, health) = (evidence.output_once(), &evidence.health);
     let quoted = |line: &String| markup.quote(&cut(line, OUTPUT_BYTES_MAX));
     let mut worded: Vec<String> =
         output.iter().filter(|it| it.contains(char::is_alphanumeric)).map(quoted).collect();

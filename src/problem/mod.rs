@@ -155,6 +155,16 @@ pub(crate) const SET_VARIABLES: &str =
 pub(crate) const MEND_DISK: &str =
     "`journalctl -k` shows if the disk has failed; repair or replace it, and mount it writable";
 
+/// The resolution that leads to the output of a container.
+pub(crate) fn look_at_logs(container: &str) -> String {
+    format!("look at `docker logs {container}`")
+}
+
+/// The same if the container of a `service` is gone.
+pub(crate) fn ask_for_output(service: &str) -> String {
+    format!("`renew why {service}` shows the last output of its container")
+}
+
 /// The resolution for a lack of space on the disk that holds `dir`.
 pub(crate) fn free_space(dir: &Path) -> String {
     format!("free space on the disk that `df -h {}` shows", shell_word(dir))

@@ -177,9 +177,9 @@ pub(crate) struct Questions {
 
 impl Questions {
     /// The parts that the table of actions does not show.
-    pub fn notes(&self, service: &str) -> impl Iterator<Item = String> {
+    pub fn notes(&self, service: &str, actions: &[Action]) -> impl Iterator<Item = String> {
         let own = self.asides.iter().filter(|it| it.told_by.is_none()).map(|it| it.message.clone());
-        own.chain(self.consent.as_ref().map(|it| it.advice(service)))
+        own.chain(self.consent.as_ref().map(|it| it.advice_below(service, actions)))
     }
 }
 
@@ -358,7 +358,9 @@ impl ServiceReport {
         matches!(self.result, Some(Outcome::Paused | Outcome::Unverified | Outcome::Failed))
             || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)
             || self.starts_by_hand().is_some()
-            || self.questions().is_some_and(|it| it.notes(&self.name).next().is_some())
+            || self
+                .questions()
+                .is_some_and(|it| it.notes(&self.name, &self.actions).next().is_some())
             || self.warnings.iter().any(|it| it.cause == Cause::NotConnected)
             || !self.tried.is_empty() && self.warnings.iter().any(is_misread)
     }

@@ -19,7 +19,7 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::{Period, Ruling, STEADY, Sign, judge};
 use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, look_at_logs};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::checks::overlook;
@@ -303,7 +303,7 @@ fn failure(name: &str, seen: &Inspected, sign: Sign, timeout: Duration) -> Probl
             (Cause::Exited, format!("{name} exited with code {}{why}", seen.exit_code))
         }
     };
-    Problem::engine(cause, message, format!("look at `docker logs {}`", seen.name))
+    Problem::engine(cause, message, look_at_logs(&seen.name))
 }
 
 /// The problem of a compose service whose `container` keeps restarting and last exited with `code`.
@@ -313,18 +313,18 @@ pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
         code => format!(" (exit code {code})"),
     };
     let message = format!("{name} restarts over and over{code}");
-    Problem::engine(Cause::Restarting, message, format!("look at `docker logs {container}`"))
+    Problem::engine(Cause::Restarting, message, look_at_logs(container))
 }
 
 /// The problem of a compose service whose `container` has turned unhealthy.
 pub fn unhealthy(name: &str, container: &str) -> Problem {
     let message = format!("{name} runs and its health check fails");
-    Problem::engine(Cause::Unhealthy, message, format!("look at `docker logs {container}`"))
+    Problem::engine(Cause::Unhealthy, message, look_at_logs(container))
 }
 
 /// The verdict on a container that never ran: its start failed or was never requested.
 fn not_started(name: &str, seen: &Inspected) -> Verdict {
-    let (error, resolution) = (seen.error.as_str(), format!("look at `docker logs {}`", seen.name));
+    let (error, resolution) = (seen.error.as_str(), look_at_logs(&seen.name));
     match (error, diagnose(error)) {
         ("", _) => {
             bad(Cause::NotStarted, format!("{name} was created but not started"), resolution)

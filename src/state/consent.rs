@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::plan::{Action, Reason};
+
 /// The part of a record about `accepted` in `x-renew`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -52,14 +54,24 @@ impl ConsentRequest {
 
     /// The ways to grant it.
     pub fn advice(&self, service: &str) -> String {
+        format!("`renew accept {service}` lets it go ahead; {}", self.other_way())
+    }
+
+    /// The same below a table of `actions`, in which a refusal names the command already.
+    pub fn advice_below(&self, service: &str, actions: &[Action]) -> String {
+        match actions.iter().any(|action| action.reason == Reason::Refused) {
+            true => self.other_way(),
+            false => self.advice(service),
+        }
+    }
+
+    fn other_way(&self) -> String {
         let by_commit = match &self.file {
             Some(file) => {
-                format!("so does a commit with `accepted: [{}]` under `x-renew` in {file}", self.id)
+                format!("with `accepted: [{}]` under `x-renew` in {file} accepts it too", self.id)
             }
-            None => "so could a commit if renew.json had \"approval_by_commit\": true".to_owned(),
+            None => "could accept it too if renew.json had \"approval_by_commit\": true".to_owned(),
         };
-        format!(
-            "`renew accept {service}` lets it go ahead, and {by_commit}; neither moves any data"
-        )
+        format!("a commit {by_commit}; neither moves any data")
     }
 }

@@ -95,7 +95,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         let may_expire = request.file.is_some() && plan.actions.iter().any(|it| it.follows());
         let caveat =
             if may_expire { "; once the other changes have run, the ID is another" } else { "" };
-        notes.push(request.advice(scope.name()) + caveat);
+        notes.push(request.advice_below(scope.name(), &plan.actions) + caveat);
     }
     report.lease = applied.slot;
 

@@ -17,7 +17,7 @@ use super::withheld::not_rolled_back;
 use crate::decide::backoff::CHANGE;
 use crate::decide::data::writers::Stays;
 use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::problem::{Cause, Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble, ask_for_output};
 use crate::reconcile::data::moves;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::report::{Outcome, ServiceReport};
@@ -198,8 +198,8 @@ fn conclude(
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(
-            "push a fix, or `renew retry {name}` tries this one again; \
-             `renew why {name}` shows the last output of its container"
+            "push a fix, or `renew retry {name}` tries this one again; {}",
+            ask_for_output(name)
         );
     }
     Outcome::RolledBack

@@ -44,6 +44,13 @@ impl ContainerEvidence {
         }
     }
 
+    /// The end of its output, which has the lines only once if they all repeat, as after restarts.
+    pub(crate) fn output_once(&self) -> &[String] {
+        let (lines, count) = (&self.output, self.output.len());
+        let period = (1..=count / 2).find(|&period| lines[period..] == lines[..count - period]);
+        &lines[count - period.unwrap_or(count)..]
+    }
+
     fn bytes(&self) -> usize {
         self.output.iter().chain(&self.health).map(|line| line.len() + 1).sum()
     }
@@ -105,5 +112,21 @@ mod tests {
         let mut many = vec![one(&wide[..1]); 100];
         bound(&mut many);
         assert!(many.iter().all(|one| one.output.len() == 1), "it ends");
+    }
+
+    #[test]
+    fn only_output_that_repeats_as_a_whole_is_shortened() {
+        for (written, once) in [
+            ("", ""),
+            ("aaa", "a"),
+            ("cabcabc", "abc"),
+            ("aba", "aba"),
+            ("xaa", "xaa"),
+            ("aax", "aax"),
+        ] {
+            let output = written.chars().map(String::from).collect();
+            let evidence = ContainerEvidence { output, ..ContainerEvidence::default() };
+            assert_eq!(evidence.output_once().concat(), once);
+        }
     }
 }

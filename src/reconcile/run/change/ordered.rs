@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::config::value::choice::FilesAction;
 use crate::decide::plan::ServiceKey;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, ask_for_output};
 use crate::reconcile::data::moves;
 use crate::reconcile::data::unattended::UNATTENDED_MAX;
 use crate::reconcile::images::retain;
@@ -172,8 +172,7 @@ pub fn report(
         ),
         None => "push a fix".to_owned(),
     };
-    let resolution =
-        format!("{way_out}; `renew why {name}` shows the last output of its container");
+    let resolution = format!("{way_out}; {}", ask_for_output(name));
     report.error = Some(Problem::engine(
         Cause::RollbackFailed,
         format!("release {release} failed: {failure}; {now}"),

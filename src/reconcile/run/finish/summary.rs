@@ -118,7 +118,7 @@ pub fn finish(
     if let Some(remarks) = &mut report.remarks {
         remarks.failures = failures::find(scope, plan, record, applied, report.error.as_ref());
         remarks.questions = questions::after_run(scope, plan, record, applied);
-        report.notes.extend(remarks.questions.notes(scope.name()));
+        report.notes.extend(remarks.questions.notes(scope.name(), &plan.actions));
     }
     report.result = Some(outcome);
     report.gate = plan.gate(scope).decision();

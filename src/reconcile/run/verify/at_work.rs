@@ -12,7 +12,7 @@ use crate::decide::answers::Phase;
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Problem, look_at_logs};
 use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::model::hosts::calls;
 use crate::reconcile::observe::checks::{name_of, overlook};
@@ -205,7 +205,7 @@ fn lack(
         }
         _ => verdict.message.clone(),
     };
-    let resolution = format!("look at `docker logs {}`", seen.name);
+    let resolution = look_at_logs(&seen.name);
     Ok(Some(Problem::engine(verdict.cause.clone(), message, resolution)))
 }
 
