@@ -76,7 +76,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 }
 
 fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
-    let service = narrowed(config.service_here(name)?, args.value(STACK))?;
+    let service = narrowed(load::service(config, name)?, args.value(STACK))?;
     let record = StateDir::at(&config.state_dir).record(name);
     let verb = verb_of(&args.rest);
     let clock = SystemClock::default();

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::clients::clients;
 use super::command::{Args, Command, JSON, Operands, Task, Usage};
-use super::load::UsableConfig;
+use super::load::{self, UsableConfig};
 use super::pause::change_pauses;
 use super::restore::COPY;
 use super::{audit, verb};
@@ -59,7 +59,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 fn discard(usable: &UsableConfig, name: &str, copy: Option<&str>) -> Result<Discarded, Problem> {
     // A service that is gone keeps its record for as long as it has copies.
     if !usable.state()?.recorded().iter().any(|known| known == name) {
-        usable.config.service_here(name)?;
+        load::service(&usable.config, name)?;
     }
     let clock = SystemClock::default();
     let clients = clients(&clock, &usable.config, Stop::default());

@@ -113,7 +113,7 @@ fn read(
     let state = usable.state().map_err(|problem| usable.errors_and(problem))?;
     let mut parts = Vec::new();
     for name in names {
-        if let Err(problem) = usable.config.service_here(name) {
+        if let Err(problem) = load::service(&usable.config, name) {
             let part = ServicePart::of_taken_down(&state, name);
             parts.push(part.ok_or_else(|| usable.errors_and(problem))?);
         }

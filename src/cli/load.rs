@@ -1,6 +1,7 @@
 //! Loads the configuration for commands that work on stored state. Uses neither git nor the
 //! network.
 
+use super::group::some_names;
 use crate::config::{self, Config, ConfigFile, Diagnostic, LoadResult, Service};
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
@@ -61,6 +62,30 @@ impl UsableConfig {
 pub fn selected<'c>(config: &'c Config, names: &[String]) -> Vec<&'c Service> {
     let named = |service: &Service| names.iter().any(|name| name == service.name.as_str());
     config.here().filter(|service| names.is_empty() || named(service)).collect()
+}
+
+/// The service that a command names.
+///
+/// # Errors
+/// Fails if this host has no such service.
+pub fn service<'c>(config: &'c Config, name: &str) -> Result<&'c Service, Problem> {
+    config.service_here(name).map_err(|problem| unknown(config, name).unwrap_or(problem))
+}
+
+/// As [`Config::unknown`]. Compose's own commands take a compose service, so such a name leads to its service.
+pub fn unknown(config: &Config, name: &str) -> Option<Problem> {
+    let problem = config.unknown(name)?;
+    let state = StateDir::at(&config.state_dir);
+    let has_it = |service: &&str| {
+        let member = name.strip_prefix(&format!("{service}/")).unwrap_or(name);
+        state.record(service).is_ok_and(|it| it.services().any(|(key, _)| key.service == member))
+    };
+    let owners = Vec::from_iter(config.here().map(|it| it.name.as_str()).filter(has_it));
+    if owners.is_empty() {
+        return Some(problem);
+    }
+    let owners = some_names(&owners);
+    Some(problem.with_resolution(format!("that is a compose service; name its service: {owners}")))
 }
 
 /// Returns the configuration file.

@@ -161,7 +161,7 @@ fn pause_all<'p>(
         ServiceChoice::Named(names) => names.iter().map(String::as_str).collect(),
     };
     for name in &names {
-        usable.config.service_here(name)?;
+        load::service(&usable.config, name)?;
     }
     let state = state(usable)?;
     let mut services = Vec::new();

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::audit::Actor;
 use super::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Task, Usage};
-use super::load::UsableConfig;
+use super::load::{self, UsableConfig};
 use super::pause::change_pauses;
 use super::verb;
 use super::way_on::{self, Standstill};
@@ -77,7 +77,7 @@ fn resume(
         ServiceChoice::All => paused,
         ServiceChoice::Named(names) => {
             for name in names.iter().filter(|name| !paused.contains(name)) {
-                usable.config.service_here(name)?;
+                load::service(&usable.config, name)?;
             }
             names.to_vec()
         }

@@ -56,7 +56,7 @@ pub fn lift(config: &Config, name: &str, actor: Actor<'_>) -> Result<String, Pro
     let ended =
         hold.map(|it| format!("no longer held on release {}, as after `follow`; ", it.release));
     Ok(match lifted {
-        true => ended.unwrap_or_default() + "goes to what git declares, even if that failed before",
+        true => ended.unwrap_or_default() + "follows git, and its earlier failures are forgotten",
         false => "has no failed change or hold to end".to_owned(),
     })
 }

@@ -148,7 +148,7 @@ fn load_and_read(file: Option<&ConfigFile>, names: &[String]) -> HostStatus {
 /// Fails if this host has no service of one of these names.
 pub fn read(usable: &UsableConfig, names: &[String]) -> Result<HostStatus, Vec<Problem>> {
     for name in names {
-        usable.config.service_here(name).map_err(|problem| usable.errors_and(problem))?;
+        load::service(&usable.config, name).map_err(|problem| usable.errors_and(problem))?;
     }
     let (live, silent) = match control::live(&usable.config.control_socket) {
         Ok(live) => (live, None),

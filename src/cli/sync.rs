@@ -379,7 +379,7 @@ fn fetch_brings_services(clients: &Clients<'_>, config: &Config, args: &SyncArgs
 
 /// The problem for the first named service that the configuration lacks.
 fn unknown(config: &Config, args: &SyncArgs) -> Option<Problem> {
-    args.services.iter().find_map(|name| config.unknown(name))
+    args.services.iter().find_map(|name| load::unknown(config, name))
 }
 
 /// The request for the services of this host: the named ones, or all.

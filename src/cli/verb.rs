@@ -83,7 +83,7 @@ pub fn record_and_sync(
     let signals = Signals::listen();
     let args = SyncArgs { attended: true, trigger: Some(args.command), ..SyncArgs::from(args) };
     let recorded = load::load(file).and_then(|usable| {
-        check_and_record(&usable, name, direction, record).map_err(|problem| vec![problem])
+        check_and_record(&usable, name, record).map_err(|problem| vec![problem])
     });
     let mut code = 0;
     match recorded {
@@ -104,15 +104,15 @@ pub fn record_and_sync(
 fn check_and_record(
     usable: &UsableConfig,
     name: &str,
-    direction: Direction,
     record: impl FnOnce(&Config, &str) -> Result<String, Problem>,
 ) -> Result<Vec<String>, Problem> {
-    usable.config.service_here(name)?;
+    load::service(&usable.config, name)?;
     let state = usable.state()?;
     let mut lines = vec![format!("{name}: {}", record(&usable.config, name)?)];
-    let mut standstills = Standstill::of(&state, name)?;
-    standstills.retain(|it| direction == Direction::Forward || *it == Standstill::Pause);
-    lines.extend(standstills.into_iter().map(|it| it.advice(name)));
+    // The sync that follows names the command for any other standstill, if that still lasts.
+    if Standstill::of(&state, name)?.contains(&Standstill::Pause) {
+        lines.push(Standstill::Pause.advice(name));
+    }
     Ok(lines)
 }
 
@@ -150,7 +150,7 @@ pub fn with_incoming<T>(
     let clients = clients(&clock, &first.config, stop.clone());
     let usable = incoming(&clients, first, &args);
     let services: Result<Vec<_>, _> =
-        names.iter().map(|it| usable.config.service_here(it)).collect();
+        names.iter().map(|it| load::service(&usable.config, it)).collect();
     let services = services.map_err(|problem| usable.errors_and(problem))?;
     let request = pass_request(&usable.config, &args, Restart::Done);
     let done = work(&clients, &request, &services).map_err(|problem| vec![problem])?;

@@ -173,7 +173,7 @@ fn look(
         let may_come =
             absence.is_some() || head.as_ref().is_some_and(|it| it.services.contains_key(name));
         if !may_come {
-            config.service_here(name).map_err(|problem| vec![problem])?;
+            load::service(&config, name).map_err(|problem| vec![problem])?;
         }
     }
     let lacking = names.iter().find(|name| config.service_here(name).is_err());

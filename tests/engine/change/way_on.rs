@@ -23,9 +23,8 @@ fn the_wrong_command_names_the_right_one() {
         let wrong = ["resume", "follow", "retry", "accept", "approve"].into_iter();
         for verb in wrong.filter(|verb| *verb != right && (*verb, right) != ("retry", "follow")) {
             let typed = sandbox.renew([verb, "app"]);
-            let advice =
-                Vec::from_iter(typed.stdout.lines().filter(|it| it.starts_with("  -> app ")));
-            assert!(advice.len() == 1 && advice[0].contains(&format!(" {right} app`")), "{typed}");
+            let said = format!("{}{}", typed.stdout, typed.stderr);
+            assert_eq!(said.matches(&format!("`renew {right} app")).count(), 1, "{typed}");
         }
         let typed = sandbox.renew([right, "app"]);
         assert!(!typed.stdout.contains("  -> app "), "{typed}");
@@ -45,4 +44,32 @@ fn the_wrong_command_names_the_right_one() {
     sandbox.renew(["rollback", "app"]).expect(0);
     needs("follow");
     sandbox.settled();
+}
+
+#[test]
+fn the_name_of_a_compose_service_leads_to_its_service() {
+    let Some(sandbox) = running(json!({}), &web("1", "")) else { return };
+    for verb in ["retry", "rollback", "pause", "status", "history", "sync", "accept"] {
+        for (name, is_known) in [("web", true), ("app/web", true), ("db", false)] {
+            let typed = sandbox.renew([verb, name]).expect(1);
+            assert_eq!(typed.stderr.contains("name its service: app"), is_known, "{typed}");
+        }
+    }
+}
+
+#[test]
+fn a_refusal_of_a_whole_stack_gives_its_advice_once() {
+    let stack = |label| {
+        let network = format!("networks:\n  default:\n    labels: [made={label}]\n");
+        web("1", &format!("    labels: [made={label}]\n  worker:\n    extends: web\n{network}"))
+    };
+    let Some(sandbox) = running(json!({}), &stack("first")) else { return };
+    push(&sandbox, &stack("second"));
+    for verb in ["plan", "sync"] {
+        let typed = sandbox.renew([verb]).shows(&["the same as for web"]);
+        assert_eq!(typed.stdout.matches("`renew accept app").count(), 1, "{typed}");
+    }
+    push(&sandbox, &stack("first"));
+    let ended = sandbox.renew(["sync"]).expect(0).shows(&["app: resolved"]);
+    assert!(!ended.stdout.contains("accept"), "{ended}");
 }
