@@ -95,10 +95,11 @@ impl CommitAnswer {
             ([one], CommitResult::Success) => format!("{} runs this commit", one.name),
             ([_, _], CommitResult::Success) => "both services run this commit".to_owned(),
             (all, CommitResult::Success) => format!("all {} services run this commit", all.len()),
-            _ => list(&lacks),
+            _ => list(&Vec::from_iter(lacks.into_iter().map(|(_, words)| words))),
         };
         if result == CommitResult::Success && scope == Scope::Host {
-            message.extend(counted.iter().flat_map(|it| exceptions(it)).take(NAMED_MAX));
+            let observed = Vec::from_iter(counted.iter().flat_map(|it| exceptions(it)));
+            message.extend((!observed.is_empty()).then(|| format!("; {}", list(&observed))));
         }
         CommitAnswer { result, message, needs_person }
     }
@@ -114,13 +115,13 @@ fn exceptions(service: &ServiceAnswers) -> impl Iterator<Item = String> {
     let observed =
         service.all().into_iter().filter(|it| it.waits_for() == Some(&Known(WaitsFor::Mode)));
     observed.map(|it| {
-        format!("; {} is only observed, differs and is {}", it.name_in(&service.name), it.health)
+        format!("{} is only observed, differs and is {}", it.name_in(&service.name), it.health)
     })
 }
 
-fn list(lacks: &[(Lack, String)]) -> String {
-    let named = Vec::from_iter(lacks.iter().take(NAMED_MAX).map(|(_, words)| words.as_str()));
-    match lacks.len() - named.len() {
+fn list(clauses: &[String]) -> String {
+    let named = &clauses[..clauses.len().min(NAMED_MAX)];
+    match clauses.len() - named.len() {
         0 => named.join("; "),
         more => format!("{}; and {more} more", named.join("; ")),
     }

@@ -190,4 +190,6 @@ fn a_success_names_what_is_only_observed() {
         answer.message,
         "shop runs this commit; shop/web is only observed, differs and is down"
     );
+    let CommitAnswer { message, .. } = CommitAnswer::of(Some(&head), &[&shop; 5], Scope::Host);
+    assert!(message.ends_with("is down; and 2 more"), "{message}");
 }

@@ -201,7 +201,10 @@ fn daemon(out: &mut Exposition, live: &Live) {
         let is_up = component.state == Known(SupervisedState::Running);
         out.sample(&[("component", &component.name)], u8::from(is_up));
     }
-    out.family("ticks_skipped_total", "Ticks that came while the previous run was in progress.");
+    out.family(
+        "ticks_skipped_total",
+        "Scheduled runs skipped while the previous run was in progress.",
+    );
     for service in &live.services {
         out.sample(&[("service", &service.name)], service.skipped);
     }

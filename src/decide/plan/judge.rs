@@ -33,6 +33,9 @@ pub fn action_for(
         let is_added = past.is_none() && !memory.projects.is_empty() && !memory.is_takeover();
         let has_newer = image.registry == Registry::Newer && service.policy.fetch.follows();
         decision.pull |= decision.step == Step::Start && is_added && has_newer;
+        if decision.step == Step::Start && observed.containers_of(key).next().is_some() {
+            decision.detail = "its container has never started, or is dead".to_owned();
+        }
         decision
     } else {
         // Containers of a service scaled to 0 are removed, not recreated first.

@@ -155,6 +155,14 @@ fn each_container_state_has_its_action() {
 }
 
 #[test]
+fn a_container_that_never_started_is_not_called_none() {
+    let mut world = world();
+    world.only(Absent, "new");
+    let actions = plan(&world.desired, &world.memory, &world.observed);
+    assert_eq!(actions[0].detail, "its container has never started, or is dead");
+}
+
+#[test]
 fn definition_and_files_are_compared_with_what_was_recorded() {
     assert_eq!(decide(|w| w.service().definition = "e".into()), "recreate config");
     assert_eq!(

@@ -101,7 +101,7 @@ impl DaemonCounters {
         }
         out.summary(
             "scheduler_lag_seconds",
-            "Time from a tick until the scheduler had handled it.",
+            "Time from when a run was due until the scheduler had handled it.",
         )
         .observations(&[], self.lag.as_secs_f64(), self.ticks);
         out.family("webhook_requests_total", "Deliveries, and other refused requests.");

@@ -107,7 +107,8 @@ pub(super) fn summary(entry: &HistoryEntry) -> String {
     causes.extend(entry.actions.iter().filter_map(|it| it.image.step()));
     causes.extend((!entry.set_aside.is_empty()).then(|| "its data went back".to_owned()));
     let result = entry.result.to_string().replace('_', " ");
-    escape(&format!("{}, {result}: {}", minute(entry.last_at), causes.join("; ")))
+    let colon = if causes.is_empty() { "" } else { ": " };
+    escape(&format!("{}, {result}{colon}{}", minute(entry.last_at), causes.join("; ")))
 }
 
 fn action(action: &PastAction) -> String {
