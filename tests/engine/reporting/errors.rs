@@ -135,7 +135,10 @@ fn a_broken_compose_file_is_reported_with_the_message_of_compose() {
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", "services:\n  web:\n  image: x\n   b: 1\n")], "Not YAML");
     let real = sandbox.host.join("compose.yaml").display().to_string();
-    sandbox.sync_error(1, &[]).says("compose_config", &[&real, "line 4"], "fix the compose file");
+    let trouble = sandbox.sync_error(1, &[]);
+    trouble.says("compose_config", &[&real], "fix the compose file");
+    // Compose 5 has the second form.
+    assert!(["line 4", "L4."].iter().any(|it| trouble.message.contains(it)), "{}", trouble.message);
     sandbox.commit(&[("compose.yaml", &THREE.replace("image: IMAGES/db:1", "imgae: x"))], "A typo");
     sandbox.sync_error(1, &[]).says("compose_config", &[&real, "services.db", "imgae"], "fix");
     sandbox.only_changed(&before, &[]);
