@@ -1,6 +1,8 @@
 //! Groups findings by cause, so that a report on many services gives each remedy once and stays
 //! short. Prints nothing.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::command::{Args, VERBOSE};
 
 /// Up to this many services are listed one by one.
@@ -35,6 +37,24 @@ impl Detail {
     /// Returns true if so many lines about so many services are not listed one by one.
     pub fn folds(self, services: usize, lines: usize) -> bool {
         self == Detail::Brief && (services > FEW || lines > LINES_MAX)
+    }
+}
+
+/// The explanations that a view has given for the compose services of one service.
+#[derive(Default)]
+pub struct Explained(BTreeMap<String, String>);
+
+impl Explained {
+    /// A shorter text is read faster than a reference to it.
+    const BYTES_MIN: usize = 80;
+
+    /// Returns the `detail` of a compose service, or names the one for which it stands above.
+    pub fn once(&mut self, compose_service: &str, detail: &str) -> String {
+        let first = self.0.entry(detail.to_owned()).or_insert_with(|| compose_service.to_owned());
+        match *first != compose_service && detail.len() >= Self::BYTES_MIN {
+            true => format!("the same as for {first}"),
+            false => detail.to_owned(),
+        }
     }
 }
 
@@ -121,7 +141,7 @@ fn services<'a>(items: &[Item<'a>], all: &[usize]) -> Vec<&'a str> {
 
 /// The texts without repetitions, in their order.
 pub fn distinct(mut texts: Vec<&str>) -> Vec<&str> {
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     texts.retain(|text| seen.insert(*text));
     texts
 }

@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal, Write};
 
 use serde::Serialize;
 
-use super::group::{Detail, FEW, Item, by_cause, classes};
+use super::group::{Detail, Explained, FEW, Item, by_cause, classes};
 use super::last_output;
 use super::screen::Screen;
 use super::table::Table;
@@ -177,14 +177,14 @@ fn table(
 ) -> Table {
     let mut table = Table::new(&["SERVICE", "COMPOSE SERVICE", "ACTION", "REASON", "DETAIL"]);
     for service in &report.services {
-        let rows = Vec::from_iter(service.actions.iter().filter(|action| shown(action)));
-        for (index, action) in rows.iter().enumerate() {
+        let mut explained = Explained::default();
+        for action in service.actions.iter().filter(|action| shown(action)) {
             table.row(&[
                 service.name.as_str(),
                 &action.compose_service,
                 &step(service, action),
                 action.reason.name(),
-                &one_line(&for_reader(&brief::detail(action, &rows[..index]))),
+                &one_line(&for_reader(&explained.once(&action.compose_service, &action.detail))),
             ]);
         }
     }

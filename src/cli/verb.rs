@@ -10,7 +10,6 @@ use super::output::{self, EXIT_SETUP};
 use super::screen::Screen;
 use super::signals::Signals;
 use super::sync::{self, SyncArgs, incoming, load_config, pass_request};
-use super::way_on::Standstill;
 use crate::config::{Config, ConfigFile, Service};
 use crate::decide::plan::Step;
 use crate::problem::Problem;
@@ -89,8 +88,8 @@ pub fn record_and_sync(
     match recorded {
         Err(problems) => return Ok(sync::refuse(problems, &args)),
         Ok(_) if args.json => {}
-        Ok(lines) => {
-            code = output::print_text(&text(&lines), Vec::new());
+        Ok(effect) => {
+            code = output::print_text(&text(&[format!("{name}: {effect}")]), Vec::new());
             if direction == Direction::Forward
                 && let Some(plan) = sync::preview(file, &args, &signals)
             {
@@ -105,15 +104,10 @@ fn check_and_record(
     usable: &UsableConfig,
     name: &str,
     record: impl FnOnce(&Config, &str) -> Result<String, Problem>,
-) -> Result<Vec<String>, Problem> {
+) -> Result<String, Problem> {
     load::service(&usable.config, name)?;
-    let state = usable.state()?;
-    let mut lines = vec![format!("{name}: {}", record(&usable.config, name)?)];
-    // The sync that follows names the command for any other standstill, if that still lasts.
-    if Standstill::of(&state, name)?.contains(&Standstill::Pause) {
-        lines.push(Standstill::Pause.advice(name));
-    }
-    Ok(lines)
+    usable.state()?;
+    record(&usable.config, name)
 }
 
 /// Announces the changes of a plan. The sync that follows reports its problems.

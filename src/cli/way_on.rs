@@ -1,5 +1,5 @@
 //! Five commands let a service go on, each after another kind of stop. Whoever types one of them hears
-//! which of the others the service needs.
+//! which of the others the service needs: from the sync that ends `retry` and `follow`, and otherwise from here.
 
 use super::command::{Args, JSON};
 use super::screen::Screen;
@@ -23,7 +23,7 @@ pub enum Standstill {
 
 impl Standstill {
     /// Names the command that ends it.
-    pub fn advice(self, name: &str) -> String {
+    fn advice(self, name: &str) -> String {
         let advice = match self {
             Standstill::Pause => format!("is paused: nothing is done until `renew resume {name}`"),
             Standstill::Hold => format!("is held by a rollback: `renew follow {name}` ends that"),
@@ -42,7 +42,7 @@ impl Standstill {
     ///
     /// # Errors
     /// Fails if the state cannot be read.
-    pub fn of(state: &StateDir, name: &str) -> Result<Vec<Standstill>, Problem> {
+    fn of(state: &StateDir, name: &str) -> Result<Vec<Standstill>, Problem> {
         let record = state.record(name)?;
         let pause = pause::active(state, name, SystemClock::default().now())?;
         let mut found = Vec::from_iter(pause.map(|_| Standstill::Pause));

@@ -68,10 +68,14 @@ impl ConsentRequest {
     fn other_way(&self) -> String {
         let by_commit = match &self.file {
             Some(file) => {
-                format!("with `accepted: [{}]` under `x-renew` in {file} accepts it too", self.id)
+                format!(
+                    "with `accepted: [{}]` under `x-renew` in {file} can accept the change too",
+                    self.id
+                )
             }
-            None => "could accept it too if renew.json had \"approval_by_commit\": true".to_owned(),
+            None => "could accept the change too if renew.json had \"approval_by_commit\": true"
+                .to_owned(),
         };
-        format!("a commit {by_commit}; neither moves any data")
+        format!("a commit {by_commit}; accepting moves no data")
     }
 }

@@ -69,16 +69,6 @@ fn kind(action: &Action) -> Option<(Reason, &str)> {
     (!action.is_quiet()).then_some((action.reason, cause))
 }
 
-/// The detail of a row. What stops several compose services is explained only at the first, among the rows `above`.
-pub fn detail(action: &Action, above: &[&Action]) -> String {
-    let is_stopped =
-        action.step == Step::Nothing && !action.is_quiet() && !action.detail.is_empty();
-    match above.iter().find(|it| is_stopped && it.detail == action.detail) {
-        Some(first) => format!("the same as for {}", first.compose_service),
-        None => action.detail.clone(),
-    }
-}
-
 /// The lines below the table: the warnings by cause, then the other notes.
 pub fn notes(report: &Report, detail: Detail) -> Vec<String> {
     let mut lines = warnings(report, detail);

@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::{answers, headline};
-use crate::cli::group::Detail;
+use crate::cli::group::{Detail, Explained};
 use crate::cli::render::subject;
 use crate::cli::screen::{Screen, Tone};
 use crate::cli::table::Table;
@@ -247,19 +247,7 @@ fn pending(status: &HostStatus) -> Vec<String> {
             );
             lines.push(format!("    -> {} ({})", request.advice(name), Cause::NeedsApproval.key()));
         }
-        for wait in service.waits_beside_approval() {
-            // A hold and a quarantine are explained among the problems.
-            let detail = match wait.reason {
-                Known(Reason::Held) if record.hold.is_some() => continue,
-                Known(Reason::Quarantined) => &failed_change(service, &wait.compose_service),
-                _ => &wait.detail,
-            };
-            let colon = if detail.is_empty() { "" } else { ": " };
-            lines.push(format!(
-                "  {name}/{} ({}){colon}{detail}",
-                wait.compose_service, wait.reason
-            ));
-        }
+        lines.extend(other_waits(service));
         let awaits_tool = record.left_down.iter().any(|entry| entry.stopped_by.is_some());
         if service.is_outside_windows
             && record.approvals.request.is_none()
@@ -280,6 +268,24 @@ fn pending(status: &HostStatus) -> Vec<String> {
         }
     }
     if lines.len() == 1 { Vec::new() } else { lines }
+}
+
+/// Lists the compose services that wait for something other than an approval.
+fn other_waits(service: &ServiceStatus) -> Vec<String> {
+    let ServiceStatus { name, record, history, .. } = service;
+    let was_held = history.last.iter().any(|last| last.result == Known(Outcome::Held));
+    let (mut lines, mut explained) = (Vec::new(), Explained::default());
+    for wait in service.waits_beside_approval() {
+        // A hold and a quarantine are explained among the problems, as long as they last.
+        let detail = match wait.reason {
+            Known(Reason::Held) if record.hold.is_some() || was_held => continue,
+            Known(Reason::Quarantined) => failed_change(service, &wait.compose_service),
+            _ => explained.once(&wait.compose_service, &wait.detail),
+        };
+        let colon = if detail.is_empty() { "" } else { ": " };
+        lines.push(format!("  {name}/{} ({}){colon}{detail}", wait.compose_service, wait.reason));
+    }
+    lines
 }
 
 /// Names the files that stay at the release. A commit of them would take back what waits.

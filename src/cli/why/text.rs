@@ -4,6 +4,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::explanation::{Explanation, LaterIncident};
+use crate::cli::group::Explained;
 use crate::cli::history::images;
 use crate::cli::screen::Screen;
 use crate::cli::{last_output, releases, untrusted_text};
@@ -136,12 +137,14 @@ fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<Strin
             lines.extend(delays.iter().map(|note| format!("  {}", record.hide_secrets(note))));
             // The error and the failed change explain a quarantine.
             let is_explained = last.result == Known(Outcome::Quarantined);
+            let mut explained = Explained::default();
             for item in last
                 .waits
                 .iter()
                 .filter(|item| !is_explained || item.reason != Known(Reason::Quarantined))
             {
-                let what = format!("  {} ({}): {}", item.compose_service, item.reason, item.detail);
+                let detail = explained.once(&item.compose_service, &item.detail);
+                let what = format!("  {} ({}): {detail}", item.compose_service, item.reason);
                 lines.push(what.trim_end_matches([' ', ':']).to_owned());
             }
         }

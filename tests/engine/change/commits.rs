@@ -92,7 +92,7 @@ fn a_rollback_signals_the_container_that_the_change_signalled() {
     // `retry` changes nothing in a paused service, and says so.
     sandbox.renew(["pause", "app"]).expect(0);
     let said = sandbox.renew(["retry", "app"]).expect(0).stdout;
-    assert!(said.contains("app is paused: nothing is done until `renew resume app`"), "{said}");
+    assert!(said.contains("`renew resume app` ends it"), "{said}");
     sandbox.only_changed(&before, &[]);
 }
 

@@ -69,6 +69,9 @@ fn a_refusal_of_a_whole_stack_gives_its_advice_once() {
         let typed = sandbox.renew([verb]).shows(&["the same as for web"]);
         assert_eq!(typed.stdout.matches("`renew accept app").count(), 1, "{typed}");
     }
+    for verb in ["status", "why"] {
+        sandbox.renew([verb, "app"]).shows(&["the same as for web"]);
+    }
     push(&sandbox, &stack("first"));
     let ended = sandbox.renew(["sync"]).expect(0).shows(&["app: resolved"]);
     assert!(!ended.stdout.contains("accept"), "{ended}");
