@@ -90,9 +90,12 @@ fn a_rollback_names_the_new_volume_and_folder_that_it_leaves() {
     deploy(&shop, "1", &json!({}));
     let mounts = ["./data:/data", "import:/import", "./new:/new", "./object.sh:/script"];
     let more = json!({ "command": ["till", "cp /data/* /import"], "volumes": mounts });
-    let failed =
-        deploy(&shop, "2-bad", &more).shows(&["set aside", "_import is new", "/new is new"]);
+    let failed = deploy(&shop, "2-bad", &more).shows(&[
+        "set aside",
+        "_import is not taken back",
+        "/new is not taken back",
+    ]);
     assert_eq!(failed.stdout.matches("is not taken back").count(), 2, "{failed}");
     shop.configure(json!({ "snapshot": false }));
-    deploy(&shop, "3-bad", &more).shows(&["_import is new"]);
+    deploy(&shop, "3-bad", &more).shows(&["_import is not taken back"]);
 }
