@@ -2,6 +2,7 @@
 
 mod batch;
 pub mod blind;
+pub mod changed_networks;
 mod compose_up;
 mod drain;
 mod extra_networks;

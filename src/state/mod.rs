@@ -89,6 +89,7 @@ pub use locks::ServiceLock;
 pub(crate) use order::{OrderStage, RollbackOrder, Standing};
 pub use pause::Pause;
 pub use projects::{Listened, ProjectRecord, Projects, ServiceRecord, Unlike};
+pub(crate) use projects::{is_network, keep_networks};
 pub use quarantine::{Forward, Hold, Probation, Quarantine, Quarantines};
 pub use record::Record;
 pub use releases::Release;

@@ -196,6 +196,22 @@ impl ServiceRecord {
     }
 }
 
+/// Returns true if a key of [`ProjectRecord::topology`] stands for a network.
+pub(crate) fn is_network(key: &str) -> bool {
+    key.starts_with("network ")
+}
+
+/// Gives the `projects` of another release the `present` networks, which stay until a run recreates them.
+pub(crate) fn keep_networks(projects: &mut Projects, present: &Projects) {
+    for (name, project) in projects {
+        for (key, hash) in project.topology.iter_mut().filter(|(key, _)| is_network(key)) {
+            if let Some(now) = present.get(name).and_then(|it| it.topology.get(key)) {
+                hash.clone_from(now);
+            }
+        }
+    }
+}
+
 /// Gives the compose services of the image `old` the image `new`, which no registry has.
 pub(crate) fn replace_image(projects: &mut Projects, old: &str, new: &str) {
     for past in projects

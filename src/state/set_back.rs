@@ -98,6 +98,7 @@ impl Record {
         let old = record.order.as_mut().map(|order| std::mem::replace(&mut order.stage, stage));
         if let Some(OrderStage::Rehearsed(mut before) | OrderStage::Begun(mut before)) = old {
             before.swap(&mut record);
+            super::keep_networks(&mut record.projects, &self.projects);
         }
         record
     }

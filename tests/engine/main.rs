@@ -71,6 +71,7 @@ mod data_guards {
     mod by_commit;
     pub mod moved_volume;
     mod needless_questions;
+    mod network_back;
 }
 mod faults {
     pub mod concurrency;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use super::changed_networks;
 use super::extra_networks;
 use super::work::{Apply, StackWork, Tree};
 use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
@@ -35,6 +36,7 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
     let stack = work.stack;
     refuse_private(stack.model(), names.iter().copied(), work.apply.state)?;
     let mut model = model_for(work.apply.clients, stack, names)?;
+    changed_networks::shield(work, &mut model)?;
     for &name in names {
         if let Some(id) = id_unless_named(work, name)? {
             model["services"][name]["image"] = id.into();

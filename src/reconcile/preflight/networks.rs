@@ -43,7 +43,7 @@ pub(super) fn check(
             {
                 Some(foreign(candidate, found))
             }
-            // The network is kept, or recreated by `apply::networks`.
+            // The network is kept, or recreated by `apply::changed_networks`.
             (false, Some(_)) => None,
             (false, None) => check_subnet(preflight, candidate, &name, definition)?,
         };

@@ -156,7 +156,7 @@ impl Applying {
                 &mut report.outages,
             );
             while_retaining(scope, record, &outgoing, |record| {
-                let removed = remove_networks(scope, plan, record, &self.todo);
+                let removed = remove_networks(scope, plan, record, &self.todo, &mut report.notes);
                 self.give_up(plan, removed, |action| !action.makes());
                 self.run_waves(scope, plan, applied)
             })?
@@ -255,25 +255,29 @@ fn store_attempt(
     )
 }
 
-/// Removes the networks that are to be recreated, from the engine and from the record.
+/// Removes the networks that are to be recreated, and records their new definitions at once: they will
+/// have those whatever becomes of the containers.
 fn remove_networks(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &mut LockedRecord<'_>,
     todo: &Todo,
+    notes: &mut Vec<String>,
 ) -> Result<(), Problem> {
-    let removed = applier(scope, plan, todo, &Outset::default()).release(&todo.actions)?;
-    if removed.is_empty() {
-        return Ok(());
-    }
-    for (project, name) in removed {
-        for projects in [&mut record.projects, &mut plan.observation.record.projects] {
-            if let Some(recorded) = projects.get_mut(&project) {
-                recorded.topology.remove(&name);
+    let (target, outset) = (&plan.target, Outset::default());
+    for (stack, desired) in target.effective_stacks().list.iter().zip(&target.effective().stacks) {
+        let apply = applier(scope, plan, todo, &outset);
+        let removed = apply.release((stack, desired), &todo.actions, record, notes)?;
+        for (key, hash) in desired.topology.iter().filter(|(key, _)| removed.contains(key)) {
+            for projects in [&mut record.projects, &mut plan.observation.record.projects] {
+                if let Some(recorded) = projects.get_mut(&desired.project) {
+                    recorded.topology.insert(key.clone(), hash.clone());
+                }
             }
+            record.store()?;
         }
     }
-    record.store()
+    Ok(())
 }
 
 fn applier<'a>(

@@ -62,6 +62,7 @@ pub fn describe(
             is_worth_keeping: one.is_good
                 && has_data
                 && !takes_all
+                && !one.follows_a_network(versions, failed)
                 && !one.follows_a_twin(scope, versions, dependencies, failed)
                 && !demands_rollback(scope, &one.key),
             needs: dependencies.get(&one.key).cloned().unwrap_or_default(),
@@ -182,6 +183,20 @@ impl Versions<'_> {
         others.any(|other| other.step(scope).as_ref() == Some(&step))
             && !dependencies.values().any(|needed| needed.contains(&self.key))
             && !may_use_a_database(scope, &self.key, &self.new.definition, dependencies)
+    }
+
+    /// Returns true if it has kept its image, and shares a changed network with one of the `failed`. That network
+    /// can only go back with all its containers.
+    fn follows_a_network(&self, all: &[Versions<'_>], failed: &BTreeSet<ServiceKey>) -> bool {
+        let before = self.old.definition["networks"].as_object().into_iter().flatten();
+        let mut changed = before.filter_map(|(key, old)| {
+            Some((key, self.new.definition["networks"].get(key).filter(|new| *new != old)?))
+        });
+        let others = all.iter().filter(|it| failed.contains(&it.key));
+        self.new_image().is_none()
+            && changed.any(|(key, new)| {
+                others.clone().any(|it| it.new.definition["networks"][key] == *new)
+            })
     }
 
     /// The old and the new version: by the tags if they differ, else by what the images say. A variant such as

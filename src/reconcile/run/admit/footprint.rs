@@ -2,7 +2,7 @@
 //! runs of unrelated services overlap. Changes nothing.
 
 use crate::decide::plan::{Parent, Step};
-use crate::reconcile::apply::networks;
+use crate::reconcile::apply::changed_networks;
 use crate::reconcile::context::run_queue::Footprint;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::Gate;
@@ -33,7 +33,7 @@ fn footprint(scope: RunScope<'_>, plan: &Plan) -> Footprint {
     let Footprint { mut owns, mut uses } = Footprint::default();
     uses.insert(SUBNETS.to_owned());
     for project in target.stacks.projects() {
-        if networks::changes(&target.desired, &observation.record, &project) {
+        if changed_networks::changes(&target.desired, &observation.record, &project) {
             owns.insert(SUBNETS.to_owned());
         }
         owns.insert(format!("project {project}"));

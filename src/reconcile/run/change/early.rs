@@ -5,7 +5,7 @@ use super::{Applying, Part, revival};
 use crate::decide::in_force::Waiter;
 use crate::decide::plan::Action;
 use crate::problem::Problem;
-use crate::reconcile::apply::networks;
+use crate::reconcile::apply::changed_networks;
 use crate::reconcile::preflight::handover_sequence::new_data;
 use crate::reconcile::preflight::obstacles::before_pull;
 use crate::reconcile::run::admit::{lease, preflight};
@@ -60,7 +60,7 @@ fn involves_others(plan: &Plan, action: &Action) -> bool {
     let Plan { target, observation, .. } = plan;
     let key = action.key();
     let definition = declared(&target.effective_stacks().list, &key);
-    networks::changes(&target.desired, &observation.record, &action.project)
+    changed_networks::changes(&target.desired, &observation.record, &action.project)
         || definition.is_some_and(|(stack, definition)| {
             !new_data(&key, stack, definition, observation).is_empty()
         })

@@ -18,7 +18,7 @@ use crate::reconcile::stack::upgrade::{PresentService, complete};
 use crate::state::data::REPLACES;
 use crate::state::{
     DataCopy, DelayKey, Delays, History, OrderStage, Projects, Quarantine, Record, Release,
-    RollbackOrder, ServiceRecord, Standing, releases,
+    RollbackOrder, ServiceRecord, Standing, keep_networks, releases,
 };
 
 /// Gives a record with an open order the ordered release, in memory only.
@@ -192,6 +192,7 @@ fn restored_projects(
     signals: impl Fn(&str) -> bool,
 ) -> Projects {
     let mut restored = earlier.clone();
+    keep_networks(&mut restored, current);
     for (project, past) in &mut restored {
         for (name, service) in &mut past.services {
             let now = current.get(project).and_then(|now| now.services.get(name));

@@ -13,7 +13,7 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::fixed_name;
 use crate::reconcile::stack::Stacks;
-use crate::state::Record;
+use crate::state::{Record, is_network};
 
 /// The waiting compose services whose reference stands for another image than that of their release.
 /// Each has the id of that one, or its digest if it has to be pulled again.
@@ -90,6 +90,10 @@ impl Fallback {
         observation: &Observation,
     ) -> Vec<Action> {
         let mut remembered = self.stacks.memory(&observation.record);
+        // No changed network stops a release from coming back, see `apply::changed_networks`.
+        for project in remembered.projects.values_mut() {
+            project.topology.retain(|key, _| !is_network(key));
+        }
         let mut desired = resting(&self.desired, &self.waits);
         // The current release is healed in whichever directory it was found.
         let places = observation.record.services().filter_map(|(_, past)| past.elsewhere.clone());
