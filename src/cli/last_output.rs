@@ -1,7 +1,7 @@
 //! Formats the last output of failed containers and of their health checks.
 
 use super::untrusted_text::one_line;
-use crate::problem::{Problem, ask_for_output, look_at_logs};
+use crate::problem::{Problem, ask_for_output};
 use crate::state::history::ContainerEvidence;
 
 /// Quotes the output, with `indent` before each line.
@@ -27,14 +27,11 @@ pub fn lines(all: &[ContainerEvidence], indent: &str) -> Vec<String> {
     lines
 }
 
-/// A problem of a `service` without the advice that would show no more than the `quoted` output.
-pub fn without_pointers(problem: &Problem, service: &str, quoted: &[ContainerEvidence]) -> Problem {
-    let adds_nothing = |advice: &str, evidence: &ContainerEvidence| {
-        advice == ask_for_output(service)
-            || evidence.silent.is_some() && advice == look_at_logs(&evidence.container)
-    };
+/// A problem of a `service` without the advice that only leads to the `quoted` output. `docker logs` stays,
+/// since a container that is still there may write more.
+pub fn without_pointer(problem: &Problem, service: &str, quoted: &[ContainerEvidence]) -> Problem {
     let mut steps = Vec::from_iter(problem.resolution.split("; "));
-    steps.retain(|advice| !quoted.iter().any(|evidence| adds_nothing(advice, evidence)));
+    steps.retain(|advice| quoted.is_empty() || *advice != ask_for_output(service));
     problem.clone().with_resolution(steps.join("; "))
 }
 

@@ -334,7 +334,7 @@ pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Re
         let name = service.name.as_str();
         let all = service.error.iter().chain(&service.obstacles);
         for same in classes(all, |a, b| a.cause == b.cause && a.resolution == b.resolution) {
-            told.push((name, last_output::without_pointers(same[0], name, &service.evidence)));
+            told.push((name, last_output::without_pointer(same[0], name, &service.evidence)));
         }
     }
     let items = Vec::from_iter(told.iter().map(|(name, problem)| brief::item(Some(name), problem)));
@@ -452,18 +452,11 @@ mod tests {
     }
 
     #[test]
-    fn no_advice_leads_to_output_that_is_quoted_or_empty() {
-        let of = |container: &str, silent: Option<&str>| ContainerEvidence {
-            container: container.to_owned(),
-            silent: silent.map(str::to_owned),
-            ..ContainerEvidence::default()
-        };
+    fn no_advice_leads_to_output_that_is_quoted() {
         for (evidence, advice, is_shown) in [
             (vec![], ask_for_output("a"), true),
-            (vec![of("web", None)], ask_for_output("a"), false),
-            (vec![of("web", None)], look_at_logs("web"), true),
-            (vec![of("db", Some("nothing"))], look_at_logs("web"), true),
-            (vec![of("web", Some("nothing"))], look_at_logs("web"), false),
+            (vec![ContainerEvidence::default()], ask_for_output("a"), false),
+            (vec![ContainerEvidence::default()], look_at_logs("web"), true),
         ] {
             let problem = Problem::engine(Cause::Exited, "exited", format!("mend it; {advice}"));
             let services = vec![ServiceReport { evidence, ..ServiceReport::stopped("a", problem) }];
