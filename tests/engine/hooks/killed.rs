@@ -15,7 +15,9 @@ fn survives(point: Point, word: &str, expected: (&str, &str)) -> bool {
     let traps = Traps::install(&sandbox, None);
     sandbox.amend_config(|config| config["docker"] = json!({ "host": traps.engine() }));
     sandbox.write("out/bad", "");
-    sandbox.publish("web:1");
+    // After a moved tag, a failed hook would get a second try with the old image.
+    sandbox.publish("web:2");
+    sandbox.commit(&[(".env", "TAG=2")], "Another tag");
     commit(&sandbox, &[&pre_start(&[word])]);
     let killed = traps.sync_with_fault(&sandbox, point);
     let [first, second] = [(); 2].map(|()| sandbox.renew(["sync", "--json"]));
