@@ -1,7 +1,6 @@
 //! Formats the last output of failed containers and of their health checks.
 
 use super::untrusted_text::one_line;
-use crate::problem::{Problem, ask_for_output};
 use crate::state::history::ContainerEvidence;
 
 /// Quotes the output, with `indent` before each line.
@@ -25,14 +24,6 @@ pub fn lines(all: &[ContainerEvidence], indent: &str) -> Vec<String> {
         }
     }
     lines
-}
-
-/// A problem of a `service` without the advice that only leads to the `quoted` output. `docker logs` stays,
-/// since a container that is still there may write more.
-pub fn without_pointer(problem: &Problem, service: &str, quoted: &[ContainerEvidence]) -> Problem {
-    let mut steps = Vec::from_iter(problem.resolution.split("; "));
-    steps.retain(|advice| quoted.is_empty() || *advice != ask_for_output(service));
-    problem.clone().with_resolution(steps.join("; "))
 }
 
 #[cfg(test)]

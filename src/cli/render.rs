@@ -329,15 +329,17 @@ pub fn is_news(action: &Action) -> bool {
 pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Result<()> {
     let of_pass: Vec<Item<'_>> = report.problems.iter().map(|it| brief::item(None, it)).collect();
     write_groups(err, &of_pass, Detail::Full, |_| "renew".to_owned())?;
-    let mut told = Vec::new();
+    let mut items = Vec::new();
     for service in &report.services {
-        let name = service.name.as_str();
         let all = service.error.iter().chain(&service.obstacles);
         for same in classes(all, |a, b| a.cause == b.cause && a.resolution == b.resolution) {
-            told.push((name, last_output::without_pointer(same[0], name, &service.evidence)));
+            let mut item = brief::item(Some(&service.name), same[0]);
+            if !service.evidence.is_empty() {
+                item.remedy = same[0].resolution_above_output(&service.name);
+            }
+            items.push(item);
         }
     }
-    let items = Vec::from_iter(told.iter().map(|(name, problem)| brief::item(Some(name), problem)));
     let stops_all = items.len() == report.services.len()
         && items.iter().all(|item| item.message == items[0].message);
     match stops_all {

@@ -82,6 +82,12 @@ impl Problem {
         self.with_message(message).with_resolution(resolution)
     }
 
+    /// The resolution for a view that quotes the output of `service`: without [`ask_for_output`] at its end.
+    pub(crate) fn resolution_above_output(&self, service: &str) -> &str {
+        let pointer = format!("; {}", ask_for_output(service));
+        self.resolution.strip_suffix(&pointer).unwrap_or(&self.resolution)
+    }
+
     /// Returns the parts by value.
     pub fn into_parts(self) -> Parts {
         *self.0
