@@ -205,7 +205,10 @@ fn roll_back(
             Step::Recreate => (Gist::WentBack, BACK),
             _ => (healing.gist.clone(), healing.detail.as_str()),
         };
-        return Action { detail: format!("{why}; {description}"), gist, ..healing.clone() };
+        // The command has announced its hold, and the history would keep the advice beyond its end.
+        let is_ordered = reason == Reason::Held && gist == Gist::WentBack;
+        let detail = if is_ordered { why.to_owned() } else { format!("{why}; {description}") };
+        return Action { detail, gist, ..healing.clone() };
     }
     let containers: Vec<String> =
         observed.present(&action.key()).iter().map(|c| c.id.clone()).collect();

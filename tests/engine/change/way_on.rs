@@ -42,6 +42,8 @@ fn the_wrong_command_names_the_right_one() {
         needs(right);
     }
     sandbox.renew(["rollback", "app"]).expect(0);
+    let why = sandbox.renew(["why", "app"]).shows(&["back to a good release"]);
+    assert!(!why.stdout.contains("good release; held"), "{why}");
     needs("follow");
     sandbox.settled();
 }
