@@ -21,7 +21,7 @@ fn discord(line: EventLine) -> Notice {
 fn with_output(output: &str) -> EventLine {
     let mut line = failed();
     let evidence = &mut line.change.as_mut().unwrap().evidence;
-    evidence[0].output = vec![output.to_owned(); 5];
+    evidence[0].output = (1..=5).map(|number| format!("{number}{output}")).collect();
     evidence.push(evidence[0].clone());
     evidence[1].compose_service = "db".to_owned();
     line
