@@ -440,9 +440,12 @@ fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -
     }
     let mut out = io::stdout().lock();
     let is_read = out.is_terminal() || container::own().is_some_and(|own| own.runs_daemon);
+    // A pause is no news to a timer, but it is to whoever has just asked for a change.
+    let meets_pause = args.attended
+        && report.services.iter().any(|it| it.result == Some(reconcile::Outcome::Paused));
     let written = if args.dry_run {
         render::plan(&mut out, report, args.detail)
-    } else if is_read || !resolved.is_empty() || has_news(report) {
+    } else if is_read || meets_pause || !resolved.is_empty() || has_news(report) {
         render::sync(
             &mut out,
             report,
