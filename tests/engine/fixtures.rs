@@ -70,3 +70,29 @@ pub fn subnet(sandbox: &Sandbox, n: u32) -> String {
     let block = (id % 2048) * 4 + n;
     format!("10.{}.{}", 128 + block / 256, block % 256)
 }
+
+/// A stack of one container that needs no network.
+pub const ONE: &str = "services:\n  web: {image: 'IMAGES/web:1', network_mode: none}\n";
+
+/// A sandbox whose working tree has [`ONE`].
+pub fn one_pulled() -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
+    sandbox.publish("web:1");
+    sandbox.commit(&[("compose.yaml", ONE)], "One service");
+    sandbox.host_pull();
+    Some(sandbox)
+}
+
+/// A stack of one compose service with a moving tag, and one `more` line in its definition.
+pub fn web(more: &str) -> String {
+    format!("services:\n  web:\n    image: IMAGES/web:latest\n    {more}\n")
+}
+
+/// A sandbox in which renew runs that stack.
+pub fn web_running() -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
+    sandbox.publish("web:latest");
+    sandbox.commit(&[("compose.yaml", &web(""))], "A web");
+    sandbox.renew(["sync", "app"]).expect(0);
+    Some(sandbox)
+}

@@ -32,6 +32,7 @@ mod change {
     pub mod order;
     mod waiting;
     mod way_on;
+    pub mod window_setting;
 }
 #[allow(dead_code, unused_imports, reason = "as above")]
 mod chaos;
@@ -101,6 +102,11 @@ mod git {
     pub mod repository;
     pub mod signatures;
 }
+mod handover {
+    mod main_cases;
+    mod ports;
+    mod writers;
+}
 mod harness;
 mod heal {
     pub mod containers;
@@ -131,12 +137,23 @@ mod no_harm {
     pub mod comparison;
     pub mod main_cases;
 }
+mod operator {
+    mod commands;
+    #[allow(dead_code, reason = "as above")]
+    mod findings;
+    mod healthy_host;
+    mod pause;
+}
 mod parity {
     pub mod all_keys;
     pub mod checkout;
     pub mod newer_compose;
     pub mod read_back;
     pub mod two_composes;
+}
+mod preflight {
+    mod main_cases;
+    mod obstacle;
 }
 mod push {
     pub mod main_path;

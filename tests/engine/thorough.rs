@@ -41,6 +41,7 @@ mod change {
     pub mod service_lifecycle;
     mod shared_tag;
     pub mod stacks;
+    pub mod window_setting;
     pub mod windows;
 }
 #[allow(dead_code, unused_imports, reason = "as above")]
@@ -118,8 +119,10 @@ mod git {
 }
 mod handover {
     pub mod data;
+    pub mod ports;
     pub mod services;
     pub mod stacks;
+    mod writers;
 }
 mod heal {
     pub mod engine_events;
@@ -164,9 +167,8 @@ mod no_harm {
     pub mod further_cases;
 }
 mod operator {
-    pub mod commands;
     pub mod doctor;
-    pub mod pause;
+    pub mod findings;
 }
 mod parity {
     pub mod compared_keys;
@@ -183,6 +185,7 @@ mod preflight {
     pub mod disk_floor;
     pub mod disk_full;
     pub mod host_resources;
+    pub mod obstacle;
     pub mod pairs;
     pub mod unresolved;
 }

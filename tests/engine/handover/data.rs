@@ -3,69 +3,8 @@
 
 use serde_json::json;
 
-use crate::support::{Sandbox, text};
-
-/// Holds a lock file in its data while it runs, as databases do, and creates `two` if the lock already
-/// exists.
-const LOCKING_SCRIPT: &str = "trap 'rm /data/lock; exit' TERM; [ ! -e /data/lock ] || echo two >>/data/two; \
-                      echo >/data/lock; while :; do sleep 0.1; done";
-
-fn one(name: &str, volumes: &str) -> String {
-    let volumes = match volumes {
-        "" => String::new(),
-        volumes => format!("    volumes: [\"{volumes}:/data\"]\n"),
-    };
-    format!(
-        "  {name}:\n    image: IMAGES/db:1\n    restart: unless-stopped\n    stop_grace_period: 20s\n    \
-         command: [\"/bin/sh\", \"-c\", \"mkdir -p /data; {LOCKING_SCRIPT}\"]\n{volumes}"
-    )
-}
-
-fn stack(services: &[(&str, &str)]) -> String {
-    let services: String = services.iter().map(|(name, volumes)| one(name, volumes)).collect();
-    format!("services:\n{services}volumes: {{data: , other: }}\n")
-}
-
-/// Fails unless `service` holds the lock on its data, and no two containers ever held it at once.
-#[track_caller]
-fn assert_sole_writer(sandbox: &Sandbox, service: &str, what: &str) {
-    let id = text(&sandbox.container(service), "/Id").to_owned();
-    let said = sandbox.docker(["exec", &id, "sh", "-c", "ls /data"]);
-    assert_eq!(said, "lock", "{what}: what {service} has");
-}
-
-#[test]
-fn data_is_handed_over_only_after_its_writer_has_stopped() {
-    let Some(sandbox) = Sandbox::open() else { return };
-    sandbox.publish("db:1");
-    sandbox.config(json!([
-        { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },
-    ]));
-    std::fs::create_dir(sandbox.root().join("folder")).expect("a folder");
-    let folder = sandbox.root().join("folder").display().to_string();
-    let folder = folder.as_str();
-    for (what, services, who) in [
-        ("begin", vec![("b", "data"), ("c", folder)], vec!["b", "c"]),
-        ("another name, which comes first", vec![("a", "data"), ("c", folder)], vec!["a", "c"]),
-        ("another name, which comes last", vec![("z", "data"), ("c", folder)], vec!["z", "c"]),
-        ("it moves to one that is there", vec![("z", ""), ("c", "data")], vec!["c"]),
-        ("they swap", vec![("z", "data"), ("c", "other")], vec!["z", "c"]),
-        ("and back", vec![("z", "other"), ("c", "data")], vec!["z", "c"]),
-        (
-            "a new one and one that loses it",
-            vec![("z", folder), ("a", "other"), ("c", "data")],
-            vec!["a", "c", "z"],
-        ),
-    ] {
-        sandbox.commit(&[("compose.yaml", &stack(&services))], what);
-        sandbox.renew(["accept", "app"]).expect(0);
-        let run = sandbox.renew(["sync"]).expect(0);
-        for service in who {
-            assert_sole_writer(&sandbox, service, &format!("{what}\n{run}"));
-        }
-        sandbox.settled();
-    }
-}
+use super::writers::{assert_sole_writer, stack};
+use crate::support::Sandbox;
 
 #[test]
 fn data_is_handed_over_also_under_another_path() {

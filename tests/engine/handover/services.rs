@@ -3,71 +3,8 @@
 
 use serde_json::json;
 
-use crate::rollback::failure_isolation::{stack, who_has};
+use super::ports::{host, port_owners, push, stack, who_has};
 use crate::support::{Sandbox, free_address, wait_for};
-
-type Services<'a> = Vec<(&'a str, &'a str, &'a str, &'a str)>;
-
-/// A host with two services, each with a stack of its own, listed in this order.
-fn host(order: [&str; 2]) -> Option<Sandbox> {
-    let sandbox = Sandbox::open()?;
-    sandbox.publish("web:1");
-    let service = |name: &str| {
-        json!({ "name": name, "compose_files": [format!("{name}/compose.yaml")],
-                "compose_project_name": format!("SANDBOX-{name}"), "remove_orphans": true })
-    };
-    sandbox.config(json!(order.map(service)));
-    Some(sandbox)
-}
-
-fn push(sandbox: &Sandbox, what: &str, one: &Services<'_>, two: &Services<'_>) {
-    let [one, two] = [one, two].map(|services| match services.is_empty() {
-        true => "services: {}\n".to_owned(),
-        false => stack(services),
-    });
-    sandbox.commit(&[("one/compose.yaml", &one), ("two/compose.yaml", &two)], what);
-}
-
-/// The compose services that publish these ports, with `-` for none.
-fn port_owners(sandbox: &Sandbox, ports: [&str; 2]) -> String {
-    let has = |port| match who_has(sandbox, port) {
-        nobody if nobody.is_empty() => "-".to_owned(),
-        who => who,
-    };
-    ports.map(has).join(" ")
-}
-
-#[test]
-fn a_port_or_name_is_handed_over_in_one_pass() {
-    for order in [["one", "two"], ["two", "one"]] {
-        let Some(sandbox) = host(order) else { return };
-        let [p, q] = [(), ()].map(|()| free_address().to_string());
-        let (p, q) = (p.as_str(), q.as_str());
-        let idle = ("b", "", "", "");
-        let steps: [(&str, Services<'_>, Services<'_>, &str); 6] = [
-            ("begin", vec![("a", p, "x", "")], vec![("b", q, "", "")], "a b"),
-            ("it moves", vec![("a", "", "x", "")], vec![("b", p, "", "")], "b -"),
-            ("and back", vec![("a", p, "x", "")], vec![("b", "", "", "")], "a -"),
-            ("its name moves", vec![("a", p, "y", "")], vec![("b", "", "x", "")], "a -"),
-            ("it has gone from git", vec![("c", "", "", "")], vec![idle, ("d", p, "y", "")], "d -"),
-            ("both have one", vec![("c", q, "", "")], vec![idle, ("d", p, "", "")], "d c"),
-        ];
-        // A few steps are enough for the reverse order.
-        let short = ["begin", "it moves", "it has gone from git"];
-        let steps = steps.iter().filter(|step| order[0] == "one" || short.contains(&step.0));
-        for (what, one, two, expected) in steps {
-            push(&sandbox, what, one, two);
-            if *what == "begin" {
-                // If two services need the same image, the plan cannot know which of them pulls it.
-                sandbox.renew(["sync"]).expect(0);
-            }
-            let run = sandbox.plan_then_sync(0);
-            let found = port_owners(&sandbox, [p, q]);
-            assert_eq!(found, *expected, "{order:?}, {what}\n{}", run.output);
-            sandbox.settled();
-        }
-    }
-}
 
 #[test]
 fn a_handover_runs_both_services_when_only_one_is_selected() {

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
+use super::ports::stack;
 use crate::fixtures::subnet;
-use crate::rollback::failure_isolation::stack;
 use crate::support::{Sandbox, free_address};
 
 /// A service with two stacks, each a project of its own.

@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use crate::fixtures::subnet;
-use crate::preflight::checks::obstacle;
+use crate::preflight::obstacle::obstacle;
 use crate::support::{Sandbox, free_address, needs};
 use crate::{THREE, three_pushed, three_running};
 

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::fixtures::shell;
+use crate::fixtures::{ONE, one_pulled, shell};
 use crate::install::debian_package;
-use crate::operator::doctor::{ONE, finds, one_pulled};
+use crate::operator::findings::finds;
 use crate::support::{Sandbox, wait_for};
 
 const PODMAN: &str = r#"

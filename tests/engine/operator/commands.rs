@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::change::windows;
-use crate::reporting::status::{web, web_running};
+use crate::change::window_setting;
+use crate::fixtures::{web, web_running};
 use crate::support::Sandbox;
 
 #[test]
@@ -35,7 +35,7 @@ fn follow_ends_a_hold_and_only_retry_tries_a_failed_change_again() {
 #[test]
 fn sync_now_overrides_a_window_but_not_a_pause() {
     let Some(sandbox) = web_running() else { return };
-    windows::app(&sandbox, false, &json!({}));
+    window_setting::app(&sandbox, false, &json!({}));
     sandbox.commit(&[("compose.yaml", &web("environment: [LEVEL=2]"))], "Two");
     sandbox.on_terminal((80, 24), "sync", &[]).expect(0).shows(&["app: deferred"]);
     sandbox

@@ -1,69 +1,18 @@
-//! `renew doctor` on a healthy host, and on hosts that really have the fault that each check looks for.
+//! `renew doctor` on hosts that really have the fault that each check looks for.
 
 use std::net::TcpListener;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::fixtures::shell;
+use super::findings::finds;
+use crate::fixtures::{ONE, one_pulled, shell};
 use crate::images::registries::answer;
-use crate::support::{Endpoint, Front, Output, Sandbox, Turn, text};
-
-/// A stack of one container that needs no network.
-pub const ONE: &str = "services:\n  web: {image: 'IMAGES/web:1', network_mode: none}\n";
-
-/// A sandbox whose working tree has [`ONE`].
-pub fn one_pulled() -> Option<Sandbox> {
-    let sandbox = Sandbox::open()?;
-    sandbox.publish("web:1");
-    sandbox.commit(&[("compose.yaml", ONE)], "One service");
-    sandbox.host_pull();
-    Some(sandbox)
-}
-
-/// The findings of `doctor --json` as `STATUS NAME REASON`. Checks their form and the exit code.
-#[track_caller]
-fn findings(output: &Output) -> Vec<String> {
-    let (document, mut all) = (output.json(), Vec::new());
-    for check in document["checks"].as_array().expect("checks") {
-        let words = ["/status", "/name", "/reason"].map(|key| text(check, key));
-        for key in ["/reason", "/resolution"] {
-            assert_eq!(text(check, key).is_empty(), words[0] == "ok", "{check}");
-        }
-        all.push(words.join(" ").trim().to_owned());
-    }
-    let fails = all.iter().any(|line| line.starts_with("fail"));
-    assert_eq!((output.code, &document["ok"]), (fails.into(), &Value::Bool(!fails)), "{output}");
-    all
-}
-
-/// Asserts that `doctor --json` has found all of `expected`, separated by commas.
-#[track_caller]
-pub fn finds(output: &Output, expected: &str) {
-    for line in expected.split(", ") {
-        assert!(findings(output).iter().any(|found| found == line), "no `{line}` in {output}");
-    }
-}
+use crate::support::{Endpoint, Front, Output, Sandbox, Turn};
 
 /// Runs doctor after `damage`, in a mount namespace of its own.
 fn doctor_after(sandbox: &Sandbox, damage: &str) -> Output {
     sandbox.write("damage", &sandbox.fill(&format!("{damage}\nexec \"$@\"")));
     sandbox.renew_by_shell("unshare --mount sh -e damage \"$@\"", ["doctor", "--json"])
-}
-
-#[test]
-fn a_healthy_host_passes_the_checks_in_order_and_is_not_changed() {
-    let Some(sandbox) = one_pulled() else { return };
-    let before = shell(&sandbox, "find SANDBOX | sort").stdout;
-    let found = findings(&sandbox.renew(["doctor", "--json"]).expect(0)).join(", ");
-    let first = "ok config, ok git, ok engine, ok compose, ok tree, ok remote, ok clone, ok stack, ok state";
-    assert!(
-        found.starts_with(first) && found.contains("warn unit unit_missing, ok timers"),
-        "{found}"
-    );
-    let shown = sandbox.renew(["doctor"]).expect(0).stdout;
-    assert!(shown.lines().all(|line| line.len() <= 80 || line.contains('`')), "{shown}");
-    assert_eq!(shell(&sandbox, "find SANDBOX | sort").stdout, before);
-    assert!(!sandbox.state().exists());
 }
 
 #[test]

@@ -4,69 +4,7 @@
 use serde_json::json;
 
 use crate::support::{Sandbox, free_address, wait_for};
-use crate::{THREE, three_running};
-
-const QUIET: &str = "    environment: {LEVEL: quiet}\n";
-
-/// The stack with this definition of `web`.
-fn web(image: &str, more: &str) -> String {
-    THREE.replace("    image: IMAGES/web:1\n", &format!("    image: IMAGES/{image}\n{more}"))
-}
-
-#[test]
-fn a_blocked_service_is_healed_from_the_current_release() {
-    let Some(sandbox) = three_running() else { return };
-    sandbox.commit(&[("compose.yaml", &web("web:1", QUIET))], "Quiet");
-    sandbox.plan_then_sync(0);
-    let address = free_address();
-    let held = std::net::TcpListener::bind(address).expect("a port");
-    let loud = "    environment: {LEVEL: loud}\n";
-    let targets = [
-        (2, "image_not_found", web("no-such:1", loud)),
-        (1, "unset_variable", web("web:1", "    environment: {LEVEL: \"loud ${NOPE}\"}\n")),
-        (2, "port_taken", web("web:1", &format!("{loud}    ports: ['{address}:80']\n"))),
-    ];
-    for (code, reason, stack) in &targets {
-        sandbox.commit(&[("compose.yaml", stack)], reason);
-        let before = sandbox.ids();
-        let synced = |how: &str| {
-            let run = sandbox.renew(["sync", "--json"]).expect(*code).json();
-            assert_eq!(run["services"][0]["error"]["reason"], *reason, "{how}: {run:#}");
-            assert_eq!(run["services"][0]["result"], "failed", "{how}: {run:#}");
-            let actions = run["services"][0]["actions"].as_array().expect("actions");
-            let web = actions.iter().find(|one| one["compose_service"] == "web");
-            web.expect("web").clone()
-        };
-        synced("it runs");
-        sandbox.only_changed(&before, &[]);
-        sandbox.docker(["kill", &before["web"][0]]);
-        let action = synced("it is stopped");
-        assert_eq!((&action["action"], &action["reason"]), (&"start".into(), &"stopped".into()));
-        assert!(
-            action["detail"].to_string().contains("deferred until it is no longer blocked: "),
-            "{action}"
-        );
-        sandbox.only_changed(&before, &[]);
-        sandbox.runs(&["web"]);
-        sandbox.docker(["rm", "-f", &before["web"][0]]);
-        let action = synced("it is gone");
-        assert_eq!((&action["action"], &action["reason"]), (&"start".into(), &"missing".into()));
-        sandbox.only_changed(&before, &["web"]);
-        sandbox.runs(&["web"]);
-        assert!(sandbox.has_env("web", "LEVEL=quiet"), "as it was");
-    }
-    // The plan predicts the same heal.
-    sandbox.docker(["kill", &sandbox.ids()["web"][0]]);
-    sandbox
-        .plan_then_sync(2)
-        .assert_actions("cache none settled\n db none settled\n web start stopped");
-    drop(held);
-    sandbox
-        .plan_then_sync(0)
-        .assert_actions("cache none settled\n db none settled\n web recreate config");
-    assert!(sandbox.has_env("web", "LEVEL=loud"));
-    sandbox.settled();
-}
+use crate::three_running;
 
 #[test]
 fn an_unset_variable_blocks_no_other_stack() {

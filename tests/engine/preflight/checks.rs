@@ -1,95 +1,9 @@
 //! Preflight blocks a change that is known to fail. The old container keeps running, its mounts stay, the rest
 //! of the stack changes, and the next run makes the change once the obstacle is gone.
 
-use std::net::{TcpListener, UdpSocket};
-
-use serde_json::Value;
-
-use crate::support::{Form, Sandbox, free_address};
+use super::obstacle::{obstacle, web_with};
+use crate::support::{Form, free_address};
 use crate::{THREE, three_running};
-
-/// [`THREE`] with these lines added to `web`.
-pub fn web_with(lines: &str) -> String {
-    format!("{THREE}{lines}")
-}
-
-/// Checks one obstacle: `web` in `stack` is blocked until `clear` is called, while `cache` changes at once.
-/// `says` is the expected reason, words of the message, and words of the resolution.
-#[track_caller]
-pub fn obstacle(sandbox: &Sandbox, stack: &str, says: (&str, &[&str], &str), clear: impl FnOnce()) {
-    let before = sandbox.ids();
-    let stack = stack.replace("cache:1\n", "cache:1\n    labels: [changed]\n");
-    sandbox.commit(&[("compose.yaml", &stack)], "What cannot be had");
-    let run = sandbox.plan_then_sync(2);
-    run.assert_actions(
-        "
-        cache  recreate  config
-        db     none      settled
-        web    none      blocked
-    ",
-    );
-    run.result("app", "failed").trouble().says(says.0, says.1, says.2);
-    let planned = sandbox.renew(["plan", "--json"]).expect(0);
-    let details = [&planned, &run.output].map(|said| detail(&said.json(), "web"));
-    assert!(details[0].starts_with(&format!("{}: ", says.0)), "a plan says it too\n{planned}");
-    assert_eq!(details[0], details[1], "in the same words");
-    sandbox.only_changed(&before, &["cache"]);
-    sandbox.runs(&["cache", "db", "web"]);
-    let on_disk = std::fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
-    assert!(on_disk.contains("changed"), "compose by hand would take `cache` back\n{on_disk}");
-    assert!(sandbox.status_warnings().contains("starts_by_hand"));
-    sandbox.sync_error(2, &[]).says(says.0, says.1, says.2);
-    clear();
-    sandbox.plan_then_sync(0).assert_actions(
-        "
-        cache  none      settled
-        db     none      settled
-        web    recreate  config
-    ",
-    );
-    sandbox.only_changed(&before, &["cache", "web"]);
-    sandbox.runs(&["cache", "db", "web"]);
-    sandbox.settled();
-}
-
-/// What a plan or a sync says of one compose service.
-fn detail(document: &Value, name: &str) -> String {
-    let actions = document["services"][0]["actions"].as_array().expect("actions");
-    let found = actions.iter().find(|one| one["compose_service"] == name).expect("its action");
-    found["detail"].as_str().unwrap_or_default().to_owned()
-}
-
-#[test]
-fn a_port_held_by_a_process_blocks_the_change() {
-    let Some(sandbox) = three_running() else { return };
-    let (address, other) = (free_address(), free_address());
-    let one = address.port();
-    let tcp = TcpListener::bind(address).expect("a port");
-    let udp = UdpSocket::bind(other).expect("a port");
-    let pid = format!("pid {}", std::process::id());
-    let stack = web_with(&format!("    ports: ['{address}:80']\n"));
-    obstacle(
-        &sandbox,
-        &stack,
-        ("port_taken", &[&format!("{one}/tcp"), "web", &pid], "publish another port"),
-        || drop(tcp),
-    );
-    // A container's own port is no obstacle.
-    let kept = stack.replace("    ports", "    labels: [more]\n    ports");
-    sandbox.commit(&[("compose.yaml", &kept)], "A label, and the port it has");
-    sandbox.plan_then_sync(0);
-    sandbox.runs(&["web"]);
-    let before = sandbox.ids();
-    let stack = web_with(&format!("    ports: ['{other}:80/udp']\n"));
-    sandbox.commit(&[("compose.yaml", &stack)], "Another port");
-    let told = sandbox.sync_error(2, &[]);
-    told.says("port_taken", &[&format!("{}/udp", other.port()), &pid], "stop the current holder");
-    assert_eq!(sandbox.ids()["web"], before["web"]);
-    sandbox.runs(&["web"]);
-    drop(udp);
-    sandbox.plan_then_sync(0);
-    sandbox.settled();
-}
 
 #[test]
 fn a_port_held_by_another_container_blocks_the_change() {
@@ -140,20 +54,6 @@ fn a_name_held_by_another_container_blocks_the_change() {
 }
 
 #[test]
-fn a_missing_external_network_blocks_the_change() {
-    let Some(sandbox) = three_running() else { return };
-    let name = sandbox.fill("SANDBOX_shared");
-    let stack = format!(
-        "{}networks:\n  back:\n    name: SANDBOX_shared\n    external: true\n",
-        web_with("    networks: [default, back]\n")
-    );
-    let way = format!("docker network create {name}");
-    obstacle(&sandbox, &stack, ("network_missing", &["web", &name], &way), || {
-        sandbox.docker(["network", "create", &name]);
-    });
-}
-
-#[test]
 fn a_missing_external_volume_blocks_the_change() {
     let Some(sandbox) = three_running() else { return };
     let name = sandbox.fill("SANDBOX_shared");
@@ -165,29 +65,6 @@ fn a_missing_external_volume_blocks_the_change() {
     obstacle(&sandbox, &stack, ("volume_missing", &["web", &name], &way), || {
         sandbox.docker(["volume", "create", &name]);
     });
-}
-
-#[test]
-fn a_missing_device_or_bind_source_blocks_the_change() {
-    let Some(sandbox) = three_running() else { return };
-    let before = sandbox.ids();
-    let stack = web_with("    devices: ['/dev/renew-none:/dev/x']\n");
-    sandbox.commit(&[("compose.yaml", &stack)], "A device");
-    let run = sandbox.plan_then_sync(2);
-    run.trouble().says("device_missing", &["web", "/dev/renew-none"], "devices:");
-    sandbox.only_changed(&before, &[]);
-    sandbox.runs(&["cache", "db", "web"]);
-    let path = sandbox.root().join("data").display().to_string();
-    let bind = format!(
-        "    volumes:\n      - type: bind\n        source: {path}\n        target: /data\n        \
-         bind: {{create_host_path: false}}\n"
-    );
-    obstacle(
-        &sandbox,
-        &web_with(&bind),
-        ("mount_missing", &["web", &path], "on this host"),
-        || std::fs::create_dir(&path).expect("a folder"),
-    );
 }
 
 #[test]

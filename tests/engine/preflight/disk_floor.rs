@@ -5,65 +5,16 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::operator::doctor::finds;
+use super::obstacle::with_floor;
+use crate::operator::findings::finds;
 use crate::support::{Front, Output, Sandbox, Turn, needs, text};
 use crate::{THREE, three_running};
-
-fn with_floor(sandbox: &Sandbox, floor: &str) {
-    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
-    let path = sandbox.root().join("renew.json");
-    let text = std::fs::read_to_string(path).expect("a config");
-    let floor = format!("{{\"disk_floor\":\"{floor}\",");
-    sandbox.write("renew.json", &text.replacen('{', &floor, 1));
-}
 
 /// The free space on the engine's disk, in bytes.
 fn free(sandbox: &Sandbox) -> u64 {
     let root = sandbox.docker(["info", "--format", "{{.DockerRootDir}}"]);
     let stat = rustix::fs::statvfs(root.as_str()).expect("docker's folder on this host");
     stat.f_bavail * stat.f_frsize
-}
-
-#[test]
-fn a_pull_below_the_floor_is_blocked_and_healing_continues() {
-    let Some(sandbox) = three_running() else { return };
-    let before = sandbox.ids();
-    sandbox.publish("web:2");
-    sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "Another web");
-    sandbox.docker(["kill", &before["db"][0]]);
-    with_floor(&sandbox, "9000TiB");
-    let planned = sandbox.renew(["plan", "--json"]).expect(0).json();
-    assert_eq!(planned["services"][0]["error"]["reason"], "disk_low");
-    let run = sandbox.plan_then_sync(2);
-    run.assert_actions(
-        "
-        cache  none      settled
-        db     start     stopped
-        web    none      blocked
-    ",
-    );
-    run.result("app", "failed");
-    sandbox.runs(&["cache", "db", "web"]);
-    sandbox.only_changed(&before, &[]);
-    let image = sandbox.fill("IMAGES/web:2");
-    let there = sandbox.docker(["images", "-q", &image]);
-    assert!(there.is_empty(), "{image} was pulled: {there}");
-    let refused = sandbox.renew(["sync", "--json"]).expect(2).json();
-    let error = &refused["services"][0]["error"];
-    assert_eq!(error["reason"], "disk_low");
-    let said = error["message"].as_str().unwrap_or_default();
-    let root = sandbox.docker(["info", "--format", "{{.DockerRootDir}}"]);
-    for part in [image.as_str(), root.as_str(), "less free than disk_floor"] {
-        assert!(said.contains(part), "{part} is not in {said}");
-    }
-
-    // 0 disables the floor. With nothing to pull, even a high floor has no effect.
-    with_floor(&sandbox, "0");
-    sandbox.plan_then_sync(0).result("app", "changed");
-    sandbox.only_changed(&before, &["web"]);
-    sandbox.settled();
-    with_floor(&sandbox, "9000TiB");
-    sandbox.settled();
 }
 
 #[test]

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::fixtures::subnet;
-use crate::preflight::checks::{obstacle, web_with};
+use crate::preflight::obstacle::{obstacle, web_with};
 use crate::support::{Sandbox, run, wait_for};
 use crate::{THREE, three_pushed, three_running};
 

@@ -6,23 +6,10 @@ use std::time::{Duration, SystemTime};
 use chrono::DateTime;
 use serde_json::{Value, json};
 
+use crate::fixtures::{web, web_running};
 use crate::support::{Sandbox, text, wait_for};
 
 const PLAIN: &[(&str, &str)] = &[("NO_COLOR", "1")];
-
-/// A stack of one compose service with a moving tag, and one `more` line in its definition.
-pub fn web(more: &str) -> String {
-    format!("services:\n  web:\n    image: IMAGES/web:latest\n    {more}\n")
-}
-
-/// A sandbox in which renew runs that stack.
-pub fn web_running() -> Option<Sandbox> {
-    let sandbox = Sandbox::open()?;
-    sandbox.publish("web:latest");
-    sandbox.commit(&[("compose.yaml", &web(""))], "A web");
-    sandbox.renew(["sync", "app"]).expect(0);
-    Some(sandbox)
-}
 
 fn status(sandbox: &Sandbox) -> Value {
     sandbox.renew(["status", "--json"]).expect(0).json()

@@ -2,6 +2,7 @@
 //! changed in the same run. Also covers the handover of ports, names and addresses within a stack.
 
 use crate::fixtures::subnet;
+use crate::handover::ports::{stack, who_has};
 use crate::support::{Sandbox, free_address, text as text_at};
 
 /// Three independent compose services. `b` is one extra line for the second.
@@ -101,35 +102,6 @@ fn a_refused_compose_service_does_not_stop_the_others_on_a_first_deployment() {
         sandbox.renew(["sync"]).expect(0);
         sandbox.only_changed(&before, &["b"]);
     }
-}
-
-/// A stack from tuples of name, port, container name and one extra line. Empty parts are left out.
-pub fn stack(services: &[(&str, &str, &str, &str)]) -> String {
-    let one = |(name, port, container, more): &(&str, &str, &str, &str)| {
-        let mut text = format!(
-            "  {name}:\n    image: IMAGES/web:1\n    restart: unless-stopped\n    \
-             stop_grace_period: 1s\n    command: [\"/bin/sh\", \"-c\", \"while :; do echo {name} | nc -l -p 80; done\"]\n"
-        );
-        if !port.is_empty() {
-            text += &format!("    ports: [\"{port}:80\"]\n");
-        }
-        if !container.is_empty() {
-            text += &format!("    container_name: SANDBOX-{container}\n");
-        }
-        if !more.is_empty() {
-            text += &format!("    {more}\n");
-        }
-        text
-    };
-    format!("services:\n{}", services.iter().map(one).collect::<String>())
-}
-
-/// The compose service that publishes a port.
-pub fn who_has(sandbox: &Sandbox, port: &str) -> String {
-    let (_, number) = port.rsplit_once(':').expect("an address");
-    let filter = format!("publish={number}");
-    let label = "{{.Label \"com.docker.compose.service\"}}";
-    sandbox.docker(["ps", "--filter", &filter, "--format", label])
 }
 
 #[test]

@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::fixtures::shell;
-use crate::operator::doctor::{ONE, one_pulled};
+use crate::fixtures::{ONE, one_pulled, shell};
 use crate::support::{Sandbox, text};
 use crate::takeover::leave::run_printed_up;
 

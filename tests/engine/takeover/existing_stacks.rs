@@ -5,7 +5,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::change::windows;
+use crate::change::window_setting;
 use crate::support::Sandbox;
 
 const STACK: &str = "\
@@ -87,12 +87,12 @@ fn a_pending_commit_waits_for_its_window_and_survives_a_lost_state() {
     let Some(sandbox) = by_hand(&[], &[]) else { return };
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &STACK.replace("info", "debug"))], "Louder");
-    windows::app(&sandbox, false, &json!({}));
+    window_setting::app(&sandbox, false, &json!({}));
     sandbox.plan_then_sync(0).assert_actions("db none adopted\n web none deferred");
     sandbox.only_changed(&before, &[]);
     // The branch has moved on, but the files of the service have not.
     fs::remove_dir_all(sandbox.state()).expect("a state");
-    windows::app(&sandbox, true, &json!({}));
+    window_setting::app(&sandbox, true, &json!({}));
     sandbox.plan_then_sync(0).assert_actions("db none adopted\n web recreate config");
     sandbox.only_changed(&before, &["web"]);
     assert!(sandbox.has_env("web", "LEVEL=debug"));

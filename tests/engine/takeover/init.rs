@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::fixtures::shell;
-use crate::operator::doctor::{ONE, one_pulled};
+use crate::fixtures::{ONE, one_pulled, shell};
 use crate::secrets::sealed::{Tool, without_key};
 use crate::support::Sandbox;
 

@@ -2,9 +2,8 @@
 
 use serde_json::json;
 
-use crate::fixtures::shell;
+use crate::fixtures::{ONE, one_pulled, shell};
 use crate::install::platforms::assert_rolls_back;
-use crate::operator::doctor::{ONE, one_pulled};
 use crate::support::{Output, Sandbox, wait_for};
 
 /// Runs the first command that `leave` printed, which must recreate nothing. Returns all of them.

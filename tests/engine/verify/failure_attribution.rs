@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::rollback::failure_isolation::{stack, who_has};
+use crate::handover::ports::{stack, who_has};
 use crate::support::{Sandbox, free_address, wait_for};
 
 fn host(images: &[&str], stack: &str) -> Option<Sandbox> {
