@@ -1,9 +1,12 @@
 //! Tests of the harness in `tests/support`: it works without renew, and leaves nothing behind.
 
 use std::fs;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
 
-use crate::support::{Sandbox, wait_for};
+use rustix::process::Signal;
+
+use crate::support::{Running, Sandbox, wait_for};
 use crate::{THREE, three_pushed};
 
 #[test]
@@ -123,4 +126,54 @@ fn a_dropped_sandbox_leaves_nothing() {
         let root = root.display().to_string();
         (!lines.any(|line| line.contains(&root))).then_some(())
     });
+}
+
+fn start_script(script: &str) -> Running {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("ulimit -c 0; {script}")]);
+    Running::start(shell)
+}
+
+fn fails_for_a_crash(test: impl FnOnce()) -> bool {
+    let Err(panic) = catch_unwind(AssertUnwindSafe(test)) else { return false };
+    let message = panic.downcast_ref::<String>().expect("a message");
+    assert!(message.contains("has crashed"), "{message}");
+    true
+}
+
+#[test]
+fn a_panic_or_a_signal_fails_a_test_that_ignores_the_exit_code() {
+    for (script, is_crash) in [
+        ("exit 2", false),
+        ("exit 143", false),
+        ("exit 101", true),
+        ("echo 'a bug in renew: panicked at src/main.rs:1:1' >&2", true),
+        ("kill -SEGV $$", true),
+        ("kill -TERM $$", true),
+        ("kill -KILL $$", true),
+        ("sh -c 'kill -ABRT $$'; exit $?", true),
+    ] {
+        assert_eq!(fails_for_a_crash(|| drop(start_script(script).finish())), is_crash, "{script}");
+    }
+}
+
+#[test]
+fn only_the_expected_signal_is_no_crash() {
+    let expecting_kill = |script| start_script(script).may_end_by(&[Signal::KILL]).finish();
+    expecting_kill("kill -KILL $$").expect(137);
+    assert!(fails_for_a_crash(|| drop(expecting_kill("kill -SEGV $$"))));
+    let asked = start_script("exec sleep 300");
+    asked.terminate();
+    asked.finish().expect(143);
+}
+
+#[test]
+fn a_panic_in_a_daemon_fails_a_test_that_kills_or_forgets_it() {
+    let endings: [fn(Running); 3] = [drop, Running::kill_alone, |daemon| daemon.kill_with(&[])];
+    for end in endings {
+        end(start_script("exec sleep 300"));
+        let daemon = start_script("echo 'panicked at src/main.rs:1:1' >&2; exec sleep 300");
+        daemon.wait_for_log("src/main.rs");
+        assert!(fails_for_a_crash(|| end(daemon)));
+    }
 }

@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -12,6 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::crash::assert_no_crash;
 use crate::needs;
 
 /// The timeout for anything that a test waits for.
@@ -118,8 +118,8 @@ impl World {
     fn renew_in(&self, dir: &str, args: &str) -> Finished {
         let output = self.command(dir, args).output().expect("renew");
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("UTF-8");
-        let status = output.status;
-        let code = status.code().unwrap_or_else(|| panic!("ended by {:?}", status.signal()));
+        assert_no_crash(output.status, &[], &text(&output.stderr));
+        let code = output.status.code().expect("an exit code");
         Finished { code, out: text(&output.stdout), err: text(&output.stderr) }
     }
 }

@@ -12,6 +12,8 @@
     reason = "tests use files, processes and clocks directly, and fail by panicking"
 )]
 
+#[path = "../support/crash.rs"]
+mod crash;
 #[path = "../support/needs.rs"]
 mod needs;
 #[path = "../support/stopwatch.rs"]

@@ -7,10 +7,11 @@ use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::process::Command;
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::image::LABEL;
-use super::process::{Output, run};
+use super::process::{Output, Running, run};
 use super::{Sandbox, wait_for};
 
 const PROJECT: &str = "com.docker.compose.project";
@@ -33,7 +34,8 @@ impl Sandbox {
             .current_dir(self.root())
             .args(args)
             .envs(self.docker_host().map(|host| ("DOCKER_HOST", host)));
-        run(docker)
+        // A command of `docker exec` is killed when its container ends.
+        Running::start(docker).may_end_by(&[Signal::KILL]).finish()
     }
 
     /// Runs a script in a container that may die of it. The exit code of `docker exec` is then a matter

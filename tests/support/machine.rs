@@ -5,6 +5,8 @@
 use std::fs;
 use std::process::Command;
 
+use rustix::process::Signal;
+
 use super::process::Output;
 use super::{Running, Sandbox, run, wait_for};
 
@@ -117,7 +119,9 @@ impl Sandbox {
         holder.args(["-euc", HOLDER, "holder"]).arg(&own).arg(&self.id).arg(BOOT);
         holder.arg(self.root()).arg(env!("CARGO_BIN_EXE_renew"));
         holder.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/renew.service"));
-        let machine = Machine { holder: Running::start(holder) };
+        // A reboot ends a pid namespace with HUP (reboot(2)), and the guard ends it with KILL.
+        let holder = Running::start(holder).may_end_by(&[Signal::HUP, Signal::KILL]);
+        let machine = Machine { holder };
         wait_for("the machine to be up", 300, || {
             let state = machine.call(&["systemctl", "is-system-running"]);
             ["running", "degraded"].contains(&state.stdout.trim()).then_some(())
@@ -176,12 +180,15 @@ impl Machine {
 }
 
 impl Drop for Machine {
-    /// The machine's logs are lost with it, so a failing test prints them now.
+    /// The machine's logs are lost with it, so a failing test prints them now. Any other test reads
+    /// renew's journal, which fails it if the daemon has panicked.
     fn drop(&mut self) {
         if std::thread::panicking() {
             let journal =
                 ["journalctl", "--no-pager", "--lines=150", "-u", "renew", "-u", "docker"];
             eprintln!("{}", self.call(&journal));
+        } else {
+            self.call(&["journalctl", "--no-pager", "-u", "renew*"]);
         }
     }
 }

@@ -4,6 +4,7 @@
 
 mod certificates;
 mod clearing;
+mod crash;
 mod daemon;
 mod endpoint;
 mod engine;

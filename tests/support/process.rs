@@ -1,16 +1,22 @@
 //! Runs processes for a test, in the foreground with a deadline or in the background. Output goes
 //! to files instead of pipes, so that an orphaned child cannot block the test.
+//!
+//! A panic in a process fails the test, and so does a signal that the test has neither sent nor
+//! announced with [`Running::may_end_by`]. That holds however the test lets go of the process.
 
 use std::fmt;
 use std::fs::{self, File};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, kill_process_group, pidfd_open};
 use serde_json::Value;
 use tempfile::NamedTempFile;
+
+use super::crash::assert_no_crash;
 
 /// The timeout of every command. It is generous, since a busy machine can be ten times slower.
 const DEADLINE: Duration = Duration::from_secs(300);
@@ -67,6 +73,10 @@ pub struct Running {
     stdout: NamedTempFile,
     stderr: NamedTempFile,
     command: String,
+    /// The signals that may end it.
+    expected: Vec<Signal>,
+    /// Whether the test has sent it TERM, which ends a process that has no handler yet.
+    is_terminated: AtomicBool,
 }
 
 impl Running {
@@ -84,7 +94,15 @@ impl Running {
             .process_group(0)
             .spawn()
             .unwrap_or_else(|error| panic!("cannot start {line}: {error}"));
-        Running { child, stdout, stderr, command: line }
+        let is_terminated = AtomicBool::new(false);
+        Running { child, stdout, stderr, command: line, expected: Vec::new(), is_terminated }
+    }
+
+    /// Announces that something else in the test may end the process with one of these signals.
+    #[must_use]
+    pub fn may_end_by(mut self, signals: &[Signal]) -> Running {
+        self.expected.extend(signals);
+        self
     }
 
     /// Its process id, which is also its group's.
@@ -93,13 +111,15 @@ impl Running {
     }
 
     /// Sends SIGKILL to this one process and to nothing it started.
-    pub fn kill_alone(mut self) {
+    #[track_caller]
+    pub fn kill_alone(self) {
         kill_process(self.pid(), Signal::KILL).expect("to kill the process");
-        self.child.wait().expect("a dead child");
+        self.may_end_by(&[Signal::KILL]).wait();
     }
 
     /// Sends SIGKILL to its process group and to the given groups that it started.
-    pub fn kill_with(mut self, groups: &[i32]) {
+    #[track_caller]
+    pub fn kill_with(self, groups: &[i32]) {
         kill_process_group(self.pid(), Signal::KILL).expect("to kill the group");
         for group in groups {
             if let Some(pid) = Pid::from_raw(*group) {
@@ -107,11 +127,12 @@ impl Running {
                 let _ = kill_process_group(pid, Signal::KILL);
             }
         }
-        self.child.wait().expect("a dead child");
+        self.may_end_by(&[Signal::KILL]).wait();
     }
 
     /// Asks the process to end, as systemd or a person would.
     pub fn terminate(&self) {
+        self.is_terminated.store(true, Ordering::SeqCst);
         kill_process(self.pid(), Signal::TERM).expect("to signal the process");
     }
 
@@ -143,6 +164,7 @@ impl Running {
         let end = Instant::now() + DEADLINE;
         loop {
             if let Some(status) = self.child.try_wait().expect("to ask for the child") {
+                self.assert_no_crash(status);
                 return status;
             }
             if Instant::now() > end {
@@ -164,6 +186,13 @@ impl Running {
         let _ = poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&second));
     }
 
+    #[track_caller]
+    fn assert_no_crash(&self, status: ExitStatus) {
+        let mut expected = self.expected.clone();
+        expected.extend(self.is_terminated.load(Ordering::SeqCst).then_some(Signal::TERM));
+        assert_no_crash(status, &expected, &self.output(status).to_string());
+    }
+
     fn output(&self, status: ExitStatus) -> Output {
         let text = |file: &NamedTempFile| -> String {
             String::from_utf8_lossy(&fs::read(file.path()).expect("the output")).into_owned()
@@ -178,11 +207,14 @@ impl Running {
 }
 
 impl Drop for Running {
-    /// A test that panics leaves nothing running.
+    /// A test leaves nothing running, even if it panics.
     fn drop(&mut self) {
         if let Ok(None) = self.child.try_wait() {
             let _ = kill_process_group(self.pid(), Signal::KILL);
-            let _ = self.child.wait();
+            self.expected.push(Signal::KILL);
+        }
+        if let Ok(status) = self.child.wait() {
+            self.assert_no_crash(status);
         }
     }
 }

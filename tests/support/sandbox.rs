@@ -386,12 +386,17 @@ impl Sandbox {
     /// Runs renew from a shell script, in which `"$@"` is the command.
     #[track_caller]
     pub fn renew_by_shell<const N: usize>(&self, script: &str, args: [&str; N]) -> Output {
-        let renew = self.renew_command(&args, &[]);
+        self.start_by_shell(script, &args).finish()
+    }
+
+    /// The same, in the background.
+    pub fn start_by_shell(&self, script: &str, args: &[&str]) -> Running {
+        let renew = self.renew_command(args, &[]);
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", script, "sh"]).arg(renew.get_program()).args(renew.get_args());
         shell.current_dir(self.root()).env_clear();
         shell.envs(renew.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        run(shell)
+        Running::start(shell)
     }
 
     /// Starts renew in the background, in a process group of its own.

@@ -185,7 +185,7 @@ impl Traps {
         }
         // The lock holds up the proxy until it has the process id of renew.
         let mut state = self.state.lock().expect("the state");
-        let running = Running::start(sync);
+        let running = Running::start(sync).may_end_by(&[Signal::KILL, Signal::TERM]);
         state.renew = Some(running.pid());
         drop(state);
         let output = running.finish();

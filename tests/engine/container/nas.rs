@@ -259,7 +259,8 @@ impl Drop for Nas {
                 self.types("cat compose.yaml renew.json; docker logs $NAME 2>&1").stdout
             );
         }
-        self.types("docker rm --force $NAME");
+        // A panic in the daemon's log fails the test.
+        self.types("docker logs $NAME; docker rm --force $NAME");
         let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
         self.types("docker rmi $IMAGE");
         in_use.remove(&self.name);

@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::support::{Endpoint, EtcdCluster, HOSTS, ThreeHosts, text, wait_for};
@@ -138,7 +139,7 @@ fn a_version_that_is_down_keeps_the_slot_of_a_killed_run() {
     let Some((hosts, etcd)) = with_lease(settings) else { return };
     hosts.commit("die.sh", "#!/bin/sh\nkill -9 $PPID\n");
     hosts.push("1", 1);
-    hosts.renew("a", &["sync"]).expect(137);
+    hosts.start("a", &["sync"]).may_end_by(&[Signal::KILL]).finish().expect(137);
     let web = hosts.sandbox.fill("SANDBOX-a-web-1");
     hosts.sandbox.docker(["kill", &web]);
     hosts.renew("a", &["sync"]);

@@ -50,7 +50,7 @@ fn refused(hosts: &ThreeHosts, host: &str, reason: &str) -> String {
 
 fn die_with_slot(hosts: &ThreeHosts, host: &str) {
     hosts.sandbox.write(&format!("{host}/die"), "");
-    hosts.renew(host, &["sync"]).expect(137);
+    hosts.start(host, &["sync"]).may_end_by(&[Signal::KILL]).finish().expect(137);
 }
 
 /// The process to kill, and the number of moments to let pass first. Each request has two: before
@@ -91,7 +91,7 @@ fn no_slot_is_held_twice_wherever_a_run_is_killed() {
             die_with_slot(&hosts, "a");
         } else {
             let mut armed = trap.lock().expect("the trap");
-            let victim = hosts.start("a", &["sync"]);
+            let victim = hosts.start("a", &["sync"]).may_end_by(&[Signal::KILL]);
             *armed = Some((victim.pid(), trial % 9));
             drop(armed);
             victim.finish().expect(137);

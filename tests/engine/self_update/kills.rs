@@ -1,6 +1,8 @@
 //! The kill matrix of self-update. In each phase, strace delivers SIGKILL before each system call that
 //! changes a file or makes it durable.
 
+use rustix::process::Signal;
+
 use super::site::{Site, v};
 
 /// The names differ between architectures, so these are patterns.
@@ -16,7 +18,8 @@ fn at_each_point(site: &Site, command: &str, check: impl Fn()) {
             site.sh("rm -r state; cp -a before state; : >starts");
             let inject = format!("-e 'trace={call}' -e 'inject={call}:signal=KILL:when={nth}'");
             let script = format!("exec strace -o /dev/null {inject} \"$@\"");
-            if site.renew_by_shell(&script, [command]).code != 137 {
+            let run = site.start_by_shell(&script, &[command]).may_end_by(&[Signal::KILL]);
+            if run.finish().code != 137 {
                 break;
             }
             eprintln!("{command} was killed at {call} {nth}");

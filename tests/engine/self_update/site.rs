@@ -201,15 +201,6 @@ impl Site {
         daemon.wait_for_log(&format!("renew {version} runs"));
         daemon
     }
-
-    /// Runs renew from a shell script in the background, in which `"$@"` is the command.
-    pub fn start_by_shell(&self, script: &str, args: &[&str]) -> Running {
-        let (renew, mut shell) = (self.renew_command(args, &[]), Command::new("/bin/sh"));
-        shell.args(["-c", script, "sh"]).arg(renew.get_program()).args(renew.get_args());
-        shell.current_dir(self.root()).env_clear();
-        shell.envs(renew.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        Running::start(shell)
-    }
 }
 
 /// The published file of a version.

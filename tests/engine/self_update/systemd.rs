@@ -1,5 +1,6 @@
 //! Self-update in the packaged unit, on a machine that a real systemd has booted.
 
+use rustix::process::Signal;
 use serde_json::json;
 
 use super::site::{Site, patched, v};
@@ -92,6 +93,7 @@ fn an_out_of_memory_kill_costs_a_try() {
            echo 128M >$group/memory.$limit; echo 0 >$group/memory.$swap
            sh -ec 'echo $$ >$0/cgroup.procs; exec "$@"' $group "$@""#,
     );
-    assert_eq!([(); 4].map(|()| site.renew_by_shell(&limited, ["sync"]).code), [137, 137, 137, 0]);
+    let sync = || site.start_by_shell(&limited, &["sync"]).may_end_by(&[Signal::KILL]);
+    assert_eq!([(); 4].map(|()| sync().finish().code), [137, 137, 137, 0]);
     site.assert_marked_bad(2, "3 starts failed");
 }

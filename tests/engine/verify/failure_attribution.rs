@@ -42,8 +42,8 @@ fn a_manual_stop_or_restart_in_probation_causes_no_rollback() {
     let before = sandbox.ids();
     sandbox.compose(["stop", "web"]);
     assert_eq!(sandbox.container("web")["State"]["ExitCode"], 1);
-    let run = sandbox.renew(["sync", "--json"]);
-    assert!(!run.stdout.contains("rolled_back"), "{run}");
+    let run = sandbox.renew(["sync", "--json"]).expect(0);
+    assert_eq!(run.json()["services"][0]["result"], "changed", "web is healed\n{run}");
     sandbox.only_changed(&before, &[]);
     sandbox.compose(["restart", "db", "web"]);
     wait_for("web to stay up", 300, || {
@@ -51,8 +51,8 @@ fn a_manual_stop_or_restart_in_probation_causes_no_rollback() {
         let restarts = web["RestartCount"].as_u64().is_some_and(|count| count >= 4);
         (restarts && web["State"]["Status"] == "running").then_some(())
     });
-    let run = sandbox.renew(["sync", "--json"]);
-    assert!(!run.stdout.contains("rolled_back"), "{run}");
+    let run = sandbox.renew(["sync", "--json"]).expect(0);
+    assert_eq!(run.json()["services"][0]["result"], "ok", "{run}");
     sandbox.only_changed(&before, &[]);
 }
 

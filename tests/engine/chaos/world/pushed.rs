@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use rustix::process::Signal;
+
 use super::super::point::Point;
 use super::super::traps::FaultedRun;
 use super::World;
@@ -13,7 +15,7 @@ impl World {
     pub(super) fn run_push_route(&self, point: Point) -> Result<FaultedRun, String> {
         let sandbox = &self.sandbox;
         let config = fs::read_to_string(sandbox.root().join("renew.json")).expect("a file");
-        let daemon = sandbox.start_enrolled();
+        let daemon = sandbox.start_enrolled().may_end_by(&[Signal::KILL]);
         let push = sandbox.operator("ann", "push web1 --json --timeout 1s", &[]);
         let faulted = self.traps.push_with_fault(&daemon, push, point);
         stop(daemon);

@@ -3,9 +3,10 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
+use rustix::process::Signal;
 use serde_json::json;
 
-use super::Site;
+use super::{Site, ended_or_killed};
 use crate::git::fixture::write;
 use crate::git::signatures::{list, publish_by_ssh, ssh_key};
 use crate::needs;
@@ -166,7 +167,7 @@ esac
         git.display()
     );
     site.program("git", &script);
-    let is_killed = site.renew("sync").code == -1;
+    let is_killed = ended_or_killed(site.command("sync"), &[Signal::KILL]).code == -1;
     fs::remove_file(site.path("bin/git")).unwrap();
     site.synced();
     site.world.assert_settled();

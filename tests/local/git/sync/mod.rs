@@ -21,8 +21,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use renew::sys::clock::{Clock, SystemClock};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::crash::assert_no_crash;
 use crate::git::fixture::{World, write};
 
 /// The repositories and a configuration for the renew binary.
@@ -190,10 +192,18 @@ impl Finished {
 }
 
 /// Runs a command to its end.
-pub fn ended(mut command: Command) -> Finished {
+#[track_caller]
+pub fn ended(command: Command) -> Finished {
+    ended_or_killed(command, &[])
+}
+
+/// The same for a command that one of these signals may end. Its code is then -1.
+#[track_caller]
+fn ended_or_killed(mut command: Command, signals: &[Signal]) -> Finished {
     let clock = SystemClock::default();
     let output = command.output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
+    assert_no_crash(output.status, signals, &text(&output.stderr));
     Finished {
         code: output.status.code().unwrap_or(-1),
         out: text(&output.stdout),
