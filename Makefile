@@ -1,5 +1,5 @@
 # Shortcuts for cargo and scripts/. `make help` prints each `###` heading, and the `##` lines above each target.
-.PHONY: build test test-features test-rest setup-rest thorough crossings histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
+.PHONY: build build-tests test test-features test-folder test-rest setup-rest thorough crossings histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
 .DEFAULT_GOAL := build
 PREFIX ?= /usr/local
 
@@ -15,8 +15,12 @@ endif
 
 # The seconds that one test may take. A test that was asked for more than its fixed sample gets a day.
 DEADLINE ?= $(if $(SEEDS)$(STACKS)$(TRIALS)$(REPO_MB),86400,1200)
-# The tests mostly wait, so four run on each core, and at most eight at a time.
-THREADS ?= $(if $(filter 1,$(shell nproc)),4,8)
+# The tests often wait, so four run on each core, and at most eight at a time. Fewer of `test-rest` do: their health
+# checks cost the same each second however slowly a test gets on, and so take over a processor that is overbooked.
+THREADS_ON_1_CORES = 4
+test-rest: THREADS_ON_1_CORES = 3
+test-rest: THREADS_ON_2_CORES = 5
+THREADS ?= $(or $(THREADS_ON_$(shell nproc)_CORES),8)
 SUPERVISED = RUST_TEST_THREADS=$(THREADS) DEADLINE=$(DEADLINE) scripts/tally \
 	cargo test --config "target.'cfg(all())'.runner=['$(CURDIR)/scripts/supervise-tests']" --no-fail-fast $(CARGO_FLAGS)
 MAIN_FEATURES = $(shell awk '/^[a-z]/ { print $$1 }' tests/engine/main_features.txt)
@@ -40,7 +44,7 @@ unit:
 ## It names the tests that cannot run here; RENEW_ENGINE_TIER=required fails them.
 test:
 	@scripts/setup test || echo "make test: the tests that need what is missing cannot run; the others follow"
-	cargo test --no-run $(CARGO_FLAGS) --lib --test local --test repo --test engine
+	@$(MAKE) --no-print-directory build-tests
 	@scripts/tally $(MAKE) --no-print-directory --keep-going --jobs=1 unit test-features
 
 ## Runs `clippy` and checks the format.
@@ -78,6 +82,15 @@ test-rest: setup-rest
 ## TESTS="heal:: git::" selects some, and SHARD=2/4 a quarter.
 thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
 	RENEW_ENGINE_TIER=required $(SUPERVISED) --test thorough -- $(TESTS)
+
+## Runs the tests of one folder in every suite, as root: FOLDER=rollback.
+## It is the name of a folder in tests/engine, tests/local or src.
+test-folder: export RENEW_FOLDER = $(notdir $(FOLDER:%/=%))
+test-folder:
+	@[ -n "$(and $(RENEW_FOLDER),$(wildcard $(addsuffix /$(RENEW_FOLDER)/.,tests/engine tests/local src)))" ] || \
+		{ echo "make test-folder: FOLDER=$(FOLDER) is no folder in tests/engine, tests/local or src" >&2; exit 1; }
+	@$(MAKE) --no-print-directory setup
+	RENEW_ENGINE_TIER=required $(SUPERVISED) --lib --test local --test engine --test thorough
 
 ## Runs `test-features` and `test-rest` on the newest engine of `matrix`, as root,
 ## with the containerd store and the compose of the image.
@@ -179,6 +192,10 @@ picture-page: setup
 	cp target/pictures/mixed-1280-light.png docs/page.png
 
 ### Tools for the tests
+
+## Compiles the tests of `test` and `test-rest`.
+build-tests:
+	cargo test --no-run $(CARGO_FLAGS) --lib --test local --test repo --test engine
 
 ## Installs the tools of all tests.
 setup: setup-rest

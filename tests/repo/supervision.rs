@@ -76,3 +76,34 @@ fn a_list_of_names_fails_if_one_is_no_test() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("no test renamed"), "{output:?}");
     assert!(!output.status.success());
 }
+
+#[test]
+fn a_folder_selects_the_tests_whose_names_begin_with_it() {
+    let passed = |folder: &str| {
+        let mut command = Command::new(SCRIPT);
+        command.arg(std::env::current_exe().expect("these tests")).env_remove("SHARD");
+        let output = command.env("RENEW_FOLDER", folder).output().expect("bash");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).matches("... ok").count()
+    };
+    assert_eq!((passed("tally"), passed("ally")), (1, 0));
+}
+
+/// With two threads, `c` begins when `b` has ended, and the time before that is not its own.
+#[test]
+fn a_test_is_timed_from_when_a_thread_became_free() {
+    let script = r#"[ "$0" != --list ] || { printf '%s: test\n' a b c; exit; }
+        sleep 3; printf 'test %s ... ok\n' b c a"#;
+    let times = tempfile::NamedTempFile::new().expect("a file");
+    let mut command = Command::new(SCRIPT);
+    command.args(["/bin/sh", "-c", script]).env_remove("SHARD");
+    command.env("RUST_TEST_THREADS", "2").env("RENEW_TIMES", times.path());
+    assert!(command.output().expect("bash").status.success());
+
+    let times = std::fs::read_to_string(times.path()).expect("the times");
+    let seconds = |name: &str| -> u64 {
+        let line = times.lines().find_map(|line| line.strip_suffix(name));
+        line.and_then(|it| it.trim().parse().ok()).expect("a time")
+    };
+    assert!(seconds("b") >= 3 && seconds("b") + seconds("c") <= seconds("a"), "{times}");
+}

@@ -1,17 +1,13 @@
 //! Limits the number of sandboxes that exist at a time.
 
-use std::fs::File;
-use std::io::Write;
 use std::sync::{Condvar, Mutex};
 use std::thread::ThreadId;
-use std::time::Instant;
 
 /// A permit for a sandbox. Only a few exist at a time, regardless of the number of test threads,
 /// because each takes a network from the engine's small address pool and adds to its load.
 ///
 /// A thread that has one gets another at once. If it waited, all permits could be held by tests that wait.
 pub struct Turn {
-    began: Instant,
     holder: ThreadId,
 }
 
@@ -27,19 +23,12 @@ impl Turn {
         let must_wait = |all: &mut Vec<ThreadId>| all.len() >= most && !all.contains(&holder);
         let guard = holders.lock().expect("the holders");
         freed.wait_while(guard, must_wait).expect("the holders").push(holder);
-        Turn { began: Instant::now(), holder }
+        Turn { holder }
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        if let Some(path) = std::env::var_os("RENEW_TIMES") {
-            let times = File::options().create(true).append(true).open(path);
-            let thread = std::thread::current();
-            let line =
-                format!("{} {}\n", self.began.elapsed().as_secs(), thread.name().unwrap_or("?"));
-            let _ = times.and_then(|mut times| times.write_all(line.as_bytes()));
-        }
         let (holders, freed) = &TURNS;
         if let Ok(mut holders) = holders.lock()
             && let Some(index) = holders.iter().position(|it| *it == self.holder)

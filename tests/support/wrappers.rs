@@ -66,11 +66,13 @@ impl Wrappers {
 
     fn write(&self, at: &Path, name: &str, real: &Path) {
         let (log, block, real) = (self.log.display(), self.block_up.display(), real.display());
+        // renew's environment is cleared, so the setting of `scripts/supervise-tests` has to be passed on.
+        let go = std::env::var("GOGC").map(|it| format!("export GOGC={it}\n")).unwrap_or_default();
         // One echo is one write: lines of processes that start together do not mix.
         let text = format!(
             "#!/bin/sh\necho \"$$ {name} $*\" >>'{log}'\n\
              case \"$*\" in *' up '*) while [ -e '{block}' ]; do sleep 0.1; done ;; esac\n\
-             exec '{real}' \"$@\"\n"
+             {go}exec '{real}' \"$@\"\n"
         );
         fs::write(at, text).expect("a wrapper");
         fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("a mode");

@@ -40,6 +40,8 @@ pub fn till(image: &str, steps: &[&str]) -> Value {
         "command": ([&["till"], steps].concat()),
         "restart": "no",
         "dns": ["127.0.0.1"],
+        // runc compiles the filter anew for each health check, which is most of what one costs.
+        "security_opt": ["seccomp=unconfined"],
         "healthcheck": { "test": "[ -e /ready ]", "interval": "1s", "start_period": "10m" },
     })
 }
