@@ -83,13 +83,11 @@ test-rest: setup-rest
 thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
 	RENEW_ENGINE_TIER=required $(SUPERVISED) --test thorough -- $(TESTS)
 
-## Runs the tests of one folder in every suite, as root: FOLDER=rollback.
-## It is the name of a folder in tests/engine, tests/local or src.
-test-folder: export RENEW_FOLDER = $(notdir $(FOLDER:%/=%))
-test-folder:
-	@[ -n "$(and $(RENEW_FOLDER),$(wildcard $(addsuffix /$(RENEW_FOLDER)/.,tests/engine tests/local src)))" ] || \
-		{ echo "make test-folder: FOLDER=$(FOLDER) is no folder in tests/engine, tests/local or src" >&2; exit 1; }
-	@$(MAKE) --no-print-directory setup
+## Runs what `test`, `test-rest` and `thorough` have of one folder, as root:
+## FOLDER=git selects src/git, tests/local/git and tests/engine/git.
+test-folder: export RENEW_FOLDER = $(subst /,::,$(patsubst src/%,%,$(patsubst tests/local/%,%,$(FOLDER_PATH:tests/engine/%=%))))
+test-folder: FOLDER_PATH = $(or $(FOLDER:%/=%),$(error name a folder, as in FOLDER=git))
+test-folder: setup
 	RENEW_ENGINE_TIER=required $(SUPERVISED) --lib --test local --test engine --test thorough
 
 ## Runs `test-features` and `test-rest` on the newest engine of `matrix`, as root,

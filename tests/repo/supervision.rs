@@ -86,7 +86,7 @@ fn a_folder_selects_the_tests_whose_names_begin_with_it() {
         assert!(output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stdout).matches("... ok").count()
     };
-    assert_eq!((passed("tally"), passed("ally")), (1, 0));
+    assert_eq!((passed("setup"), passed("etup")), (1, 0));
 }
 
 /// With two threads, `c` begins when `b` has ended, and the time before that is not its own.

@@ -174,21 +174,26 @@ impl Machine {
     /// Shuts down cleanly, as for a reboot.
     #[track_caller]
     pub fn shut_down(mut self) {
+        self.assert_no_panic();
         self.call(&["systemctl", "reboot"]).expect(0);
         self.holder.wait();
+    }
+
+    /// Reads renew's journal, which like any output fails the test if it shows a panic.
+    fn assert_no_panic(&self) {
+        self.call(&["journalctl", "--no-pager", "-u", "renew*"]);
     }
 }
 
 impl Drop for Machine {
-    /// The machine's logs are lost with it, so a failing test prints them now. Any other test reads
-    /// renew's journal, which fails it if the daemon has panicked.
+    /// The machine's logs are lost with it, so a failing test prints them now.
     fn drop(&mut self) {
         if std::thread::panicking() {
             let journal =
                 ["journalctl", "--no-pager", "--lines=150", "-u", "renew", "-u", "docker"];
             eprintln!("{}", self.call(&journal));
         } else {
-            self.call(&["journalctl", "--no-pager", "-u", "renew*"]);
+            self.assert_no_panic();
         }
     }
 }

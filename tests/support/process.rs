@@ -1,8 +1,8 @@
 //! Runs processes for a test, in the foreground with a deadline or in the background. Output goes
 //! to files instead of pipes, so that an orphaned child cannot block the test.
 //!
-//! A panic in a process fails the test, and so does a signal that the test has neither sent nor
-//! announced with [`Running::may_end_by`]. That holds however the test lets go of the process.
+//! A panic in a process fails the test, and so does a signal, unless [`Running`] has sent it or
+//! [`Running::may_end_by`] has announced it. That holds however the test lets go of the process.
 
 use std::fmt;
 use std::fs::{self, File};

@@ -66,7 +66,7 @@ impl Wrappers {
 
     fn write(&self, at: &Path, name: &str, real: &Path) {
         let (log, block, real) = (self.log.display(), self.block_up.display(), real.display());
-        // renew's environment is cleared, so the setting of `scripts/supervise-tests` has to be passed on.
+        // renew's environment is cleared, so the setting of `scripts/own-engine` has to be passed on.
         let go = std::env::var("GOGC").map(|it| format!("export GOGC={it}\n")).unwrap_or_default();
         // One echo is one write: lines of processes that start together do not mix.
         let text = format!(

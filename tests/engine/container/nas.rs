@@ -259,11 +259,14 @@ impl Drop for Nas {
                 self.types("cat compose.yaml renew.json; docker logs $NAME 2>&1").stdout
             );
         }
-        // A panic in the daemon's log fails the test.
-        self.types("docker logs $NAME; docker rm --force $NAME");
+        let log = self.sandbox.root().join("daemon.log").display().to_string();
+        self.types(&format!("docker logs $NAME >'{log}' 2>&1; docker rm --force $NAME"));
         let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
         self.types("docker rmi $IMAGE");
         in_use.remove(&self.name);
+        drop(in_use);
+        // A panic in the log fails the test, so this comes after the clean-up.
+        self.types(&format!("cat '{log}'"));
     }
 }
 
