@@ -73,7 +73,7 @@ help:
 test-features:
 	@SHARD= $(SUPERVISED) --test engine -- --exact $(MAIN_FEATURES)
 
-## Runs the other engine tests that every change must pass, as root: 20 minutes.
+## Runs the other engine tests that every change must pass, as root: half an hour or more.
 ## SHARD=2/4 runs a quarter.
 test-rest: setup-rest
 	@RENEW_ENGINE_TIER=required $(SUPERVISED) --test engine -- --exact $(addprefix --skip ,$(MAIN_FEATURES))
