@@ -29,10 +29,10 @@ impl World {
                 // A compose that has survived may still be at work.
                 continue;
             }
-            let app = app_in(service);
+            let health = app_in(service)["health"].as_str().unwrap_or_default();
             let runs = self.app(index).is_some();
             self.check(
-                (app["health"] == "running") == runs,
+                ["running", "healthy", "starting"].contains(&health) == runs,
                 "the health must be that of the container",
             )?;
             if !self.is_about_last_commit(&status) || !runs {
@@ -47,7 +47,7 @@ impl World {
                 status["result"] != "success" || git == "matches",
                 "a success needs every stack",
             )?;
-            if self.has_runs(index) {
+            if self.has_runs(index) && !self.is_held_back(index) {
                 let is_good = self.target(index).quality == Quality::Good;
                 let is_free = self.known[index].waits.is_empty();
                 self.check(git != "not_compared", "a run must compare")?;
@@ -113,7 +113,8 @@ impl World {
             (self.target(index), self.git.stacks[index].has(Part::MovingTag));
         let app = self.app(index).filter(|app| app.settings == target.settings);
         app.is_some_and(|app| has_moving_tag || app.version == target.version)
-            && self.container(index, "cache").is_some() == target.settings.has_cache
+            && self.has_declared_subnet(index)
+            && self.has_declared_cache(index)
     }
 }
 

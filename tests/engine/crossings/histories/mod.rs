@@ -1,10 +1,13 @@
 //! Random histories of two or three stacks, in which changes, waits and events overlap. `repository` has
-//! what git declares, `steps` what happens, and `promises` what has to be true after each step.
+//! what git declares, `steps` what happens, and `promises` what has to be true after each step. A `customer`
+//! judges from outside, by requests and rows.
 
 mod answers;
+mod customer;
 mod promises;
 mod repository;
 mod steps;
+mod surroundings;
 mod world;
 
 use super::generator::{self, Checked, Stage};
@@ -44,8 +47,8 @@ impl Stage for World {
 
     fn draw_steps(seed: u64) -> Vec<Step> {
         let mut random = Random(seed);
-        let n_stacks = Repository::draw(&mut random).stacks.len();
-        Step::draw(&mut random, n_stacks, ROUNDS)
+        let repository = Repository::draw(&mut random);
+        Step::draw(&mut random, &repository.stacks, ROUNDS)
     }
 
     fn open(seed: u64) -> Option<World> {

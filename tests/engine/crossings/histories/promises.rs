@@ -1,6 +1,5 @@
 //! What has to be true in a history. It knows the promises, and nothing of how renew keeps them.
 
-use std::fs;
 use std::path::Path;
 
 use super::repository::Part;
@@ -48,19 +47,15 @@ impl World {
     /// Checks a stack after a step and its sync.
     pub fn check_stack(&mut self, index: usize) -> Checked {
         let stack = self.git.stacks[index].clone();
-        let rows =
-            fs::read_to_string(self.sandbox.root().join("data").join(stack.name).join("rows"));
-        self.check(
-            rows.unwrap_or_default() == self.known[index].rows,
-            "no confirmed row may be lost",
-        )?;
+        if self.app(index).is_some() {
+            self.check_rows(index)?;
+        }
         if !self.has_runs(index) {
             return Ok(());
         }
         let Some(app) = self.app(index) else {
             return self.check(false, "the stack must be healed");
         };
-        self.check_spool(index)?;
         let has_cache = self.container(index, "cache").is_some();
         self.check(
             has_cache || !app.settings.has_cache,
@@ -72,6 +67,7 @@ impl World {
         self.check(
             !has_cache
                 || app.settings.has_cache
+                || stack.has(Part::AnonymousVolume)
                 || self.known[index].versions_with_cache.contains(&app.version),
             "a rollback must remove what its release never had",
         )?;
@@ -92,7 +88,7 @@ impl World {
         let mut mounts = in_tree["app"]["volumes"].as_array().into_iter().flatten();
         let has_sources = mounts.all(|mount| Path::new(text(mount, "/source")).exists());
         self.check(has_sources, "compose by hand must find what it mounts")?;
-        if !self.known[index].waits.is_empty() {
+        if !self.known[index].waits.is_empty() || self.is_held_back(index) {
             return Ok(());
         }
 
@@ -105,17 +101,6 @@ impl World {
         }
         let destination = text(&in_tree, "/job/environment/DESTINATION");
         self.check(destination == stack.destination.to_string(), "the change of a job must arrive")
-    }
-
-    fn check_spool(&mut self, index: usize) -> Checked {
-        let Some(spool) = self.spool(index).filter(|it| *it != self.known[index].spool) else {
-            return Ok(());
-        };
-        let known = &mut self.known[index];
-        known.spool = spool;
-        let may_move =
-            known.accepted_spool.take() == Some(spool) || known.waits.contains(&Wait::Hold);
-        self.check(may_move, "a mount must move only with a new line")
     }
 
     /// Checks the host once all waits have ended and the last commit is good.
@@ -142,6 +127,16 @@ impl World {
         let target = self.target(index);
         self.app(index) == Some(target)
             && self.spool(index) == Some(self.git.stacks[index].spool)
-            && self.container(index, "cache").is_some() == target.settings.has_cache
+            && self.has_declared_subnet(index)
+            && self.has_declared_cache(index)
+    }
+
+    /// Returns true if `cache` runs just if git declares it. One with an anonymous volume may be kept.
+    pub fn has_declared_cache(&self, index: usize) -> bool {
+        let stack = &self.git.stacks[index];
+        match self.container(index, "cache") {
+            Some(_) => stack.settings.has_cache || stack.has(Part::AnonymousVolume),
+            None => !stack.settings.has_cache,
+        }
     }
 }

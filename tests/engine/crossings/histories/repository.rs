@@ -5,14 +5,19 @@ use serde_json::{Value, json};
 use crate::crossings::host::compose_service;
 use crate::support::Random;
 
-/// The stand-in notes its start, and exits if the ledger's folder calls its image broken. With a mounted file
-/// that does not fit its definition it notes the level 0, which nothing declares.
-const PROGRAM: &str = r#"trap 'exit 0' TERM
+/// The stand-in serves the customer's page and notes its start. It exits if the ledger's folder calls its image
+/// broken, and on USR1. With a mounted file that does not fit its definition it notes the level 0, which nothing
+/// declares.
+const PROGRAM: &str = r#"trap 'exit 0' TERM; trap 'exit 1' USR1
 image=$(cat /VERSION); image=${image##* }
 [ ! -e /level ] || [ "$(cat /level)" = $LEVEL ] || LEVEL=0
-echo "$(busybox hostname) $STACK $image $LEVEL $TOKEN $CACHED" >>/ledger/starts
+[ -e /ledger/broken-$image ] || busybox httpd -h /ledger
+echo "$(busybox hostname) $STACK $image $LEVEL $TOKEN $CACHED $SPOOL" >>/ledger/starts
 [ -e /ledger/broken-$image ] && exit 1
 sleep 9999 & wait"#;
+
+/// What git has in the live file while it tracks that.
+pub const SEED_OF_LIVE_FILE: &str = "seed\n";
 
 /// What a stack may have beside `app`, its `cache`, and a `job` under an inactive profile.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -33,6 +38,13 @@ pub enum Part {
     MountedFile,
     Approval,
     Snapshot,
+    /// `app` has a port, on a network with a declared subnet. Other stacks may join that of the first.
+    Network,
+    /// `cache` keeps rows in one.
+    AnonymousVolume,
+    /// `app` keeps rows in a file of the repository, once git has given that up.
+    LiveFile,
+    HealthCheck,
 }
 
 #[derive(Debug, Clone)]
@@ -40,6 +52,8 @@ pub struct Repository {
     pub stacks: Vec<Stack>,
     /// A number in the names of the variable and of the base file.
     pub n_renames: u32,
+    /// The first three octets of all subnets.
+    pub subnets: String,
 }
 
 #[derive(Debug, Clone)]
@@ -52,6 +66,11 @@ pub struct Stack {
     pub destination: u32,
     /// The folder that `app` mounts beside its data: 0 or 1.
     pub spool: u8,
+    /// The number of the subnet of its network.
+    pub subnet: u8,
+    /// True if `app` is on the network of the first stack too.
+    pub is_guest: bool,
+    pub tracks_live_file: bool,
     /// The IDs under `accepted`. Nobody removes an old one.
     pub accepted: Vec<String>,
 }
@@ -82,7 +101,7 @@ impl Repository {
         let shared =
             draw(&[(SharedTag, 3), (SharedVariables, 5), (SharedBase, 3), (SharedData, 3)]);
         let mut stacks = Vec::new();
-        for name in names {
+        for (subnet, name) in (0..).zip(names) {
             let mut parts =
                 draw(&[(MovingTag, 3), (Twin, 4), (Approval, 5), (Snapshot, 2), (MountedFile, 3)]);
             parts.extend(&shared);
@@ -100,10 +119,22 @@ impl Repository {
                 settings,
                 destination: 1,
                 spool: 0,
+                subnet,
+                is_guest: false,
+                tracks_live_file: true,
                 accepted: Vec::new(),
             });
         }
-        Repository { stacks, n_renames: 0 }
+        let networks = draw(&[(Network, 6)]);
+        for Stack { parts, .. } in &mut stacks {
+            parts.extend(draw(&[(AnonymousVolume, 5), (LiveFile, 5), (HealthCheck, 2)]));
+            parts.extend(&networks);
+            // A snapshot takes no folder with tracked files.
+            if parts.contains(&Snapshot) {
+                parts.retain(|part| *part != LiveFile);
+            }
+        }
+        Repository { stacks, n_renames: 0, subnets: String::new() }
     }
 
     /// The stack at `index`, or all of them if they share this `part`.
@@ -125,8 +156,19 @@ impl Repository {
             files.push((format!("{folder}/.env"), variable));
             files.push((format!("{}/compose.yaml", stack.name), self.compose_file(stack)));
             files.extend(stack.mounted_file());
+            if stack.has(Part::LiveFile) {
+                let ignored = if stack.tracks_live_file { "" } else { "rows" };
+                files.push((format!("{}/live/.gitignore", stack.name), ignored.to_owned()));
+                let seed = (stack.live_file(), SEED_OF_LIVE_FILE.to_owned());
+                files.extend(stack.tracks_live_file.then_some(seed));
+            }
         }
         files
+    }
+
+    /// The `nth` address of a subnet. There are sixteen, of sixteen addresses each.
+    pub fn address(&self, subnet: u8, nth: u8) -> String {
+        format!("{}.{}", self.subnets, subnet * 16 + nth)
     }
 
     pub fn base_file(&self) -> String {
@@ -142,6 +184,7 @@ impl Repository {
             volumes.push("../../data/shop:/shop:ro".to_owned());
         }
         volumes.extend(stack.mounted_file().map(|(path, _)| format!("../{path}:/level:ro")));
+        volumes.extend(stack.has(Part::LiveFile).then(|| "./live:/live".to_owned()));
         let mut app = with_image(PROGRAM, &stack.image());
         app["volumes"] = json!(volumes);
         app["labels"] = json!({ "level": settings.level.to_string() });
@@ -150,7 +193,12 @@ impl Repository {
             "LEVEL": settings.level.to_string(),
             "TOKEN": format!("${{TOKEN_{}:-0}}", self.n_renames),
             "CACHED": settings.has_cache.to_string(),
+            "SPOOL": stack.spool.to_string(),
         });
+        if stack.has(Part::HealthCheck) {
+            let test = ["CMD", "busybox", "wget", "-qO-", "http://127.0.0.1/cgi-bin/rows"];
+            app["healthcheck"] = json!({ "test": test, "interval": "2s", "timeout": "1m" });
+        }
         if stack.has(Part::SharedBase) {
             app["extends"] =
                 json!({ "file": format!("../{}", self.base_file()), "service": "base" });
@@ -160,17 +208,35 @@ impl Repository {
         job["environment"] = json!({ "DESTINATION": stack.destination.to_string() });
         let mut services = json!({ "app": app, "job": job });
         if settings.has_cache {
-            services["cache"] = compose_service("exec sleep 9999");
+            services["cache"] = stack.cache();
             services["app"]["depends_on"] = json!(["cache"]);
         }
         if stack.has(Part::Twin) {
             services["web"] = with_image("exec sleep 9999", &stack.twin_image());
         }
         let mut file = json!({ "name": format!("SANDBOX-{name}"), "services": services });
+        if stack.has(Part::Network) {
+            self.add_networks(stack, &mut file);
+        }
         if !stack.accepted.is_empty() {
             file["x-renew"] = json!({ "accepted": stack.accepted });
         }
         format!("{file:#}")
+    }
+
+    fn add_networks(&self, stack: &Stack, file: &mut Value) {
+        let subnet = format!("{}/28", self.address(stack.subnet, 0));
+        file["networks"]["default"] = json!({ "ipam": { "config": [{ "subnet": subnet }] } });
+        for name in ["app", "web"] {
+            if let Some(Value::Object(service)) = file["services"].get_mut(name) {
+                service.remove("network_mode");
+            }
+        }
+        file["services"]["app"]["ports"] = json!(["127.0.0.1::80"]);
+        if stack.is_guest {
+            file["networks"]["shop"] = json!({ "name": "SANDBOX-shop_default", "external": true });
+            file["services"]["app"]["networks"] = json!(["default", "shop"]);
+        }
     }
 }
 
@@ -193,6 +259,19 @@ impl Stack {
         let level = self.settings.level;
         self.has(Part::MountedFile)
             .then(|| (format!("{}/level-{level}", self.name), level.to_string()))
+    }
+
+    pub fn live_file(&self) -> String {
+        format!("{}/live/rows", self.name)
+    }
+
+    fn cache(&self) -> Value {
+        if !self.has(Part::AnonymousVolume) {
+            return compose_service("exec sleep 9999");
+        }
+        let mut cache = compose_service("exec busybox httpd -f -h /ledger");
+        cache["volumes"] = json!(["../../ledger:/ledger:ro", "/cache"]);
+        cache
     }
 
     pub fn twin_image(&self) -> String {

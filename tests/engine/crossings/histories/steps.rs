@@ -6,7 +6,8 @@ use std::{fmt, fs};
 use serde_json::json;
 
 use super::answers::Moment;
-use super::repository::{Part, Version};
+use super::customer::Place;
+use super::repository::{Part, Stack, Version};
 use super::world::{Quality, Wait, World};
 use crate::change::asking::closed_window;
 use crate::chaos::Point;
@@ -32,6 +33,12 @@ axis! {
         JobSetting,
         /// A commit edits a mount, and the next one accepts that.
         Move,
+        /// The same for the subnet of its network.
+        Renumber,
+        /// It joins the network of the first stack, or leaves that.
+        Guest,
+        /// Its live file leaves git, or returns.
+        Untrack,
         /// This and the next three begin their wait, or end it.
         Window,
         Pause,
@@ -45,6 +52,21 @@ axis! {
         Loss,
         /// A script brings the stack up, and runs its job.
         ByHand,
+        /// `app` crashes once, which fails a probation.
+        Relapse,
+        /// Somebody makes a network.
+        Network,
+    }
+}
+
+impl Kind {
+    /// Returns false if a stack lacks the part that this is about.
+    fn suits(self, stack: &Stack) -> bool {
+        match self {
+            Kind::Renumber | Kind::Guest | Kind::Network => stack.has(Part::Network),
+            Kind::Untrack => stack.has(Part::LiveFile),
+            _ => true,
+        }
     }
 }
 
@@ -52,37 +74,66 @@ axis! {
 pub struct Step {
     kind: Kind,
     pub stack: usize,
+    /// A commit of the step brings a broken image too. Its name then has a `+`.
+    is_spoilt: bool,
 }
 
 impl Step {
-    /// Draws steps in rounds: a reason to wait, a change, and something that a person does. Most rounds
-    /// stay with the stack of the one before, so that the waits overlap.
-    pub fn draw(random: &mut Random, n_stacks: usize, n_rounds: usize) -> Vec<Step> {
+    /// Draws steps in rounds of two sorts. Most rounds stay with the stack of the one before, so that they
+    /// overlap.
+    pub fn draw(random: &mut Random, stacks: &[Stack], n_rounds: usize) -> Vec<Step> {
+        let mut stack = 0;
+        let mut steps = Vec::new();
+        for _ in 0..n_rounds {
+            if random.below(3) == 0 {
+                stack = random.below(stacks.len());
+            }
+            let draw_round = random.of(&[Step::draw_wait, Step::draw_regret]);
+            steps.extend(draw_round(random, stacks, stack));
+        }
+        steps
+    }
+
+    /// A reason to wait, a change, and something that a person does.
+    fn draw_wait(random: &mut Random, stacks: &[Stack], stack: usize) -> Vec<Step> {
         use Kind::*;
         const WAITS: &[Kind] =
             &[Major, Broken, Broken, Late, Rework, Window, Window, Pause, Schedule, Hold];
         const CHANGES: &[Kind] = &[
             Minor, Major, Rework, Setting, Rotation, Rotation, Rename, JobSetting, Hotfix, Hotfix,
-            Move,
+            Move, Renumber, Untrack,
         ];
         const DEEDS: &[Kind] = &[ByHand, ByHand, ByHand, Loss, Loss, Approve, Retry];
-        let mut stack = 0;
-        let mut steps = Vec::new();
-        for _ in 0..n_rounds {
-            if random.below(3) == 0 {
-                stack = random.below(n_stacks);
-            }
-            let round = [WAITS, CHANGES, DEEDS].map(|kinds| match random.below(6) {
-                0 => Step { kind: random.of(Kind::ALL), stack: random.below(n_stacks) },
-                _ => Step { kind: random.of(kinds), stack },
-            });
-            steps.extend(round);
-            // Little happens to a stack without runs, so those waits mostly end with their round.
-            if matches!(round[0].kind, Pause | Schedule) && random.below(4) > 0 {
-                steps.push(round[0]);
-            }
+        let mut round = Vec::from([WAITS, CHANGES, DEEDS].map(|kinds| match random.below(6) {
+            0 => Step::of(random, Kind::ALL, stacks, None),
+            _ => Step::of(random, kinds, stacks, Some(stack)),
+        }));
+        // Little happens to a stack without runs, so those waits mostly end with their round.
+        if matches!(round[0].kind, Pause | Schedule) && random.below(4) > 0 {
+            round.push(round[0]);
         }
-        steps
+        round
+    }
+
+    /// A change that concerns data or a network, something that happens on the host, and a way back or on.
+    fn draw_regret(random: &mut Random, stacks: &[Stack], stack: usize) -> Vec<Step> {
+        use Kind::*;
+        let mut change =
+            Step::of(random, &[Rework, Move, Renumber, Untrack], stacks, Some(stack));
+        change.is_spoilt = random.below(3) == 0;
+        let event = Step::of(random, &[Network, Network, Guest, Loss, Minor], stacks, Some(stack));
+        let sequel = Step::of(random, &[change.kind, Relapse, Hold], stacks, Some(stack));
+        let mut round = vec![change, event, sequel];
+        // A hold would keep all further changes away.
+        round.extend((sequel.kind == Hold && random.below(4) > 0).then_some(sequel));
+        round
+    }
+
+    /// One of the `kinds` that suit this `stack`, or any.
+    fn of(random: &mut Random, kinds: &[Kind], stacks: &[Stack], stack: Option<usize>) -> Step {
+        let stack = stack.unwrap_or_else(|| random.below(stacks.len()));
+        let kinds = Vec::from_iter(kinds.iter().copied().filter(|it| it.suits(&stacks[stack])));
+        Step { kind: random.of(&kinds), stack, is_spoilt: false }
     }
 }
 
@@ -90,15 +141,15 @@ impl FromStr for Step {
     type Err = ();
 
     fn from_str(name: &str) -> Result<Step, ()> {
-        let mut all =
-            Kind::ALL.iter().flat_map(|&kind| (0..3).map(move |stack| Step { kind, stack }));
-        all.find(|step| step.to_string() == name).ok_or(())
+        let is_spoilt = name.contains('+');
+        let steps = |&kind| (0..3).map(move |stack| Step { kind, stack, is_spoilt });
+        Kind::ALL.iter().flat_map(steps).find(|step| step.to_string() == name).ok_or(())
     }
 }
 
 impl fmt::Display for Step {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{:?}.{}", self.kind, self.stack)
+        write!(out, "{:?}{}.{}", self.kind, if self.is_spoilt { "+" } else { "" }, self.stack)
     }
 }
 
@@ -109,24 +160,34 @@ impl World {
         let name = self.git.stacks[index].name;
         self.order(index);
         match step.kind {
+            kind if !kind.suits(&self.git.stacks[index]) => {}
             Kind::Window => self.toggle(index, Wait::Window),
             Kind::Pause => self.toggle(index, Wait::Pause),
             Kind::Schedule => self.toggle(index, Wait::Schedule),
-            Kind::Hold | Kind::Approve | Kind::Retry if !self.has_runs(index) => {}
-            Kind::Hold => self.toggle(index, Wait::Hold),
+            Kind::Hold | Kind::Approve | Kind::Retry | Kind::Relapse if !self.has_runs(index) => {}
+            Kind::Hold => self.roll_back_or_follow(index)?,
             Kind::Approve => self.approve(index),
             Kind::Retry => {
                 self.known[index].started.retain(|start| start.quality == Quality::Good);
                 self.known[index].waits.remove(&Wait::Hold);
+                self.known[index].relapsed = None;
                 self.renew(&format!("retry {name}"));
             }
-            Kind::Move => self.move_spool(index)?,
+            Kind::Move | Kind::Renumber if self.answers().is_none() => {}
+            Kind::Relapse => self.relapse(index),
+            Kind::Network => self.add_foreign_network(),
             Kind::Hotfix => self.hotfix(index)?,
             Kind::Loss => drop(shell(&self.sandbox, &format!("docker rm -f SANDBOX-{name}-app-1"))),
             Kind::ByHand => self.by_hand(index)?,
             change => {
                 self.change(index, change);
+                if step.is_spoilt {
+                    self.change(index, Kind::Broken);
+                }
                 self.push();
+                if matches!(change, Kind::Move | Kind::Renumber) {
+                    self.ask_for_consent(index)?;
+                }
             }
         }
         Ok(())
@@ -160,8 +221,45 @@ impl World {
                 shell(&self.sandbox, &format!("rm author/{}", self.git.base_file()));
                 self.git.n_renames += 1;
             }
+            other => self.rearrange(index, other),
+        }
+    }
+
+    /// Changes mounts, networks or files. The new level tells the starts of this commit from earlier ones.
+    fn rearrange(&mut self, index: usize, kind: Kind) {
+        // The first stack is not its own guest.
+        let index = if kind == Kind::Guest { index.max(1) } else { index };
+        match kind {
+            Kind::Move => self.git.stacks[index].spool ^= 1,
+            Kind::Renumber => self.git.stacks[index].subnet = self.free_subnet(),
+            Kind::Guest => self.git.stacks[index].is_guest ^= true,
+            Kind::Untrack => self.git.stacks[index].tracks_live_file ^= true,
             other => panic!("{other:?} is no change"),
         }
+        self.change(index, Kind::Setting);
+    }
+
+    fn roll_back_or_follow(&mut self, index: usize) -> Checked {
+        let (ran, spool) = (self.app(index).is_some(), self.spool(index));
+        let is_rollback = !self.known[index].waits.contains(&Wait::Hold);
+        self.toggle(index, Wait::Hold);
+        self.check_starts()?;
+        // The command says that the later writes stay where they are.
+        if is_rollback && self.spool(index) != spool {
+            self.give_up(index, Place::Spool);
+        }
+        self.check(!ran || self.app(index).is_some(), "what ran before a rollback must run after it")
+    }
+
+    fn relapse(&mut self, index: usize) {
+        let Some((app, container)) = self.app(index).zip(self.container(index, "app")) else {
+            return;
+        };
+        let id = text(container, "/Id");
+        self.sandbox.trigger(id, "kill -USR1 1");
+        self.sandbox.docker(["wait", id]);
+        self.known[index].relapsed = Some(app.version);
+        self.known[index].before_relapse = self.spool(index).zip(Some(app.settings));
     }
 
     fn release(&mut self, index: usize, version: Version, quality: Quality) {
@@ -208,12 +306,7 @@ impl World {
     }
 
     /// Leaves the accepted change to the sync of this step, which may be killed.
-    fn move_spool(&mut self, index: usize) -> Checked {
-        if self.answers().is_none() {
-            return Ok(());
-        }
-        self.git.stacks[index].spool ^= 1;
-        self.push();
+    fn ask_for_consent(&mut self, index: usize) -> Checked {
         if self.has_runs(index) {
             self.renew(&format!("sync {}", self.git.stacks[index].name));
             self.accept_by_commit();
@@ -225,10 +318,13 @@ impl World {
     fn accept_by_commit(&mut self) -> bool {
         let (status, mut has_any) = (self.answers().unwrap_or_default(), false);
         for index in Vec::from_iter((0..self.known.len()).filter(|it| self.has_runs(*it))) {
-            let Some(id) = status["services"][index]["acceptance"]["id"].as_str() else { continue };
+            let request = &status["services"][index]["acceptance"];
+            let Some(id) = request["id"].as_str() else { continue };
             let stack = &mut self.git.stacks[index];
             self.transcript += &format!("{} accepts {id}\n", stack.name);
-            self.known[index].accepted_spool = Some(stack.spool);
+            if request["changes"].to_string().contains("mount_moved") {
+                self.known[index].accepted_spool = Some(stack.spool);
+            }
             stack.accepted.push(id.to_owned());
             has_any = true;
         }
@@ -312,18 +408,20 @@ impl World {
         self.check_answers(Moment::AfterKill)
     }
 
-    /// Syncs the stacks that are due. Three things take a further run: the second try of a change beside a
-    /// failed tag, the pull of a tag that moved while its container was lost, and a change that is refused.
+    /// Syncs the stacks that are due. Four things take a further run: the second try of a change beside a
+    /// failed tag, the pull of a tag that moved while its container was lost, a change that is refused, and one
+    /// that a later stack has made way for.
     pub fn sync(&mut self) -> Checked {
         let stacks = self.git.stacks.iter().zip(&self.known);
         let due = stacks.filter(|(_, known)| !known.waits.contains(&Wait::Schedule));
         let names = Vec::from_iter(due.map(|(stack, _)| stack.name));
         self.check_starts()?;
-        let n_syncs_max = if names.is_empty() { 0 } else { 5 };
+        let n_syncs_max = if names.is_empty() { 0 } else { 8 };
         for _ in 0..n_syncs_max {
             let was_down = Vec::from_iter((0..self.known.len()).map(|it| self.app(it).is_none()));
+            let held_back = self.held_back();
             let report = self.watched_sync(&format!("sync {} --json", names.join(" ")))?.json();
-            let mut is_over = true;
+            let mut is_over = self.held_back() == held_back;
             for service in report["services"].as_array().into_iter().flatten() {
                 let index = self.index_of(text(service, "/name"));
                 let result = text(service, "/result");
@@ -341,8 +439,24 @@ impl World {
                 break;
             }
         }
+        (0..self.known.len()).for_each(|index| self.end_relapse(index));
         (0..self.known.len()).try_for_each(|index| self.check_stack(index))?;
         self.check_answers(Moment::AfterSync)
+    }
+
+    fn held_back(&self) -> Vec<usize> {
+        (0..self.known.len()).filter(|index| self.is_held_back(*index)).collect()
+    }
+
+    /// A failed probation takes a moved mount back and removes an addition, as the manual says.
+    fn end_relapse(&mut self, index: usize) {
+        let Some((spool, settings)) = self.known[index].before_relapse.take() else { return };
+        if self.spool(index) != Some(spool) {
+            self.give_up(index, Place::Spool);
+        }
+        if settings.has_cache && self.container(index, "cache").is_none() {
+            self.give_up(index, Place::Cache);
+        }
     }
 
     /// Ends every wait and pushes good versions. Then nothing may tell the host from a fresh one.
@@ -350,9 +464,14 @@ impl World {
         self.transcript += "== the end\n";
         let indexes = 0..self.known.len();
         for index in indexes.clone() {
-            if self.target(index).quality != Quality::Good {
+            let has_relapsed = self.known[index].relapsed.take().is_some();
+            if has_relapsed || self.target(index).quality != Quality::Good {
                 self.change(index, Kind::Minor);
             }
+            if self.git.stacks[index].is_guest {
+                self.change(index, Kind::Guest);
+            }
+            self.move_contested_file_aside(index);
         }
         self.push();
         for index in indexes.clone() {
@@ -362,6 +481,7 @@ impl World {
         }
         self.sync()?;
         indexes.for_each(|index| self.approve(index));
+        self.sync()?;
         self.check_end()
     }
 }

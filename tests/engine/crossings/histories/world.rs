@@ -5,10 +5,11 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use super::customer::{PAGE, Place};
 use super::repository::{Part, Repository, Settings, Version};
 use crate::chaos::Traps;
 use crate::crossings::ledger::Ledger;
-use crate::fixtures::shell;
+use crate::fixtures::{shell, subnet};
 use crate::support::{Output, Sandbox, label, run, text, wait_for};
 
 /// A wait that a person has begun for a whole stack.
@@ -48,11 +49,14 @@ pub struct Known {
     /// The versions that have run beside `cache`, other than in a hold.
     pub versions_with_cache: BTreeSet<Version>,
     pub approved_major: u32,
-    /// The spool that `app` had after the last step, and one that a commit has accepted since.
-    pub spool: u8,
+    /// A spool to which a person has agreed that `app` moves, until it has started there.
     pub accepted_spool: Option<u8>,
-    /// The rows that its customer has written.
-    pub rows: String,
+    /// The confirmed rows that nobody has given up.
+    pub rows: Vec<(Place, String)>,
+    /// A good version that has crashed once, and so may have failed its probation.
+    pub relapsed: Option<Version>,
+    /// The spool and the settings that it had then, until the end of that step.
+    pub before_relapse: Option<(u8, Settings)>,
 }
 
 pub struct World {
@@ -75,9 +79,12 @@ pub struct World {
 
 impl World {
     /// A host before its first sync.
-    pub fn with(git: Repository) -> World {
+    pub fn with(mut git: Repository) -> World {
         let sandbox = Sandbox::open().expect("a sandbox");
-        shell(&sandbox, "mkdir ledger data; mkfifo ledger/starts");
+        git.subnets = subnet(&sandbox, 0);
+        shell(&sandbox, "mkdir -p ledger/cgi-bin data; mkfifo ledger/starts");
+        sandbox.write("page", PAGE);
+        shell(&sandbox, "install page ledger/cgi-bin/rows");
         sandbox.config(git.stacks.iter().map(|stack| stack.entry()).collect());
         for stack in &git.stacks {
             shell(
@@ -159,7 +166,7 @@ impl World {
 
     pub fn push(&mut self) {
         self.declare();
-        shell(&self.sandbox, "rm -f author/*/level-*");
+        shell(&self.sandbox, "rm -f author/*/level-* author/*/live/rows");
         let mut files = self.git.files();
         files.push(("README".to_owned(), self.transcript.len().to_string()));
         let files = Vec::from_iter(files.iter().map(|(path, text)| (path.as_str(), text.as_str())));
@@ -202,8 +209,8 @@ impl World {
         });
         let mut starts = Vec::new();
         for line in ledger.lines().skip(self.n_lines_read) {
-            let [host, stack, image, level, token, cached] = Vec::from_iter(line.split(' '))[..]
-            else {
+            let words = Vec::from_iter(line.split(' '));
+            let [host, stack, image, level, token, cached, spool] = words[..] else {
                 panic!("{line}")
             };
             let [level, token] = [level, token].map(|it| it.parse().expect("a number"));
@@ -215,7 +222,11 @@ impl World {
             };
             self.transcript += &format!("{stack}: {start:?}\n");
             self.starts.insert(host.to_owned(), start);
-            starts.push((self.index_of(stack), start));
+            let index = self.index_of(stack);
+            if self.known[index].accepted_spool.take_if(|it| it.to_string() == spool).is_some() {
+                self.give_up(index, Place::Spool);
+            }
+            starts.push((index, start));
         }
         self.n_lines_read += starts.len();
         starts
@@ -248,19 +259,5 @@ impl World {
     /// Returns true if a stack takes part in the syncs.
     pub fn has_runs(&self, index: usize) -> bool {
         self.known[index].waits.is_disjoint(&[Wait::Pause, Wait::Schedule].into())
-    }
-
-    /// Lets the customer of a stack write a row through its `app`.
-    pub fn order(&mut self, index: usize) {
-        let Some(app) = self.container(index, "app") else { return };
-        let row = format!("{}\n", self.transcript.len());
-        self.sandbox.docker([
-            "exec",
-            text(app, "/Id"),
-            "sh",
-            "-c",
-            &format!(">>/data/rows echo {row}"),
-        ]);
-        self.known[index].rows += &row;
     }
 }
