@@ -229,7 +229,8 @@ impl<'a> Compose<'a> {
 
     /// Runs compose. Whatever it has printed before a kill says nothing.
     fn run(&self, job: &Job) -> Result<Done, Problem> {
-        let done = self.exec.run(job).map_err(|error| self.exec_problem(&error))?;
+        let mut done = self.exec.run(job).map_err(|error| self.exec_problem(&error))?;
+        done.stderr = foreign::compose::without_env_text(&done.complaint()).into_bytes();
         match done.exit {
             Exit::Code(_) if !done.exit.is_kill() => Ok(done),
             exit => Err(Problem::killed("compose", exit)),

@@ -107,7 +107,11 @@ impl Flaw {
             }
             Flaw::Distrusted(..) => "has ceased to count".to_owned(),
             Flaw::LeftIn(former) => format!("is still in {}", former.escape_debug()),
-            Flaw::Missing(name) => format!("names {}, which is not in git", name.escape_debug()),
+            Flaw::Missing(name) => {
+                // With bare carriage returns, the further lines of the file are part of the name.
+                let name = name.split(char::is_control).next().unwrap_or_default();
+                format!("names {}, which is not in git", name.escape_debug())
+            }
         }
     }
 }

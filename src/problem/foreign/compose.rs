@@ -73,6 +73,39 @@ pub fn without_warnings(output: &str) -> String {
     output.lines().filter(|line| !line.contains(WARNING)).collect::<Vec<_>>().join("\n")
 }
 
+/// The words after which compose quotes from an env file (compose-go `dotenv`, docker/cli `kvfile`).
+const BEFORE_ENV_TEXT: [&str; 6] = [
+    " in variable name",
+    "unterminated quoted value",
+    "Invalid template",
+    "invalid utf8 bytes",
+    "no variable name on line",
+    ": variable '",
+];
+
+/// The zero bytes of UTF-16 in such a quotation, or its byte order mark in a list of bytes.
+const SIGNS_OF_UTF16: [&str; 4] = ["\\x00", "\0", "[255 254 ", "[254 255 "];
+
+/// What renew says in place of such a quotation.
+pub(crate) const IS_UTF16: &str = "; that file is in UTF-16, and has to be saved as UTF-8";
+
+/// Cuts each error where it begins to quote from an env file. A search for the values would miss those
+/// that compose spells in its own way.
+pub(crate) fn without_env_text(output: &str) -> String {
+    let mut lines = Vec::new();
+    for line in output.lines() {
+        let ends = BEFORE_ENV_TEXT.iter().filter_map(|words| Some(line.find(words)? + words.len()));
+        lines.push(match ends.min().map(|end| line.split_at(end)) {
+            Some((error, text)) if SIGNS_OF_UTF16.iter().any(|sign| text.contains(sign)) => {
+                format!("{error} ***{IS_UTF16}")
+            }
+            Some((error, _)) => format!("{error} ***"),
+            None => line.to_owned(),
+        });
+    }
+    lines.join("\n")
+}
+
 /// Joins the last five lines of a failed `compose up`, without progress lines.
 pub fn error_summary(output: &str) -> String {
     let mut lines = Vec::new();
