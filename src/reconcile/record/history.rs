@@ -59,6 +59,8 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         until: None,
     };
     let has_worked = !report.tried.is_empty() || !report.failed_builds.is_empty();
+    // A run that only verifies the change of an earlier one ends with `ok`.
+    let result = if has_worked && result == Outcome::Ok { Outcome::Changed } else { result };
     let change = has_worked.then(|| entry(cx, report, &status, result, began));
     let has_adopted = report.actions.iter().any(|action| action.reason == Reason::Adopted);
     let remarks = report.remarks.as_ref();

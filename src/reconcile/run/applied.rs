@@ -35,6 +35,8 @@ pub struct Applied {
     pub tried: Vec<Action>,
     /// The changes that somebody has made by hand, and that this run judges.
     pub by_hand: Vec<Action>,
+    /// The same for those that an earlier run has made.
+    pub resumed: Vec<Action>,
     /// Actions that were left for a later run, because something failed or is undecided.
     pub postponed: Vec<Action>,
     /// The compose services that a veto has kept from changing, also by way of another or of a file.
@@ -91,6 +93,16 @@ impl Applied {
     /// Returns true if a compose service was verified as good.
     pub fn is_good(&self, key: &ServiceKey) -> bool {
         self.verdicts.get(key) == Some(&Verdict::Good)
+    }
+
+    /// The changes of an earlier run on which this one has reached a verdict, without acting on them.
+    pub fn concluded(&self) -> impl Iterator<Item = &Action> {
+        self.resumed.iter().filter(|action| {
+            let key = action.key();
+            self.verdicts.contains_key(&key)
+                && !self.open.contains(&key)
+                && self.action(&key).is_none()
+        })
     }
 
     /// Notes the containers that `actions` are about to replace.

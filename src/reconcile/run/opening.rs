@@ -11,7 +11,7 @@ use super::finish::summary;
 use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
-use super::targets::{Target, consent, settled, started_by_hand};
+use super::targets::{Target, consent, inherited, settled, started_by_hand};
 use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::observe::{Observation, checks};
@@ -71,7 +71,8 @@ fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
     let scope = scope.with(&service);
     let mut applied = Applied::new(&observation, record);
     if !scope.is_inner() {
-        applied.by_hand = started_by_hand::actions(&target, record, &observation);
+        let inherited = inherited::actions(&target, record, &observation).into_iter();
+        (applied.by_hand, applied.resumed) = inherited.partition(|it| it.gist == Gist::StartedByHand);
     }
 
     let plan = Plan::draft(scope, target, observation, record);

@@ -6,6 +6,7 @@ pub mod consent;
 pub mod difference;
 pub mod fallback;
 mod folders;
+pub mod inherited;
 mod listed_ids;
 mod missing_file;
 mod mounted_images;

@@ -127,6 +127,7 @@ pub fn finish(
     mark_unbuilt(plan, report);
     skipped_updates::mark(scope, plan, report);
     report.tried.clone_from(&applied.tried);
+    report.tried.extend(applied.concluded().cloned());
     for action in applied.by_hand.iter().filter(|action| !applied.open.contains(&action.key())) {
         report.notes.push(format!("{} was {}", action.compose_service, action.detail));
         report.tried.retain(|tried| tried.key() != action.key());

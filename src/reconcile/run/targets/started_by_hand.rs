@@ -11,8 +11,7 @@ use super::Target;
 use crate::config::value::choice::Approval;
 use crate::decide::data::Keys;
 use crate::decide::plan::{
-    Action, Changes, ContainerFact, ContainerState, Definition, Gist, ImagePair, Reason,
-    ServiceKey, Step,
+    Action, Changes, ContainerFact, ContainerState, Definition, Reason, ServiceKey,
 };
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -186,42 +185,14 @@ pub fn attempt(
     })
 }
 
-/// Describes the changes by hand that have no verdict yet, for the history and the notice.
-pub fn actions(target: &Target, record: &Record, observation: &Observation) -> Vec<Action> {
-    let mut actions = Vec::new();
-    for key in &observation.unproven {
-        if record.attempt(key).is_some_and(|attempt| attempt.by_hand && !attempt.ended)
-            && let Some(new) = observation.record.service(key)
-        {
-            let running = record.service(key).map(|old| old.image_id.clone());
-            let (step, reason) = match &running {
-                None => (Step::Start, Reason::Missing),
-                Some(image) if *image == new.image_id => (Step::Recreate, Reason::Config),
-                Some(_) => (Step::Recreate, Reason::Image),
-            };
-            let detail = if record.pending.of(key).is_some() {
-                "started by hand while its change waited"
-            } else if reason == Reason::Image && asks_approval(target, key) {
-                "started by hand, before renew could ask for approval"
-            } else {
-                "started by hand"
-            };
-            actions.push(Action {
-                project: key.project.clone(),
-                compose_service: key.service.clone(),
-                step,
-                pull: false,
-                reason,
-                detail: detail.to_owned(),
-                gist: Gist::StartedByHand,
-                image: ImagePair {
-                    running,
-                    declared: Some(new.image.clone()),
-                    ..ImagePair::default()
-                },
-                containers: Vec::new(),
-            });
-        }
+/// Says how a change by hand has come about.
+pub fn describe(target: &Target, record: &Record, action: &Action) -> &'static str {
+    let key = action.key();
+    if record.pending.of(&key).is_some() {
+        "started by hand while its change waited"
+    } else if action.reason == Reason::Image && asks_approval(target, &key) {
+        "started by hand, before renew could ask for approval"
+    } else {
+        "started by hand"
     }
-    actions
 }
