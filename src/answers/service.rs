@@ -40,6 +40,8 @@ pub(crate) struct ServiceAnswers {
     pub sight: Option<ServiceSight>,
     /// The compose services that git has dropped, and that are kept.
     orphans: BTreeSet<ServiceKey>,
+    /// Those of them that have an anonymous volume.
+    pub orphans_with_volume: BTreeSet<ServiceKey>,
     /// Those that may stay stopped.
     may_rest: BTreeSet<ServiceKey>,
     /// What holds for each compose service that has no entry of its own; `None` if it is not compared.
@@ -128,6 +130,7 @@ impl ServiceAnswers {
             head,
             change,
             orphans,
+            orphans_with_volume: compared.orphans_with_volume,
             may_rest: compared.may_rest,
             of_all,
             positions,

@@ -29,6 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::config::Service;
+use crate::decide::data::Keys;
 use crate::decide::plan::{
     ContainerFact, ContainerState, Definition, Desired, ImageFact, Mount, Observed, ServiceKey,
 };
@@ -144,6 +145,7 @@ pub fn observe(
     let running = fallback.unwrap_or(desired);
     let (containers, outgoing) = list(cx, stacks, running)?;
     let mut joins = Joins::new(clients, desired, cx.replaced());
+    let abandoned = abandoned_additions(desired, record, &containers);
     let (mut record, mut unproven) =
         with_attempts(cx, stacks, desired, record, &containers, &mut joins);
     unproven
@@ -170,7 +172,7 @@ pub fn observe(
             state,
             image_id: container.image_id.0.clone(),
             definition,
-            mounts: mounts_of(cx, &record, container),
+            mounts: mounts_of(cx, &record, container, &abandoned),
             working_dir: elsewhere::directory_of(container, &record),
             joins,
             lost_networks,
@@ -277,8 +279,27 @@ fn begun_changes(
     begun
 }
 
+/// The compose services that a failed change has added, and that git has dropped again. No release had their data.
+fn abandoned_additions(desired: &Desired, record: &Record, containers: &[Container]) -> Keys {
+    let was_released = |key: &ServiceKey| record.service(key).or(record.orphan(key)).is_some();
+    let was_tried =
+        |key: &ServiceKey| record.attempt(key).is_some() || record.last_quarantine(key).is_some();
+    let mut keys: Keys = containers.iter().map(Container::key).filter(was_tried).collect();
+    keys.retain(|key| desired.leaving.is_none() && desired.service(key).is_none());
+    keys.retain(|key| !was_released(key));
+    keys
+}
+
 /// The mounts of a container that the data guard checks.
-fn mounts_of(cx: &Context<'_>, record: &Record, container: &Container) -> Vec<Mount> {
+fn mounts_of(
+    cx: &Context<'_>,
+    record: &Record,
+    container: &Container,
+    abandoned: &Keys,
+) -> Vec<Mount> {
+    if abandoned.contains(&container.key()) {
+        return Vec::new();
+    }
     let known = record.service(&container.key());
     let none = BTreeMap::new();
     let mut own = container.mounts.clone();

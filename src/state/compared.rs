@@ -15,6 +15,7 @@ use crate::decide::plan::ServiceKey;
 use crate::problem::{Owner, Problem};
 use crate::secrets::hide;
 use crate::sys::sha256::sha256;
+use crate::text::sanitize::shell_word;
 
 /// One comparison.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -40,6 +41,9 @@ pub(crate) struct Compared {
     pub positions: Vec<(ServiceKey, Position)>,
     /// The compose services that git has dropped, and whose containers are kept.
     pub orphans: BTreeSet<ServiceKey>,
+    /// Those of them that have an anonymous volume.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub orphans_with_volume: BTreeSet<ServiceKey>,
     /// Those that may stay stopped: they have no replicas, or `heal` respects a stop.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub may_rest: BTreeSet<ServiceKey>,
@@ -97,6 +101,11 @@ impl Position {
 /// The first line of a message, without secrets.
 pub(crate) fn headline(message: &str) -> String {
     hide(message).lines().next().unwrap_or_default().to_owned()
+}
+
+/// The command that removes the containers of an orphan.
+pub(crate) fn remove_orphan(ServiceKey { project, service }: &ServiceKey) -> String {
+    format!("`docker compose -p {} rm -sf {}`", shell_word(project), shell_word(service))
 }
 
 /// A hash of what git has declared for the present release. The new image of a tag leaves it as it is.

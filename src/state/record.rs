@@ -198,6 +198,11 @@ impl Record {
         self.projects.get(&key.project)?.services.get(&key.service)
     }
 
+    /// Finds a compose service that has left git with an earlier release, and still has containers.
+    pub(crate) fn orphan(&self, key: &ServiceKey) -> Option<&ServiceRecord> {
+        self.left.get(&key.project)?.services.get(&key.service)
+    }
+
     /// Lists the compose services of the current release.
     pub(crate) fn services(&self) -> impl Iterator<Item = (ServiceKey, &ServiceRecord)> {
         super::projects::services(&self.projects)

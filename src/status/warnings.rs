@@ -4,20 +4,20 @@ use super::needs_human::Attention;
 use super::service::ServiceStatus;
 use crate::answers::ServiceAnswers;
 use crate::config::risks;
-use crate::decide::plan::ServiceKey;
 use crate::problem::Cause;
-use crate::text::sanitize::shell_word;
+use crate::state::compared::remove_orphan;
 
 /// Names the containers that git has dropped, and the volumes that are not as it declares them.
 pub(super) fn of_leftovers(service: &ServiceAnswers) -> Vec<Attention> {
     let (name, mut warnings) = (service.name.as_str(), Vec::new());
-    for ServiceKey { project, service: orphan } in service.orphans() {
-        let message = format!("git no longer declares {orphan}, and its container is kept");
-        let resolution = format!(
-            "set `remove_orphans` in renew.json, or run `docker compose -p {} rm -sf {}`",
-            shell_word(project),
-            shell_word(orphan)
-        );
+    for key in service.orphans() {
+        let (why, other_way) = match service.orphans_with_volume.contains(key) {
+            true => (", since it has an anonymous volume", "if that data is not needed,"),
+            false => ("", "set `remove_orphans` in renew.json, or"),
+        };
+        let message =
+            format!("git no longer declares {}, and its container is kept{why}", key.service);
+        let resolution = format!("{other_way} run {}", remove_orphan(key));
         warnings.push(Attention::new(Some(name), "orphan", message, resolution));
     }
     for (volume, keys) in service.sight.iter().flat_map(|sight| &sight.volumes) {

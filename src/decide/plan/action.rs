@@ -199,7 +199,7 @@ named_enum! {
         Damaged = "damaged",
         /// A container of the project whose compose service is in no compose file of any service any more.
         /// - actions: `remove`, `none`
-        /// - what you can do: removed with `remove_orphans`, but not while a service of `renew.json` does not resolve; and by [`on_removed`](rules/stacks.md#a-folder-that-leaves)
+        /// - what you can do: removed with `remove_orphans`, but not with an anonymous volume or while a service of `renew.json` does not resolve; and by [`on_removed`](rules/stacks.md#a-folder-that-leaves)
         Orphan = "orphan",
         /// Everything is as declared.
         /// - actions: `none`

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::action::{Action, ImagePair, Reason, Step};
 use super::dependents::follow;
 use super::gist::Gist;
+use super::guard::anonymous_volume;
 use super::judge::action_for;
 use super::key::ServiceKey;
 use super::mounts::MountSource;
@@ -48,9 +49,14 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
         let renamed = desired.renamed.iter().find(|renamed| renamed.leaves(&key));
         let (step, detail) = match (renamed, &desired.orphans) {
             (Some(renamed), _) => (Step::Remove, describe_rename(renamed, &all)),
-            (None, Orphans::Remove) => match &desired.leaving {
-                Some(leaving) => (Step::Remove, leaving.detail()),
-                None => (Step::Remove, "no longer in any compose file of this project".to_owned()),
+            (None, Orphans::Remove) => match (&desired.leaving, anonymous_volume(&key, observed)) {
+                (Some(leaving), _) => (Step::Remove, leaving.detail()),
+                (None, Some(volume)) => {
+                    (Step::Nothing, format!("no longer in any compose file; kept, because {volume}"))
+                }
+                (None, None) => {
+                    (Step::Remove, "no longer in any compose file of this project".to_owned())
+                }
             },
             (None, Orphans::Keep) => (
                 Step::Nothing,

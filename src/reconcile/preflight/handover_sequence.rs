@@ -141,7 +141,10 @@ fn still_written(
 /// Returns the advice for a handover whose giver keeps its containers for this reason.
 fn resolution(reason: Reason) -> &'static str {
     match reason {
-        Reason::Orphan => "remove the container that nobody declares, or set `remove_orphans`",
+        Reason::Orphan => {
+            "remove the container that nobody declares; `remove_orphans` does that, unless it has an \
+             anonymous volume"
+        }
         Reason::Blocked
         | Reason::Unverified
         | Reason::Deferred

@@ -4,6 +4,7 @@ mod against_git;
 mod conduct;
 mod dependents;
 mod failures;
+mod orphans;
 pub mod outcome;
 mod pending;
 pub mod quarantine;

@@ -50,7 +50,7 @@ pub fn scaled_to_zero(stack: &DesiredStack, memory: &Memory, observed: &Observed
 }
 
 /// Describes the first anonymous volume of a compose service.
-fn anonymous_volume(key: &ServiceKey, observed: &Observed) -> Option<String> {
+pub fn anonymous_volume(key: &ServiceKey, observed: &Observed) -> Option<String> {
     let mut mounts = observed.present(key).into_iter().flat_map(|container| &container.mounts);
     let mount = mounts.find(|it| matches!(it.source, MountSource::Anonymous(_)))?;
     Some(format!("{} is {}, which a revert would not find again", mount.target, mount.source))

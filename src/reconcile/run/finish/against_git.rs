@@ -91,6 +91,7 @@ impl Ending<'_> {
             of_all: target.stacks.fallen_back.as_ref().or(unexplained).map(Position::failed),
             positions: positions.into_iter().collect(),
             orphans,
+            orphans_with_volume: super::orphans::with_volume(self.plan),
             ..Compared::default()
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::{against_git, pending, quarantine, shared_tags};
+use super::{against_git, orphans, pending, quarantine, shared_tags};
 use crate::decide::in_force::Decision;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
@@ -94,6 +94,7 @@ pub fn store(
     let stored = write(scope, plan, (old, n_kept), &mut new);
     if stored.is_ok() {
         against_git::note(scope, plan, (applied, decision), &new);
+        orphans::announce(scope, plan, old, &new);
     }
     scope.cx.worktree.add_parents(scope.name(), &new);
     shared_files::tell_others(scope, &new);
