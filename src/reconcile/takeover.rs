@@ -59,7 +59,7 @@ pub fn take_over(
         }
         let found = find_unrecorded(cx, stack, record, &mut joins)?;
         let all_unrecorded =
-            later_additions::staying(&cx.state, record, desired, stack.project(), found);
+            later_additions::staying(cx, record, (stack, desired), found)?;
         if all_unrecorded.is_empty() {
             continue;
         }

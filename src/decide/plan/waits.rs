@@ -7,6 +7,7 @@ use super::action::{Action, Reason, Step};
 use super::detail::BACK;
 use super::gist::Gist;
 use super::key::ServiceKey;
+use super::mounts::MountSource;
 use super::policy::FilesAction;
 use super::types::{Desired, Memory, Observed};
 
@@ -218,6 +219,11 @@ fn roll_back(
     if excess {
         action.step = Step::Remove;
         action.containers = containers;
+        for mount in observed.present(&action.key()).iter().flat_map(|it| &it.mounts) {
+            if let MountSource::Anonymous(name) = &mount.source {
+                action.detail += &format!("; its {} stays behind in volume {name}", mount.target);
+            }
+        }
     }
     action
 }

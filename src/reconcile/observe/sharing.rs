@@ -102,7 +102,7 @@ fn shares(service: &DesiredService) -> bool {
 }
 
 /// The resources that a container shares, each with the id or name of the parent.
-fn shared(own: &Inspected) -> Vec<(Shared, String)> {
+pub fn shared(own: &Inspected) -> Vec<(Shared, String)> {
     let modes = [
         (Shared::Network, &own.network_mode),
         (Shared::Ipc, &own.ipc_mode),

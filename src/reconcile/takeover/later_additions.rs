@@ -4,26 +4,40 @@
 //! The record of the earlier release lacks all that was added since. If those containers were taken over,
 //! they would run on beside that release: a renamed database even on the same volume as its old name.
 
+use std::collections::BTreeSet;
+
 use super::origin::Unrecorded;
 use crate::decide::plan::{Changes, Desired, ServiceKey};
+use crate::problem::Problem;
+use crate::reconcile::context::Context;
 use crate::reconcile::model::Model;
 use crate::reconcile::model::data::{is_anonymous, reaches, written_by};
-use crate::state::{OrderStage, Record, StateDir};
+use crate::reconcile::observe::sharing::shared;
+use crate::reconcile::stack::Stack;
+use crate::state::{OrderStage, Record};
+use crate::sys::fs::Stamp;
+use crate::sys::path::is_yaml;
+use crate::text::yaml::Yaml;
 
-/// Selects the `found` compose services of a `project` that are taken over. A rollback that is under way
+/// Selects the `found` compose services of a `stack` that are taken over. A rollback that is under way
 /// removes the others.
+///
+/// # Errors
+/// Fails if the engine or git does not answer.
 pub fn staying(
-    state: &StateDir,
+    cx: &Context<'_>,
     record: &Record,
-    desired: &Desired,
-    project: &str,
+    (stack, desired): (&Stack, &Desired),
     found: Vec<Unrecorded>,
-) -> Vec<Unrecorded> {
-    if record.hold.is_none() || record.order.is_none() {
-        return found;
+) -> Result<Vec<Unrecorded>, Problem> {
+    if record.hold.is_none() || record.order.is_none() || found.is_empty() {
+        return Ok(found);
     }
     let later = record.before_order(OrderStage::Open);
-    let step = StepBack { state, earlier: record, later, desired, project };
+    let joined = joined_by_others(cx, &later)?;
+    let in_git = declared_in_git(cx, stack)?;
+    let project = stack.project();
+    let step = StepBack { cx, earlier: record, later, desired, project, joined, in_git };
     let (mut leaving, mut staying): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|it| step.is_addition(it));
     leaving.retain(|it| !step.is_new_name(it));
@@ -37,16 +51,51 @@ pub fn staying(
         log::warn!("{service}: {name} is no part of release {release}, but stays: {why}");
         staying.push(kept);
     }
-    staying
+    Ok(staying)
+}
+
+/// The ids or names of the containers with which those outside a `record` share something.
+fn joined_by_others(cx: &Context<'_>, record: &Record) -> Result<BTreeSet<String>, Problem> {
+    let (engine, mut parents) = (cx.clients.engine()?, BTreeSet::new());
+    for container in engine.lasting_containers()? {
+        if !has_or_tries(record, &container.key())
+            && let Some(seen) = engine.inspect(&container.id)?
+        {
+            parents.extend(shared(&seen).into_iter().map(|(_, parent)| parent));
+        }
+    }
+    Ok(parents)
+}
+
+/// The compose services that the tracked files of a stack name; `None` if the host adds no file to them.
+fn declared_in_git(cx: &Context<'_>, stack: &Stack) -> Result<Option<BTreeSet<String>>, Problem> {
+    let mut of_host = stack.resolved.untracked.iter();
+    if !of_host.any(|(path, stamp)| is_yaml(path) && *stamp != Stamp::Absent) {
+        return Ok(None);
+    }
+    let mut names = BTreeSet::new();
+    for (_, id) in stack.resolved.tracked.iter().filter(|(path, _)| is_yaml(path)) {
+        let file = Yaml::read(&String::from_utf8_lossy(&cx.git.content_of(id)?));
+        names.extend(file.keys(&["services"]).into_iter().map(str::to_owned));
+    }
+    Ok(Some(names))
+}
+
+fn has_or_tries(record: &Record, key: &ServiceKey) -> bool {
+    record.service(key).is_some() || record.attempt(key).is_some()
 }
 
 /// The two releases of a rollback, for one project.
 struct StepBack<'a> {
-    state: &'a StateDir,
+    cx: &'a Context<'a>,
     earlier: &'a Record,
     later: Record,
     desired: &'a Desired,
     project: &'a str,
+    /// See [`joined_by_others`].
+    joined: BTreeSet<String>,
+    /// See [`declared_in_git`].
+    in_git: Option<BTreeSet<String>>,
 }
 
 impl StepBack<'_> {
@@ -58,7 +107,7 @@ impl StepBack<'_> {
         let key = self.key(found);
         let is_managed =
             self.desired.service(&key).is_some_and(|it| it.policy.changes != Changes::Observed);
-        is_managed && (self.later.service(&key).is_some() || self.later.attempt(&key).is_some())
+        is_managed && has_or_tries(&self.later, &key)
     }
 
     /// Returns true if it writes the data of a compose service that only the earlier release has.
@@ -82,6 +131,10 @@ impl StepBack<'_> {
             Some("it may have run before it came to this service")
         } else if needs.any(|names| names.contains(&found.name)) {
             Some("another that stays depends on it")
+        } else if self.is_joined(found) {
+            Some("another stack uses its namespace or its volumes")
+        } else if self.in_git.as_ref().is_some_and(|names| !names.contains(&found.name)) {
+            Some("only a file of this host declares it")
         } else if added.is_some_and(|it| it.completed) {
             None
         } else if found.mounts().iter().any(|it| is_anonymous(&it.name)) {
@@ -91,11 +144,18 @@ impl StepBack<'_> {
         }
     }
 
+    fn is_joined(&self, found: &Unrecorded) -> bool {
+        found.containers.iter().any(|own| {
+            self.joined.iter().any(|parent| own.name == *parent || own.id.0.starts_with(parent))
+        })
+    }
+
     /// Returns true if the project is new to this service, or another service has it too.
     fn may_have_moved_here(&self) -> bool {
         let has_project = |record: &Record| record.projects.contains_key(self.project);
-        let mut others = self.state.recorded().into_iter().filter(|it| *it != self.desired.service);
+        let state = &self.cx.state;
+        let mut others = state.recorded().into_iter().filter(|it| *it != self.desired.service);
         !has_project(self.earlier)
-            || others.any(|name| self.state.record(&name).ok().is_none_or(|it| has_project(&it)))
+            || others.any(|name| state.record(&name).ok().is_none_or(|it| has_project(&it)))
     }
 }
