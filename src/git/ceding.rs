@@ -1,5 +1,4 @@
-//! Git's part in ceding a file to the host, and in tracking it again. Never writes a file of the
-//! working tree.
+//! Git's part in ceding a file to the host. Never writes a file of the working tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -11,8 +10,7 @@ use super::index::{self, push_entry};
 use super::moves::Move;
 use super::object_format::scratch;
 use super::objects::{Commit, LINK, SUBMODULE};
-use super::stash::{self, LocalWork, SavedWork};
-use super::tracked;
+use super::stash;
 use crate::problem::Problem;
 use crate::sys::exec::Exit;
 
@@ -110,56 +108,10 @@ pub(crate) fn untrack(
     index::update(git, feed)
 }
 
-/// Notes that the path of a move was ceded, so that the host's file there is no obstacle.
+/// Notes that the path of a move was ceded. The host's file there is never replaced by other content.
 pub(crate) fn mark(git: &Git<'_>, change: &mut Move) {
-    change.is_reclaimed = change.indexed.is_none()
+    change.is_ceded = change.indexed.is_none()
         && change.to.as_ref().is_some_and(|to| to.mode != SUBMODULE)
         && may_be_file(git, &change.path);
-}
-
-/// Keeps those of `paths` that are untracked files.
-pub(crate) fn untracked_among<'p>(
-    git: &Git<'_>,
-    mut paths: Vec<&'p str>,
-) -> Result<Vec<&'p str>, Problem> {
-    if !paths.is_empty() {
-        let tracked = tracked::list(git)?;
-        paths.retain(|path| !tracked.has(Path::new(path)) && may_be_file(git, path));
-    }
-    Ok(paths)
-}
-
-/// Saves the host's content of files that `target` tracks again, unless it has the same. Returns the
-/// id of a commit with that content too.
-///
-/// `git stash create` leaves untracked files out, so this makes a commit of the same form.
-pub(crate) fn save(
-    git: &Git<'_>,
-    target: &Commit,
-    paths: &[&str],
-    save_as: &str,
-) -> Result<(String, Option<SavedWork>), Problem> {
-    let dir = git.temp_dir()?;
-    let mut apart = git.clone();
-    apart.env.push(("GIT_INDEX_FILE".to_owned(), dir.path().join("index")));
-    apart.check(&["read-tree", &target.tree])?;
-    let feed: String = paths.iter().flat_map(|path| [path, "\0"]).collect();
-    apart.check_with_input(&["update-index", "-z", "--stdin"], Some(feed.into_bytes()))?;
-    let differing = apart.check(&["diff-index", "--cached", "--name-only", "-z", &target.tree])?;
-    let edited: Vec<String> = differing.text().split_terminator('\0').map(str::to_owned).collect();
-    if edited.is_empty() {
-        return Ok((target.id.clone(), None));
-    }
-    let tree = new_object(&apart, &["write-tree", "--missing-ok"])?;
-    let index = new_object(git, &["commit-tree", "-m", "index", "-p", &target.id, &target.tree])?;
-    let message = "files of the host that git tracks again";
-    let commit =
-        new_object(git, &["commit-tree", "-m", message, "-p", &target.id, "-p", &index, &tree])?;
-    let reference = stash::save(git, &commit, save_as)?;
-    let work = LocalWork { edited, commits: Vec::new() };
-    Ok((commit, Some(SavedWork::new(git, reference, work))))
-}
-
-fn new_object(git: &Git<'_>, args: &[&str]) -> Result<String, Problem> {
-    Ok(git.check(args)?.text().trim().to_owned())
+    change.is_denied |= change.is_contested();
 }

@@ -58,7 +58,7 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             in_place,
             is_left_out,
             is_denied: false,
-            is_reclaimed: false,
+            is_ceded: false,
         });
     }
     mark_denied(git, &mut moves);
@@ -81,7 +81,7 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             in_place: false,
             is_left_out: false,
             is_denied: false,
-            is_reclaimed: false,
+            is_ceded: false,
         };
         // A submodule whose commit is not available cannot move.
         if !updates::list(git, &[&change], target)?.is_empty() {

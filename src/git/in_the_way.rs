@@ -77,7 +77,8 @@ fn inspect<'m>(git: &Git<'_>, change: &'m Move, leaving: &BTreeSet<PathBuf>) -> 
         let foreign = if is_submodule { None } else { first_untracked_below(git, path, leaving) };
         return foreign.map_or(Destination::Free, Destination::Taken);
     }
-    if leaving.contains(path) || change.is_reclaimed {
+    // A contested file stays, and holds up only those who use it.
+    if leaving.contains(path) || change.is_contested() {
         return Destination::Free;
     }
     let kind_fits = if to.mode == LINK { meta.is_symlink() } else { meta.is_file() };

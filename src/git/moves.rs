@@ -41,11 +41,10 @@ pub struct Move {
     pub(super) in_place: bool,
     /// True if a sparse checkout leaves the path out, so that it has no file and gets none.
     pub(super) is_left_out: bool,
-    /// True if the owner of the tree may not read or replace the file, so that it cannot move.
+    /// True if the file cannot move: the owner of the tree may not read or replace it, or it is contested.
     pub(crate) is_denied: bool,
-    /// True if the target tracks a file again that was ceded to the host. Whoever moves it calls
-    /// `ceding::save` first.
-    pub(crate) is_reclaimed: bool,
+    /// True if the commit has a file at whose path the host has a ceded one.
+    pub(crate) is_ceded: bool,
 }
 
 impl Move {
@@ -53,6 +52,12 @@ impl Move {
     /// differs, and writing the file again would merely change its inode and time.
     pub fn changes_file(&self) -> bool {
         !self.in_place
+    }
+
+    /// Returns true if the host's content of a ceded file is not the commit's.
+    pub(crate) fn is_contested(&self) -> bool {
+        let on_disk = self.on_disk.as_ref().map(|file| &file.oid);
+        self.is_ceded && on_disk != self.to.as_ref().map(|to| &to.oid)
     }
 
     /// Returns true if the target or the index has a link here, or a submodule, which may contain

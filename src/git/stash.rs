@@ -75,11 +75,6 @@ impl LocalWork {
 pub fn local_work(git: &Git<'_>, moves: &Moves<'_>) -> Result<LocalWork, Problem> {
     let moving = movable(moves);
     let mut edited = edited_paths(git, moves, &moving)?;
-    for change in moving.iter().filter(|change| change.is_reclaimed) {
-        if change.on_disk.as_ref().map(|file| &file.oid) != change.to.as_ref().map(|to| &to.oid) {
-            edited.push(change.path.clone());
-        }
-    }
     edited.extend(edited_in_submodules(git, &moving, moves.target)?);
     Ok(LocalWork { edited, commits: local_commits(git, moves)? })
 }

@@ -27,7 +27,7 @@ pub(crate) fn among(
     for change in differences.iter().filter(|it| it.changes_file() && !it.path.contains('\n')) {
         let blob = change.to.as_ref().or(change.indexed.as_ref());
         if let Some(blob) = blob.filter(|blob| blob.mode != LINK && blob.mode != SUBMODULE)
-            && !change.is_reclaimed
+            && !change.is_ceded
             && let Ok(meta) = git.top.join(&change.name).symlink_metadata()
             && meta.is_file()
             && meta.len().is_multiple_of(PAGE_BYTES)

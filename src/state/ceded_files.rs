@@ -17,10 +17,10 @@ pub(crate) type CededFiles = BTreeMap<String, CededFile>;
 /// A file that a commit has removed and ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CededFile {
-    /// The services that used it then. Their records list tracked files only.
+    /// The services that used it then. Only an earlier renew reads this.
     #[serde(default)]
     pub services: BTreeSet<String>,
-    /// A commit with the host's content, once git has tracked the file again.
+    /// A commit with the host's content, if an earlier renew has replaced that by git's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved_in: Option<String>,
 }

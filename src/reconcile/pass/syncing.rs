@@ -261,7 +261,7 @@ impl Pass {
             }
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem.into()),
             Err(problem) => {
-                fallback = choice.fall_back(&state, problem)?;
+                fallback = choice.fall_back(&state, &git, problem)?;
                 (Worktree::new(clients, config, &state, &git, Some(repository), &fallback), false)
             }
         };

@@ -18,8 +18,8 @@ pub struct Obstacles<'a> {
     pub vetoes: &'a Vetoes,
     /// Files that did not move.
     pub unmoved: &'a Unmoved,
-    /// Files that git tracks again. The host has them, although no record does.
-    pub reclaimed: &'a Unmoved,
+    /// Ceded files that git tracks again. The host has them, although no record does.
+    pub contested: &'a Unmoved,
     /// The state that the stacks declare.
     pub desired: &'a Desired,
     /// The record of the service.
@@ -63,7 +63,7 @@ impl Obstacles<'_> {
                 let mut paths = declared.files.keys().filter(|path| self.unmoved.touches(path));
                 !paths.all(|path| {
                     past.is_some_and(|past| {
-                        past.files.contains_key(path) || self.reclaimed.touches(path)
+                        past.files.contains_key(path) || self.contested.touches(path)
                     })
                 })
             }

@@ -33,7 +33,7 @@ pub enum Source {
     Refusal,
     /// All changes wait, as for a window, or are only observed. The actions say why.
     Deferral,
-    /// The owner of the tree may not replace a tracked file. The other files still move.
+    /// A file of the working tree cannot be replaced. The other files still move.
     DeniedFile,
     /// A snapshot was begun and could not be taken.
     Snapshot,

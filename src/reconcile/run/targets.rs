@@ -77,8 +77,8 @@ pub struct Target {
     pub question: approval::Question,
     /// The references of the mounted images that a dry run would pull.
     to_be_pulled: BTreeSet<String>,
-    /// The files of the host that it replaces.
-    pub reclaimed: Unmoved,
+    /// The files of the host that it tracks again, with other content.
+    pub contested: Unmoved,
     /// Mounts of renew's own directories.
     pub exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
@@ -118,7 +118,7 @@ impl Target {
         let mut target = Target {
             service: Arc::clone(service),
             directories: folders::with_former(scope, &stacks, record),
-            reclaimed: cx.worktree.reclaimed(),
+            contested: cx.worktree.contested(),
             exposures: exposure::exposures(cx, &stacks.list),
             stacks,
             desired: Desired::default(),

@@ -23,7 +23,7 @@ const SECTIONS: [&str; 7] =
 /// The ceded files, as they are once the branch is at the target.
 #[derive(Debug, Default)]
 pub struct Ceded {
-    /// All of their paths, also those that git has reclaimed since.
+    /// All of their paths, also those that git tracks again.
     pub paths: BTreeSet<String>,
     /// Those that were still in the index when the pass began, or are in the commit that it stays on.
     pub leaving: BTreeSet<String>,
@@ -35,15 +35,12 @@ impl Ceded {
         Ceded { paths: ceded_files::load(state).into_keys().collect(), leaving: BTreeSet::new() }
     }
 
-    /// The same for the commit before a target with these `differences`, which the tree could not reach.
-    /// That commit may still track what the target has ceded by now, and must not reclaim it.
-    pub fn short_of_target(state: &StateDir, differences: &[Move]) -> Ceded {
-        let mut files = ceded_files::load(state);
-        let paths = files.keys().cloned().collect();
-        files.retain(|path, file| {
-            file.saved_in.is_none() && differences.iter().all(|it| it.path != *path)
-        });
-        Ceded { paths, leaving: files.into_keys().collect() }
+    /// The same for the commit before a `target` that the tree could not reach. That commit may still track
+    /// what the target has ceded by now, which then stays the host's.
+    pub fn short_of_target(state: &StateDir, git: &Git<'_>, target: &Commit) -> Ceded {
+        let Ceded { paths, .. } = Ceded::stored(state);
+        let is_left_out = |path: &&String| matches!(git.content_at(&target.id, path), Ok(None));
+        Ceded { leaving: paths.iter().filter(is_left_out).cloned().collect(), paths }
     }
 
     /// The stored files, with those that `target` cedes. `accepted` is the last commit that could be deployed.

@@ -45,11 +45,19 @@ impl TargetChoice {
     ///
     /// # Errors
     /// Returns `refused` if there is no fallback.
-    pub fn fall_back(&self, state: &StateDir, refused: Problem) -> Result<TargetChoice, Problem> {
+    pub fn fall_back(
+        &self,
+        state: &StateDir,
+        git: &Git<'_>,
+        refused: Problem,
+    ) -> Result<TargetChoice, Problem> {
         let choice =
             TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refused)?;
-        let Some(differences) = &self.differences else { return Ok(choice) };
-        Ok(TargetChoice { ceded: Arc::new(Ceded::short_of_target(state, differences)), ..choice })
+        if self.differences.is_none() {
+            return Ok(choice);
+        }
+        let ceded = Arc::new(Ceded::short_of_target(state, git, &self.target));
+        Ok(TargetChoice { ceded, ..choice })
     }
 
     fn from_fallback(
@@ -354,8 +362,7 @@ pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<
     let path = path.to_string_lossy().into_owned();
     let Some(incoming) = fetched.git.content_at(&choice.target.id, &path)? else { return Ok(None) };
     let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
-    let moves = incoming != present
-        && (choice.ceded.paths.contains(&path) || git::tracked::list(&git)?.has(Path::new(&path)));
+    let moves = incoming != present && git::tracked::list(&git)?.has(Path::new(&path));
     Ok(moves.then_some(incoming))
 }
 

@@ -99,7 +99,6 @@ impl<'a> Worktree<'a> {
     ) -> Worktree<'a> {
         let ownership = Ownership::read(clients, config, git, state);
         let worktree = Worktree::read_only(clients, config, state, git, choice, ownership);
-        worktree.assign_reclaimed();
         Worktree { repository, ..worktree }
     }
 
@@ -201,13 +200,16 @@ impl<'a> Worktree<'a> {
             return Ok(false);
         }
         let behind = self.position.borrow().head != self.choice.target;
-        if let Some(Move { path, .. }) = denied.first().filter(|_| behind) {
-            log::warn!("{path} does not follow git: the tree's owner may not read or replace it");
+        if let Some(change) = denied.first().filter(|_| behind) {
+            let why = match change.is_contested() {
+                true => "it had left git, and this host has other content",
+                false => "the tree's owner may not read or replace it",
+            };
+            log::warn!("{} does not follow git: {why}", change.path);
         }
         if behind || !moving.is_empty() || !self.choice.ceded.leaving.is_empty() {
             check(self, &self.choice.target, &moving)?;
             self.cede(lock)?;
-            self.save_reclaimed(lock, &moving, None)?;
             let saved = self.move_tree(self.git, &moving, &staying)?;
             self.report_saved_work(lock, saved, None);
         }
@@ -239,7 +241,7 @@ impl<'a> Worktree<'a> {
         Ok(Unmoved(used.map(|change| change.path.clone()).collect()))
     }
 
-    /// Selects the `unmoved` paths that the owner of the tree may not read or replace.
+    /// Selects the `unmoved` paths that cannot move.
     pub(crate) fn denied(&self, unmoved: &Unmoved) -> Vec<String> {
         let changes = self.differences().unwrap_or_default();
         let denied = changes.iter().filter(|it| it.is_denied && unmoved.0.contains(&it.path));
@@ -277,7 +279,6 @@ impl<'a> Worktree<'a> {
         }
         if !moving.is_empty() {
             check(self, &self.choice.target, &moving)?;
-            repository.with_repair(&lock, |_| self.save_reclaimed(&lock, &moving, Some(used)))?;
             let saved =
                 repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
             self.report_saved_work(&lock, saved, Some(used));
@@ -335,16 +336,16 @@ impl<'a> Worktree<'a> {
             if is_own
                 && !self.is_config(change)
                 && change.changes_file()
-                && !change.is_reclaimed
+                && !change.is_ceded
                 && overlaps(paths, &change.path)
             {
                 moving.push(change);
             }
         }
-        let (reclaimed, moving): (Vec<&Move>, Vec<&Move>) = moving
+        let (tracked_again, moving): (Vec<&Move>, Vec<&Move>) = moving
             .into_iter()
             .partition(|change| change.to.is_none() && ceded.paths.contains(&change.path));
-        self.cede_again(service, &reclaimed, check)?;
+        self.cede_again(service, &tracked_again, check)?;
         if moving.is_empty() {
             return Ok(());
         }

@@ -124,7 +124,7 @@ fn impossible_actions_are_blocked() {
         let obstacles = Obstacles {
             vetoes,
             unmoved,
-            reclaimed: &free,
+            contested: &free,
             desired,
             record,
             depends_on,
@@ -154,7 +154,7 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
         let obstacles = Obstacles {
             vetoes,
             unmoved,
-            reclaimed: &free,
+            contested: &free,
             desired,
             record,
             depends_on,

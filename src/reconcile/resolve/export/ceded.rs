@@ -12,9 +12,9 @@ use crate::state::ceded_files::CededFiles;
 /// The host's content of a ceded file that the index has.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HostContent {
-    /// It is in the working tree: the file is about to leave the index.
+    /// It is in the working tree: the file is about to leave the index, or would in a rollback.
     InPlace,
-    /// Git has reclaimed the file, and a rollback would give it this content again.
+    /// An earlier renew has replaced the file, and a rollback would give it this content again.
     Saved(Vec<u8>),
 }
 
@@ -30,11 +30,9 @@ impl HostContent {
     ) -> Result<BTreeMap<PathBuf, HostContent>, Problem> {
         let mut contents = BTreeMap::new();
         for (path, file) in earlier.iter().filter(|(path, _)| is_yaml_or_env(path)) {
-            if let Some(commit) = &file.saved_in
-                && let Some(content) = git.content_at(commit, path)?
-            {
-                contents.insert(path.into(), HostContent::Saved(content));
-            }
+            let saved = file.saved_in.as_ref().map(|commit| git.content_at(commit, path));
+            let content = saved.transpose()?.flatten();
+            contents.insert(path.into(), content.map_or(HostContent::InPlace, HostContent::Saved));
         }
         contents.extend(ceded.leaving.iter().map(|path| (path.into(), HostContent::InPlace)));
         Ok(contents)

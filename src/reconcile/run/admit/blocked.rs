@@ -16,8 +16,8 @@ use crate::reconcile::source::unmoved::Unmoved;
 pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
     let (Plan { vetoes, target, .. }, record) = (plan, &plan.observation.record);
     let (desired, depends_on) = (target.effective(), target.stacks.depends_on());
-    let (reclaimed, restored) = (&target.reclaimed, Some(target.waits()));
-    Obstacles { vetoes, unmoved, reclaimed, desired, record, depends_on, restored }
+    let (contested, restored) = (&target.contested, Some(target.waits()));
+    Obstacles { vetoes, unmoved, contested, desired, record, depends_on, restored }
 }
 
 /// Predicts the files that are still unmoved after the move step.

@@ -1,16 +1,20 @@
-//! The obstacle of tracked files that the owner of the tree may not read or replace, usually
-//! because a container took them over with `chown`. Changes nothing.
+//! The obstacle of files that cannot follow git: the owner of the tree may not read or replace them, usually
+//! because a container took them over with `chown`, or they had left git and have the host's content. Changes
+//! nothing.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::decide::plan::{Action, ServiceKey};
+use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
+use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::stack::declared;
+use crate::text::sanitize::shell_word;
 
 /// Reports the first such file that the service uses, if its files are about to move.
 pub fn veto(scope: RunScope<'_>, plan: &mut Plan) {
@@ -23,9 +27,18 @@ pub fn veto(scope: RunScope<'_>, plan: &mut Plan) {
 /// The `actions` that would give such a file to a new version. Healing is never among them.
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked {
     let mut blocked = Blocked::new();
-    for action in actions.iter().filter(|action| action.follows()) {
+    let comparison = Comparison::new(plan, &plan.observation.record);
+    for action in actions {
         let key = action.key();
-        if let Some(path) = paths(scope, plan).iter().find(|path| mounts(plan, &key, path)) {
+        let is_in_the_way = |path: &&String| match plan.target.contested.0.contains(*path) {
+            true => {
+                (mounts(plan, &key, path) || defines(plan, &key, path)) && comparison.is_change(action)
+            }
+            false => action.follows() && mounts(plan, &key, path),
+        };
+        if action.step != Step::Nothing
+            && let Some(path) = paths(scope, plan).iter().find(is_in_the_way)
+        {
             blocked.insert(key, problem(scope, plan, path));
         }
     }
@@ -42,8 +55,26 @@ fn mounts(plan: &Plan, key: &ServiceKey, path: &str) -> bool {
     plan.target.desired.service(key).is_some_and(|declared| unmoved.touches_any(&declared.files))
 }
 
+/// Returns true if compose reads a file for the stack of a compose service, as it does an `.env`.
+fn defines(plan: &Plan, key: &ServiceKey, path: &str) -> bool {
+    declared(&plan.target.stacks.list, key)
+        .is_some_and(|(stack, _)| stack.resolved.tracked.contains_key(path))
+}
+
 fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
     let (top, file) = (scope.top(), scope.top().join(path));
+    if plan.target.contested.0.contains(path) {
+        return Problem::setup(
+            Cause::UntrackedInTheWay,
+            format!("git tracks {path} again, but this host has other content, which stays"),
+            format!(
+                "take it out of git again (`git rm --cached {}`, and ignore it); or if git's content \
+                 is meant, move {} aside",
+                shell_word(path),
+                file.display()
+            ),
+        );
+    }
     let user = owner(top).unwrap_or_default();
     // The highest place that is somebody else's, or else the file itself.
     let places = file.ancestors().take_while(|place| *place != top);

@@ -362,7 +362,7 @@ fn differing_paths(
         };
         paths.extend(differs.then_some(path));
     }
-    // Compose reads a new `.env` although the old files do not name it. A reclaimed file replaces
+    // Compose reads a new `.env` although the old files do not name it. A ceded file that git tracks again is
     // one that they do name.
     let appearing = newer.tracked.keys().filter(|path| !older.tracked.contains_key(*path));
     paths.extend(

@@ -1,9 +1,9 @@
-//! Cedes files to the host, and keeps the host's content when git reclaims one.
+//! Cedes files to the host, also in the rollback of a commit that has tracked one again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::local_work::name_files;
-use super::{MoveCheck, UsedPaths, Worktree};
+use super::{MoveCheck, Worktree};
 use crate::config::Service;
 use crate::events::{self, Event};
 use crate::git::{Move, ceding};
@@ -51,61 +51,18 @@ impl Worktree<'_> {
         paths
     }
 
-    /// The files that the target tracks again, and that still have the host's content.
-    pub(crate) fn reclaimed(&self) -> Unmoved {
+    /// The ceded files that the target tracks again, with other content than the host has.
+    pub(crate) fn contested(&self) -> Unmoved {
         if self.choice.ceded.paths.is_empty() {
             return Unmoved::default();
         }
         // An error comes again when the differences are needed.
         let changes = self.differences().unwrap_or_default();
-        Unmoved(changes.iter().filter(|it| it.is_reclaimed).map(|it| it.path.clone()).collect())
+        Unmoved(changes.iter().filter(|it| it.is_contested()).map(|it| it.path.clone()).collect())
     }
 
-    /// Lets each reclaimed file wait for the services that used it. Other new files move at once, but
-    /// this one replaces what their containers read.
-    pub(super) fn assign_reclaimed(&self) {
-        let Unmoved(paths) = self.reclaimed();
-        if paths.is_empty() {
-            return;
-        }
-        let stored = ceded_files::load(self.state);
-        for path in &paths {
-            let Some(file) = stored.get(path) else { continue };
-            for name in self.config.here().map(|service| service.name.as_str()) {
-                if file.services.contains(name) {
-                    self.ownership.borrow_mut().add(name, [path.clone()].into());
-                }
-            }
-        }
-    }
-
-    /// Saves the host's content of the reclaimed files among `moving` as local work.
-    pub(super) fn save_reclaimed(
-        &self,
-        lock: &Lock,
-        moving: &[&Move],
-        used: Option<&UsedPaths>,
-    ) -> Result<(), Problem> {
-        let reclaimed = moving.iter().filter(|change| change.is_reclaimed);
-        let paths = reclaimed.map(|change| change.path.as_str()).collect();
-        // Another run may have moved one since the comparison.
-        let paths = ceding::untracked_among(self.git, paths)?;
-        if paths.is_empty() {
-            return Ok(());
-        }
-        let (commit, saved) = ceding::save(self.git, &self.choice.target, &paths, &self.save_as())?;
-        self.report_saved_work(lock, Vec::from_iter(saved), used);
-        let mut files = ceded_files::load(self.state);
-        for path in paths {
-            if let Some(file) = files.get_mut(path) {
-                file.saved_in = Some(commit.clone());
-            }
-        }
-        ceded_files::save(self.state, lock, files)
-    }
-
-    /// Gives reclaimed files back to the host, with the content that they had there. A rollback would
-    /// delete them otherwise, since its commit lacks them.
+    /// Gives files that git has tracked again back to the host. A rollback would delete them otherwise, since
+    /// its commit lacks them. They keep their content, unless an earlier renew has replaced and saved that.
     pub(super) fn cede_again(
         &self,
         service: &Service,
