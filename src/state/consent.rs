@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::plan::{Action, Reason};
 
-/// The part of a record about `accepted` in `x-renew`.
+/// The part of a record about `accepted` in `x-renew`, and about consents that were used.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Consent {
@@ -16,6 +16,9 @@ pub(crate) struct Consent {
     pub given: Option<GivenConsent>,
     /// The number of consents that were used or have lapsed. It is part of each ID.
     pub n_ended: u64,
+    /// The fingerprints of the moved mounts on which a change has begun, however they were accepted.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub used: BTreeSet<String>,
 }
 
 /// A refused change of a kind that a commit can accept.

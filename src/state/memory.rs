@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use super::projects::{ProjectRecord, ServiceRecord};
 use super::record::Record;
-use crate::decide::plan::{Memory, ProjectMemory, ServiceMemory};
+use crate::decide::plan::{Memory, ProjectMemory, ServiceMemory, once_used};
 
 impl Record {
     /// Returns the part of the record that the planner needs.
     pub fn memory(&self) -> Memory {
+        let used = self.pending.consent.used.iter().map(|fingerprint| once_used(fingerprint));
         Memory {
             projects: self.projects.iter().map(|(n, p)| (n.clone(), project(p))).collect(),
-            accepted: self.accepted.clone(),
+            accepted: self.accepted.iter().cloned().chain(used).collect(),
         }
     }
 }

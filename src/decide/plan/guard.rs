@@ -8,6 +8,7 @@ mod renamed;
 
 pub use danger::{Danger, DangerKind};
 pub use dangers::{changed_topology, dangers, exposing};
+pub(crate) use dangers::{moves_mount_of, once_used};
 pub(crate) use removal::anonymous_volume;
 pub use renamed::stay_as_one;
 

@@ -1,8 +1,9 @@
-//! Checks refusals against what an operator accepted. An acceptance ends when its danger is gone.
+//! Checks refusals against what an operator accepted. An acceptance ends when its danger is gone, and
+//! that of a moved mount also when the old version returns to the old place.
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, Desired, Reason, dangers, withholds};
+use crate::decide::plan::{Action, Desired, Reason, ServiceKey, dangers, moves_mount_of, withholds};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::topology::follow_volume_names;
 use crate::reconcile::stack::Stacks;
@@ -39,4 +40,28 @@ pub fn still_accepted(
     let found = dangers(desired, &stacks.memory(&compared), &observation.observed);
     let found: BTreeSet<String> = found.into_iter().map(|danger| danger.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
+}
+
+/// Notes that a compose service is about to be created on the mounts that were accepted for it.
+pub fn use_mounts(record: &mut Record, key: &ServiceKey) {
+    let own = record.accepted.iter().filter(|it| moves_mount_of(it, key));
+    record.pending.consent.used.extend(own.cloned());
+}
+
+/// Ends the used consents to the mounts of a compose service, whose old version is about to run again. Nobody
+/// has agreed to leave behind what that writes from now on.
+pub fn end_used_mounts(record: &mut Record, key: &ServiceKey) {
+    let mut ended = used_mounts(record, key);
+    let consent = &mut record.pending.consent;
+    // A commit has accepted its dangers as a whole.
+    if let Some(given) = consent.given.as_ref().filter(|it| !it.dangers.is_disjoint(&ended)) {
+        ended.extend(given.dangers.iter().cloned());
+        consent.end();
+    }
+    record.accepted.retain(|it| !ended.contains(it));
+}
+
+/// The fingerprints of the mounts to which a compose service has moved before.
+pub fn used_mounts(record: &Record, key: &ServiceKey) -> BTreeSet<String> {
+    record.pending.consent.used.iter().filter(|it| moves_mount_of(it, key)).cloned().collect()
 }

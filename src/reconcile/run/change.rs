@@ -29,6 +29,7 @@ use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::data::moves;
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::observe::engine_outage::OutageWatch;
+use crate::reconcile::preflight::accepted;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::record::{attempt, downtime};
 use crate::reconcile::report::ServiceReport;
@@ -236,6 +237,12 @@ fn store_attempt(
     let mut begun =
         attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved, outset);
     succession::begin(&mut begun, &plan.successors);
+    for key in todo.actions.iter().filter(|action| action.makes()).map(Action::key) {
+        match target.follows_git(&key) {
+            true => accepted::use_mounts(&mut begun, &key),
+            false => accepted::end_used_mounts(&mut begun, &key),
+        }
+    }
     begun.pending.networks.clone_from(&todo.extra_networks);
     begun.local_url_answered = plan.gate(scope).answered();
     let comparison = Comparison::new(plan, record);

@@ -31,7 +31,29 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         found.extend(not_allowed(stack));
         found.extend(exposing(stack));
     }
+    for danger in found.iter_mut().filter(|it| it.kind == DangerKind::MountMoved) {
+        // A copy would overwrite what has been written to one of them.
+        if memory.accepted.contains(&once_used(&danger.fingerprint)) {
+            danger.description += "; both places have been used";
+            danger.way_out = "if the new place has the data that you want".to_owned();
+        }
+    }
     found
+}
+
+/// The entry of [`Memory::accepted`] for a moved mount on which a change has begun before. It accepts nothing.
+pub fn once_used(fingerprint: &str) -> String {
+    format!("used {fingerprint}")
+}
+
+/// Returns true if a fingerprint is that of a moved mount of a compose service.
+pub fn moves_mount_of(fingerprint: &str, key: &ServiceKey) -> bool {
+    fingerprint.starts_with(&of_mount(key, "/"))
+}
+
+/// The beginning of the fingerprints of a mount at this `target`.
+fn of_mount(ServiceKey { project, service }: &ServiceKey, target: &str) -> String {
+    format!("mount_moved {project}/{service} {target}")
 }
 
 /// Finds the mounts that a new container would lose. A container that never ran has no data.
@@ -73,20 +95,15 @@ fn mounts_of_removed(stack: &DesiredStack, memory: &Memory, observed: &Observed)
     found
 }
 
-fn mount_moved(
-    ServiceKey { project, service }: &ServiceKey,
-    target: &str,
-    from: &str,
-    to: &str,
-) -> Danger {
+fn mount_moved(key: &ServiceKey, target: &str, from: &str, to: &str) -> Danger {
     Danger {
         kind: DangerKind::MountMoved,
-        project: project.clone(),
-        services: BTreeSet::from([service.clone()]),
+        project: key.project.clone(),
+        services: BTreeSet::from([key.service.clone()]),
         topology: String::new(),
         description: format!("{target} is {from} and would be {to}"),
         way_out: "move the data by hand if it is needed".to_owned(),
-        fingerprint: format!("mount_moved {project}/{service} {target}: {from} -> {to}"),
+        fingerprint: format!("{}: {from} -> {to}", of_mount(key, target)),
     }
 }
 

@@ -7,6 +7,7 @@ use chrono::TimeDelta;
 
 use crate::decide::plan::{ServiceKey, Wait};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::preflight::accepted::used_mounts;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
@@ -75,7 +76,12 @@ pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &R
         if let Some(entry) = entries.and_then(|entries| entries.last_mut()) {
             entry.forward = Some(Forward::Taken);
         }
-        log::warn!("{}: {}", scope.name(), describe(key, problem));
+        // An old version that was never good has taken no data which the new place lacks.
+        if record.attempt(key).is_some() {
+            let mounts = used_mounts(record, key);
+            record.accepted.extend(mounts);
+        }
+        log::warn!("{}: in the rollback {}; going forward again", scope.name(), problem.message);
     }
     if let Err(problem) = record.store() {
         log::warn!("{}: {problem}", scope.name());
@@ -89,7 +95,11 @@ pub fn conclude(
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Outcome {
-    report.notes.extend(returning.iter().map(|(key, problem)| describe(key, problem)));
+    for (key, problem) in returning {
+        let has_gone = forward.tried.iter().any(|it| it.belongs_to(key) && it.makes());
+        let fate = if has_gone { "went forward again, because" } else { "cannot go forward, although" };
+        report.notes.push(format!("{} {fate} in the rollback {}", key.service, problem.message));
+    }
     report.error = forward.error;
     // Alone, the failure of the new version would read as that of the old one.
     if let (Some(new), Some(old), Some(Outcome::Failed)) =
@@ -104,8 +114,4 @@ pub fn conclude(
         Some(Outcome::Quarantined) => Outcome::RolledBack,
         result => result.unwrap_or(Outcome::Failed),
     }
-}
-
-fn describe(key: &ServiceKey, problem: &Problem) -> String {
-    format!("{} went forward again, because in the rollback {}", key.service, problem.message)
 }

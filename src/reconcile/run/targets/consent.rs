@@ -45,13 +45,13 @@ pub fn review(
     };
 
     let before = record.accepted.clone();
-    let Consent { given, n_ended, .. } = record.pending.consent.clone();
+    let Consent { given, n_ended, used, .. } = record.pending.consent.clone();
     record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.dangers.contains(it)));
     let refused = if has_say { acceptable(&at, &record.accepted) } else { Vec::new() };
     let stakes = BTreeSet::from_iter(refused.iter().map(stake_of));
     let given = given.filter(|given| counts(&given.id) && stakes.is_subset(&given.stakes));
 
-    let mut consent = Consent { given, n_ended, ..Consent::default() };
+    let mut consent = Consent { given, n_ended, used, ..Consent::default() };
     if !refused.is_empty() && consent.given.is_none() {
         let id = id_of(scope, record, &stakes);
         if counts(&id) {
