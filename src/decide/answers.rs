@@ -76,6 +76,8 @@ named_enum! {
         Tool = "tool",
         /// An image.
         Image = "image",
+        /// The start of any container, since [the engine has started neither version](rules/failures.md#a-host-that-starts-nothing) of one.
+        Engine = "engine",
         /// The change of another compose service.
         OtherChange = "other_change",
         /// The verdict on containers that run already.
@@ -172,6 +174,7 @@ impl WaitsFor {
             Frozen => WaitsFor::Start,
             Job(_) | Tool(..) => WaitsFor::Tool,
             MissingImage(_) | Age | Pull => WaitsFor::Image,
+            StartOutage(_) => WaitsFor::Engine,
             Companion(_) | FailedFile(_) | SharedFile(_) | NeededBy(_) | Dependency(_) => {
                 WaitsFor::OtherChange
             }
@@ -202,6 +205,7 @@ impl WaitsFor {
             WaitsFor::Peers => "other hosts",
             WaitsFor::Tool => "a job, script or backup",
             WaitsFor::Image => "an image",
+            WaitsFor::Engine => "the engine to start any container again",
             WaitsFor::OtherChange => "another change",
             WaitsFor::Verification => "its verification",
             WaitsFor::NextRun => "the next run",

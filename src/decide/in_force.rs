@@ -240,7 +240,7 @@ fn effect_of(why: &Why) -> InForce {
         }
         Rename(_) | SharedFile(_) | Unusable(_) | Build | Download | Rollback | Window(_)
         | Pause | Job(_) | LeaseSlot | Down | Approval(_) | Tool(..) | NeededBy(_)
-        | Dependency(_) => InForce::Stays,
+        | Dependency(_) | StartOutage(_) => InForce::Stays,
         MissingImage(_) | Frozen | Obstacle => InForce::Blocked,
         Age | Pull => InForce::KeepsImage,
     };

@@ -333,7 +333,11 @@ fn not_started(name: &str, seen: &Inspected) -> Verdict {
         (_, Some((cause, hint))) if cause != Cause::Vanished => {
             bad(cause, format!("{name} cannot be started: {error}"), hint)
         }
-        (_, _) => bad(Cause::CannotStart, format!("{name} cannot be started: {error}"), resolution),
+        (_, _) => {
+            let resolution = "correct its command, user or image; if the host starts no other \
+                              container either, see `journalctl -u docker`";
+            bad(Cause::CannotStart, format!("{name} cannot be started: {error}"), resolution)
+        }
     }
 }
 

@@ -65,6 +65,7 @@ pub mod silent_registries;
 pub mod skipped;
 pub mod slot_dir;
 pub mod slots;
+pub(crate) mod start_outage;
 mod snapshot_choice;
 mod store;
 mod stored_key;

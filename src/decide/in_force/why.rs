@@ -53,6 +53,8 @@ pub(crate) enum Why {
     MissingImage(String),
     /// This dependency has failed with its new image.
     Dependency(String),
+    /// The engine may start nothing, as this failure suggests.
+    StartOutage(String),
     /// Somebody has run `docker pause`.
     Frozen,
     /// A veto, a refusal or a stop is in the way. Its action says which.
@@ -132,6 +134,9 @@ impl fmt::Display for Why {
             Why::NeededBy(name) => write!(out, "{name}, which needs it, has changed"),
             Why::MissingImage(name) => write!(out, "the image of {name} can be pulled"),
             Why::Dependency(name) => write!(out, "{name} works with the new image"),
+            Why::StartOutage(failure) => {
+                write!(out, "a container starts on this host, since {failure}")
+            }
             Why::Frozen => write!(out, "`docker unpause`"),
             Why::Age => write!(out, "the new image is old enough"),
             Why::Pull => write!(out, "the new image is pulled"),

@@ -85,6 +85,19 @@ pub fn has_stop_event(
     Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
 }
 
+/// Returns true if the engine remembers that it has started any container between two instants.
+///
+/// # Errors
+/// See [`EngineError`].
+pub(crate) fn has_start_event(
+    engine: &Engine,
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Result<bool, EngineError> {
+    let filters = serde_json::json!({"type": ["container"], "event": ["start"]});
+    Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
+}
+
 /// The end of a container's run, as far as the engine remembers it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ending {

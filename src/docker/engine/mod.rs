@@ -32,6 +32,7 @@ pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub(crate) use distribution::DigestLookup;
 pub(crate) use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;
+pub(crate) use events::has_start_event;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub(crate) use events::{Ending, ending, past_runs, signal_times};
 pub(crate) use exec::{ExecId, exec_exit_code, start_exec};

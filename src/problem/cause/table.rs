@@ -20,7 +20,7 @@ causes! {
     }
     (Owner::Stack, Blame::Service, Retry::Later) {
         /// The engine cannot start the container.
-        CannotStart = "cannot_start" in Failed: "Correct its command, user or image.";
+        CannotStart = "cannot_start" in Failed: "Correct its command, user or image. If [the old version fails likewise](rules/failures.md#a-host-that-starts-nothing), mend the host.";
     }
     (Owner::Stack, Blame::None, Retry::NextRun) {
         /// Two `build:` sections with different sources have [one `image:`](build.md#one-name-for-one-image).

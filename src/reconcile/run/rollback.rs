@@ -64,8 +64,10 @@ pub fn quarantine(
         let may_pass = culprit == key
             && (!problem.cause.speaks_against_target()
                 || tried.is_none() && engine_restarted(scope));
-        if may_pass {
+        if may_pass || problem.cause == Cause::CannotStart {
             entry.tries = earlier_tries(current, key, &entry.target) + 1;
+        }
+        if may_pass {
             entry.until = Some(now + CHANGE.after(entry.tries));
             entry.checked_locally = entry.tries <= PROMPT_RETRIES_MAX
                 && tried.is_some_and(|action| fails_preflight(scope, plan, action));

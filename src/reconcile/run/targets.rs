@@ -19,6 +19,7 @@ pub mod settings;
 pub mod settled;
 pub mod shared_files;
 pub mod stack_files;
+pub mod start_outage;
 pub mod started_by_hand;
 pub mod tags;
 mod tied;

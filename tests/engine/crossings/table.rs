@@ -145,6 +145,7 @@ pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
     ),
     (&["Frozen", "Rename"], "they block as a refusal does"),
     (&["Retry"], "it is a quarantine with an end"),
+    (&["StartOutage"], "nothing starts meanwhile"),
     (&["DeniedFile", "Privilege"], "they block as the preflight does, on hosts of another kind"),
 ];
 

@@ -1,9 +1,35 @@
-//! Brings the quarantine up to date with the changes that went ahead beside a failed image. Does no I/O.
+//! Brings the quarantine up to date with what a run has learned: from the changes that went ahead beside a
+//! failed image, and from an old version that did no better.
 
+use crate::decide::backoff::CHANGE;
 use crate::decide::data::Keys;
 use crate::decide::in_force::Decision;
 use crate::decide::plan::ServiceKey;
+use crate::problem::Cause;
+use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::start_outage;
 use crate::state::{Quarantine, Record, ServiceRecord};
+
+/// Gives a target that the engine could not start a later try, if the old version has not started either.
+pub fn excuse_unstarted(scope: RunScope<'_>, decision: &Decision, applied: &Applied, new: &mut Record) {
+    let is_unstarted = |entry: &Quarantine| Cause::from_key(&entry.reason) == Cause::CannotStart;
+    let failed = applied.failed();
+    for key in decision.going_back() {
+        let entries = new.quarantine.get_mut(&key.project).and_then(|of| of.get_mut(&key.service));
+        let Some((last, earlier)) = entries.and_then(|all| all.split_last_mut()) else { continue };
+        let fails_likewise = failed.get(key).is_some_and(|it| it.cause == Cause::CannotStart);
+        if !fails_likewise || !is_unstarted(last) || last.until.is_some() {
+            continue;
+        }
+        last.until = Some(scope.now() + CHANGE.after(last.tries));
+        // A compose service that stays down for a cause of its own must not hold the others again and again.
+        let is_first = last.tries == 1 && !earlier.iter().any(|it| is_unstarted(it) && it.until.is_some());
+        if is_first && let Err(problem) = start_outage::begin(scope, key) {
+            log::warn!("{}: {problem}", scope.name());
+        }
+    }
+}
 
 /// Keeps such an image quarantined under the `new` definition. A companion that has had its change no
 /// longer waits for its culprit.

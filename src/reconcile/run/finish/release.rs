@@ -73,6 +73,7 @@ pub fn store(
     number_release(scope, plan, old, applied, &mut new);
     consent::settle(scope, &mut new);
     quarantine::carry_over(decision, old, &mut new);
+    quarantine::excuse_unstarted(scope, decision, applied, &mut new);
     shared_tags::note(scope, plan, old, &mut new, report);
     let n_kept = archive::n_kept(scope, old);
     if !scope.is_beside_build() {

@@ -136,7 +136,7 @@ pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
             (action.reason, action.gist) =
                 (Reason::Blocked, Gist::Obstacle(problem.cause.to_string()));
             action.detail = format!("{}: {}", problem.cause, problem.message);
-        } else if let InForce::KeepsImage(why @ Why::MissingImage(_)) =
+        } else if let InForce::KeepsImage(why @ (Why::MissingImage(_) | Why::StartOutage(_))) =
             plan.target.decision.of(&action.key())
         {
             action.reason = Reason::Deferred;

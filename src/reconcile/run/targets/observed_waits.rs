@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::versions::Versions;
-use super::{Target, needed, predecessors, tied, unpulled, waits};
+use super::{Target, needed, predecessors, start_outage, tied, unpulled, waits};
 use crate::decide::data::Keys;
 use crate::decide::in_force::{Decision, WaitList, Waiter, Why};
 use crate::decide::plan::{Action, ServiceKey, Shared, StopTool, is_change, plan, ties};
@@ -13,7 +13,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
 impl Target {
-    /// Adds the waits for tools, for approval and for what a release needs. Has the observation show the
+    /// Adds the waits for tools, for approval, for a host that starts nothing and for what a release needs. Has the observation show the
     /// image of the release wherever only the new one waits.
     pub(super) fn add_observed_waits(
         &mut self,
@@ -44,7 +44,11 @@ impl Target {
         unpulled::keep_released(scope, record, failed.map(|(key, _)| key), images)?;
         let exempt = self.exempt(scope, record, &decision)?;
         let Target { stacks, desired, question, waiting, .. } = self;
-        question.review(&Versions { scope, stacks, desired, observation, exempt }, waiting)?;
+        let at = Versions { scope, stacks, desired, observation, exempt };
+        question.review(&at, waiting)?;
+        for (waiter, why) in start_outage::waits(&at)? {
+            waiting.add(waiter, why);
+        }
         let all = self.all_waits(scope, record, Some(observation));
         unpulled::keep_released(scope, record, all.images(), &mut observation.observed.images)?;
 

@@ -1,0 +1,59 @@
+//! The first time that the engine started neither version of a compose service. It may start nothing at
+//! all then. If the file is lost, no moved tag waits for that.
+
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+
+use super::dir::StateDir;
+use super::file::{FileFormat, StateFile};
+use crate::problem::Problem;
+
+const NAME: &str = "start-outage.json";
+
+/// The beginning of such a time.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct StartOutage {
+    format: FileFormat<1>,
+    pub since: DateTime<Utc>,
+    /// The service and its compose service, as in `shop/web`.
+    pub first: String,
+}
+
+impl StateFile for StartOutage {
+    fn is_needed(&self) -> bool {
+        !self.first.is_empty()
+    }
+}
+
+impl StartOutage {
+    pub fn new(first: String, since: DateTime<Utc>) -> StartOutage {
+        StartOutage { first, since, ..StartOutage::default() }
+    }
+
+    /// Loads the last one that no run has seen end.
+    pub fn of(state: &StateDir) -> Option<StartOutage> {
+        Some(StartOutage::load_or_default(&state.root().join(NAME))).filter(StateFile::is_needed)
+    }
+
+    /// Stores it. The default value ends the stored one.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub fn store(&self, state: &StateDir) -> Result<(), Problem> {
+        self.save(&state.root().join(NAME))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{StartOutage, StateFile};
+    use crate::state::file::render;
+
+    #[test]
+    fn the_first_format_is_read_and_written() {
+        let golden = include_bytes!("../../tests/golden/start-outage-v1.json");
+        let outage = StartOutage::parse(golden, "golden".as_ref()).unwrap();
+        assert_eq!(outage.first, "shop/web");
+        assert_eq!(render(&outage), golden);
+    }
+}
