@@ -149,6 +149,21 @@ impl ExitLog {
         self.exits.iter_mut().for_each(|exit| exit.is_excused = true);
     }
 
+    /// Adds the last `run` of a container that stays down, and excuses it. Its cause may be gone by the time
+    /// that the container can start again.
+    pub fn excuse_end(&mut self, run: Range<DateTime<Utc>>) {
+        if self.exits.last().is_none_or(|exit| exit.at < run.end) {
+            let (began, at) = (run.start, run.end);
+            self.exits.push(Exit { began, at, ending: Ending::Failed, is_excused: true });
+            (self.began, self.until) = (at, at);
+        }
+    }
+
+    /// Returns true if the exit at this time is the last one, and is excused.
+    pub fn excuses(&self, ended: DateTime<Utc>) -> bool {
+        self.exits.last().is_some_and(|exit| exit.is_excused && exit.at >= ended)
+    }
+
     pub fn last_ending(&self) -> Ending {
         self.exits.last().map_or(Ending::Unseen, |exit| exit.ending)
     }

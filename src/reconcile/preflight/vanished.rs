@@ -9,7 +9,9 @@ use super::lookup::{Candidate, Preflight};
 use crate::decide::plan::{Action, MountSource};
 use crate::docker::engine::{Container, ContainerMount, Engine, State};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::model::devices::device_sources;
 use crate::reconcile::model::{Model, inside};
+use crate::state::ServiceRecord;
 use crate::sys::fs::real;
 use crate::sys::host_path::is_gone;
 
@@ -79,6 +81,12 @@ pub fn of_container(engine: &Engine, container: &Container) -> Result<Vec<PathBu
         gone.extend(host_path(engine, &source)?.filter(|path| is_gone(path)));
     }
     Ok(gone)
+}
+
+/// Lists the vanished devices of a version.
+pub fn devices(version: &ServiceRecord) -> impl Iterator<Item = PathBuf> {
+    let paths = device_sources(&version.definition["service"]).map(PathBuf::from);
+    paths.filter(|path| path.is_absolute() && is_gone(path))
 }
 
 /// The sources that the containers of a compose service mount. Without any, those of its record

@@ -181,19 +181,25 @@ impl Review<'_> {
         // An exit by KILL or TERM may be a person's `docker kill`, so it is no crash.
         let has_crashed = ![0, KILLED, TERMINATED].contains(&exit_code) || seen.oom_killed;
         let is_unhealthy = seen.state == State::Running && seen.is_unhealthy();
-        let has_exited = seen.state == State::Exited && has_crashed;
+        let (started, ended) = (seen.started_at.unwrap_or(now), seen.finished_at.unwrap_or(now));
+        let has_exited = seen.state == State::Exited && has_crashed && !log.excuses(ended);
         let is_looping = is_loop(log, seen, self.scope.service.verify.soak, now);
         let has_restarted = is_looping || log.failures_after(self.times.changed) > 0;
         if !(is_unhealthy || has_exited || has_restarted) || !self.failed_by_itself(seen)? {
             return Ok(None);
         }
-        if let Some(path) = vanished::of_container(clients.engine()?, container)?.first() {
+        let mut gone = vanished::of_container(clients.engine()?, container)?;
+        gone.extend(self.record.service(&key).into_iter().flat_map(vanished::devices));
+        if let Some(path) = gone.first() {
             log.excuse_all();
+            if has_exited {
+                log.excuse_end(started..ended);
+            }
             withheld.insert(key, format!("{} has vanished from this host", path.display()));
             return Ok(None);
         }
         let neighbours = self.neighbours(&key, seen)?;
-        let (name, started) = (&key.service, seen.started_at.unwrap_or(now));
+        let name = &key.service;
         self.excuse_exits(log, &neighbours)?;
         let unexcused = self.crashes(&key, seen, log);
         let (sign, cause, message) =
@@ -212,7 +218,7 @@ impl Review<'_> {
             } else {
                 return Ok(None);
             };
-        let failed_at = seen.finished_at.filter(|_| !is_unhealthy).unwrap_or(now);
+        let failed_at = if is_unhealthy { now } else { ended };
         let (excuse, by) = neighbours.excuse(started.min(failed_at)..failed_at).unzip();
         if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
             return Ok(Some((cause, message)));
