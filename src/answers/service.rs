@@ -42,7 +42,9 @@ pub(crate) struct ServiceAnswers {
     orphans: BTreeSet<ServiceKey>,
     /// Those of them that have an anonymous volume.
     pub orphans_with_volume: BTreeSet<ServiceKey>,
-    /// Those that may stay stopped.
+    /// The networks that a rollback has left otherwise than git declares them.
+    pub left_networks: BTreeSet<String>,
+    /// The compose services that may stay stopped.
     may_rest: BTreeSet<ServiceKey>,
     /// What holds for each compose service that has no entry of its own; `None` if it is not compared.
     of_all: Option<Position>,
@@ -131,6 +133,7 @@ impl ServiceAnswers {
             change,
             orphans,
             orphans_with_volume: compared.orphans_with_volume,
+            left_networks: compared.left_networks,
             may_rest: compared.may_rest,
             of_all,
             positions,

@@ -3,6 +3,7 @@
 //! Changes nothing.
 
 pub mod accepted;
+pub mod changed_networks;
 pub mod exposure;
 pub mod handover_sequence;
 pub mod obstacles;
@@ -32,7 +33,7 @@ use lookup::Candidate;
 
 pub use claims::{Claim, claimed, claims_of, keeps, may_get, needed};
 pub use lookup::{Blocked, Preflight};
-pub use networks::is_own;
+pub use networks::{belongs_to, is_own};
 pub(crate) use networks::{create_by_hand, named_in_mode};
 
 impl Preflight<'_> {

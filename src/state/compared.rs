@@ -44,7 +44,10 @@ pub(crate) struct Compared {
     /// Those of them that have an anonymous volume.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub orphans_with_volume: BTreeSet<ServiceKey>,
-    /// Those that may stay stopped: they have no replicas, or `heal` respects a stop.
+    /// The networks that a rollback has left otherwise than git declares them, as in `network default`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub left_networks: BTreeSet<String>,
+    /// The compose services that may stay stopped: they have no replicas, or `heal` respects a stop.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub may_rest: BTreeSet<ServiceKey>,
 }

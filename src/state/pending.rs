@@ -25,6 +25,9 @@ pub struct Pending {
     /// The networks that were joined by hand, and that containers to come are to get.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) networks: Vec<ExtraNetwork>,
+    /// The networks that a rollback could not take back: the id of each, by its name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) left_networks: BTreeMap<String, String>,
     /// The measure for the versions to come.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) conduct: Conduct,

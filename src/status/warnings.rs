@@ -7,7 +7,7 @@ use crate::config::risks;
 use crate::problem::Cause;
 use crate::state::compared::remove_orphan;
 
-/// Names the containers that git has dropped, and the volumes that are not as it declares them.
+/// Names the containers that git has dropped, and the networks and volumes that are not as it declares them.
 pub(super) fn of_leftovers(service: &ServiceAnswers) -> Vec<Attention> {
     let (name, mut warnings) = (service.name.as_str(), Vec::new());
     for key in service.orphans() {
@@ -19,6 +19,12 @@ pub(super) fn of_leftovers(service: &ServiceAnswers) -> Vec<Attention> {
             format!("git no longer declares {}, and its container is kept{why}", key.service);
         let resolution = format!("{other_way} run {}", remove_orphan(key));
         warnings.push(Attention::new(Some(name), "orphan", message, resolution));
+    }
+    for network in &service.left_networks {
+        let message = format!("{network} differs from git, since a rollback could not take it back");
+        let resolution =
+            format!("once nothing else is in its way, `renew accept {name}` recreates it");
+        warnings.push(Attention::new(Some(name), "network_differs", message, resolution));
     }
     for (volume, keys) in service.sight.iter().flat_map(|sight| &sight.volumes) {
         let message = format!("volume {volume} differs from git in {}", keys.join(", "));

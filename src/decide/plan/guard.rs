@@ -8,7 +8,7 @@ mod renamed;
 
 pub use danger::{Danger, DangerKind};
 pub use dangers::{changed_topology, dangers, exposing};
-pub(crate) use dangers::{moves_mount_of, once_used};
+pub(crate) use dangers::{moves_mount_of, once_used, topology_fingerprint};
 pub(crate) use removal::anonymous_volume;
 pub use renamed::stay_as_one;
 
@@ -155,12 +155,8 @@ fn resolution(dangers: &[&Danger], service: &str) -> String {
     }
 }
 
-/// Recreates every compose service on a network whose change was accepted, even those without
-/// drift, as soon as any container of the stack is created.
+/// Recreates every compose service on a network whose change was accepted, even those without drift.
 fn take_along(actions: &mut [Action], network: &Danger, desired: &Desired) {
-    if !actions.iter().any(|action| network.is_caused_by(action)) {
-        return;
-    }
     for action in actions.iter_mut().filter(|action| is_on(action, network, desired)) {
         if action.starts_again() || (action.reason.is_in_sync() && action.image.running.is_some()) {
             action.step = Step::Recreate;

@@ -9,11 +9,8 @@ use crate::docker::engine::NetworkInspected;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::is_network_gone;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::preflight::is_own;
+use crate::reconcile::preflight::{belongs_to, is_own};
 use crate::reconcile::stack::Stack;
-
-/// The label in which compose records the project of a network.
-const PROJECT: &str = "com.docker.compose.project";
 
 /// Lists the networks that containers of a stack are in, and for whose key it declares another name.
 /// Compose 5 would remove them in the first `up`, while the containers of later waves still use them.
@@ -104,8 +101,4 @@ pub(super) fn lost_its_network(work: &StackWork<'_>, action: &Action, failure: &
         past.definition_sha256 == declared.definition && past.files == declared.files
     });
     same && is_network_gone(&failure.message)
-}
-
-pub(super) fn belongs_to(network: &NetworkInspected, project: &str) -> bool {
-    network.labels.get(PROJECT).is_some_and(|label| label == project)
 }

@@ -10,6 +10,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::run::resolve_only;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::networks;
 use crate::reconcile::stack::containment::not_allowed;
 use crate::secrets::{self, hide};
 use crate::state::commits;
@@ -94,11 +95,13 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let memory = target.stacks.memory(&observation.record);
     let actions = wanted(&target.desired, &memory, &observation.observed);
     let mut found = dangers(&target.desired, &memory, &observation.observed);
+    let left = actions.iter().filter_map(|it| networks::left_behind(&target, &observation, &it.key()));
+    let left_networks = Vec::from_iter(left);
     let applies = |danger: &Danger| match danger.kind {
         DangerKind::ProjectMismatch => true,
         // It can be accepted before any change is refused for it.
         DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
-        _ => actions.iter().any(|action| danger.is_caused_by(action)),
+        _ => left_networks.contains(danger) || actions.iter().any(|it| danger.is_caused_by(it)),
     };
     // A container that was created differently but needs no change is recreated only if the
     // operator has nothing else to accept.
@@ -106,6 +109,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     found.retain(|danger| {
         applies(danger) || only_otherwise && danger.kind == DangerKind::MadeOtherwise
     });
+    found.iter_mut().for_each(|danger| target.network_facts.add_to(&mut danger.description));
     let (refused, found): (Vec<Danger>, Vec<Danger>) =
         found.into_iter().partition(|danger| danger.kind == DangerKind::NotAllowed);
     let keys = refused.iter().flat_map(|danger| {

@@ -7,6 +7,7 @@ use super::claims::Claim;
 use super::lookup::{Candidate, Preflight, describe_container};
 use super::networks::pools;
 use crate::decide::plan::Step;
+use crate::docker::engine::NetworkInspected;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::addresses::{Address, fixed};
 use crate::sys::http::Cidr;
@@ -41,6 +42,16 @@ pub(super) fn check(
         }
     }
     Ok(None)
+}
+
+/// Finds a fixed address in an existing `network` that none of its subnets has.
+pub(super) fn outside(candidate: &Candidate<'_>, network: &NetworkInspected) -> Option<IpAddr> {
+    let has = |ip| network.pools.iter().filter_map(|pool| pool.subnet).any(|it| it.contains(ip));
+    let mut all = fixed(candidate.model(), candidate.declared).into_iter();
+    all.find_map(|(name, _, address)| match address {
+        Address::Ip(ip) if name == network.name && !has(ip) => Some(ip),
+        _ => None,
+    })
 }
 
 /// Reports an address that lies outside its network, or that the network reserves.

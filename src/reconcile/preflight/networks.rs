@@ -43,9 +43,9 @@ pub(super) fn check(
             {
                 Some(foreign(candidate, found))
             }
-            // The network is kept, or recreated by `apply::changed_networks`.
+            // The network is kept, or recreated after the checks of `changed_networks`.
             (false, Some(_)) => None,
-            (false, None) => check_subnet(preflight, candidate, &name, definition)?,
+            (false, None) => check_subnet(preflight, candidate.name(), &name, definition)?,
         };
         if problem.is_some() {
             return Ok(problem);
@@ -91,17 +91,16 @@ pub(crate) fn create_by_hand(kind: &str, name: &str) -> String {
     format!("`docker {kind} create {name}`{restore}")
 }
 
-/// Reports another network that occupies the subnet of a new network.
-fn check_subnet(
+/// Reports another network that occupies the subnet of a new `network`, which the compose service `name` needs.
+pub(super) fn check_subnet(
     preflight: &Preflight<'_>,
-    candidate: &Candidate<'_>,
+    name: &str,
     network: &str,
     definition: &Value,
 ) -> Result<Option<Problem>, Problem> {
-    let Some((subnet, holder)) = holder_of_subnet(preflight, definition)? else { return Ok(None) };
+    let Some((subnet, holder)) = holder_of_subnet(preflight, network, definition)? else { return Ok(None) };
     let message = format!(
-        "{} needs the network {network} with the subnet {subnet}, which {} has",
-        candidate.name(),
+        "{name} needs the network {network} with the subnet {subnet}, which {} has",
         describe_network(holder)
     );
     let resolution = format!(
@@ -111,10 +110,11 @@ fn check_subnet(
     Ok(Some(Problem::engine(Cause::SubnetTaken, message, resolution)))
 }
 
-/// Finds a network that occupies a subnet of `definition` and keeps it. The host's routes do not
+/// Finds a network of another `name` that occupies a subnet of `definition` and keeps it. The host's routes do not
 /// matter: the engine checks them only when it chooses a subnet itself (moby `libnetwork/ipam`).
 fn holder_of_subnet<'p>(
     preflight: &'p Preflight<'_>,
+    name: &str,
     definition: &Value,
 ) -> Result<Option<(Cidr, &'p NetworkInspected)>, Problem> {
     // Other drivers have address spaces of their own.
@@ -126,7 +126,8 @@ fn holder_of_subnet<'p>(
     for subnet in subnets(definition) {
         for network in preflight.networks()?.iter().filter(|network| network.has_shared_pools) {
             let mut occupied = network.pools.iter().filter_map(|pool| pool.subnet);
-            if occupied.any(|other| other.overlaps(&subnet))
+            if network.name != name
+                && occupied.any(|other| other.overlaps(&subnet))
                 && !will_free(preflight, network, &subnet)
             {
                 return Ok(Some((subnet, network)));
@@ -148,7 +149,7 @@ pub(super) fn holders_of_subnets(
         if definition["external"] != true
             && !preflight.networks()?.iter().any(|network| network.name == name)
         {
-            let holder = holder_of_subnet(preflight, definition)?;
+            let holder = holder_of_subnet(preflight, &name, definition)?;
             holders.extend(holder.map(|(_, holder)| holder.name.clone()));
         }
     }
@@ -207,6 +208,11 @@ fn subnets(definition: &Value) -> Vec<Cidr> {
 /// Returns true if compose created the network for this key of a compose file.
 pub fn is_own(found: &NetworkInspected, key: &str) -> bool {
     found.labels.get(NAME).is_some_and(|name| name == key)
+}
+
+/// Returns true if compose created the network for this project.
+pub fn belongs_to(network: &NetworkInspected, project: &str) -> bool {
+    network.labels.get(PROJECT).is_some_and(|label| label == project)
 }
 
 fn foreign(candidate: &Candidate<'_>, found: &NetworkInspected) -> Problem {

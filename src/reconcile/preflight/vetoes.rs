@@ -29,6 +29,8 @@ pub enum Source {
     Image,
     /// A new container is known to fail, for example because its port is taken.
     Preflight,
+    /// A changed network cannot be recreated.
+    Network,
     /// The gate or the data guard refuses an action. The action says why.
     Refusal,
     /// All changes wait, as for a window, or are only observed. The actions say why.
@@ -94,7 +96,7 @@ impl Source {
         use Source::*;
         match self {
             Move | WayBack | Resolve | EarlyStart | Job | Down | OldImage | Image | Preflight
-            | Snapshot | Script | Lease | Privilege | Turn => Keeps::FilesAndCommit,
+            | Network | Snapshot | Script | Lease | Privilege | Turn => Keeps::FilesAndCommit,
             Refusal | Deferral => Keeps::Files,
             DeniedFile | Attempt | Failure | Delay | Quarantine | Record => Keeps::Commit,
             Update | NotRequested => Keeps::Nothing,
@@ -107,7 +109,7 @@ impl Source {
         match self {
             Move | WayBack | Resolve | EarlyStart | Image | Snapshot | Attempt | Script | Lease
             | Update | Turn | NotRequested | Record => true,
-            Job | Down | OldImage | Preflight | Refusal | Deferral | DeniedFile | Failure
+            Job | Down | OldImage | Preflight | Network | Refusal | Deferral | DeniedFile | Failure
             | Delay | Quarantine | Privilege => false,
         }
     }

@@ -9,6 +9,7 @@ pub mod handover;
 pub mod lease;
 mod missing_images;
 mod namespaces;
+mod networks;
 mod paused_dependents;
 pub mod pre_script;
 pub mod preflight;
@@ -109,6 +110,7 @@ impl Admission {
                     let missing = preflight::missing_rollback_image(plan);
                     plan.vetoes.add(Source::OldImage, Extent::LeftOut, missing);
                 }
+                Check::Networks => networks::veto(scope, plan, tried)?,
                 Check::Refusals => preflight::veto_refused(scope, plan, record, tried)?,
                 Check::Files => denied::veto(scope, plan),
                 Check::WayBack => match way_back::check(scope, plan, record, applied, notes)? {

@@ -22,19 +22,22 @@ use super::comparison::Comparison;
 use super::images::old_images;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
-use crate::decide::plan::{Action, Sequence, ServiceKey, Step};
+use crate::decide::plan::{Action, DesiredStack, Sequence, ServiceKey, Step, topology_fingerprint};
 use crate::problem::Problem;
+use crate::reconcile::apply::changed_networks::Way;
 use crate::reconcile::apply::outgoing::restore_names;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::data::moves;
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::accepted;
+use crate::reconcile::preflight::changed_networks::{ChangedNetwork, Renewal};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::record::{attempt, downtime};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::wait::Resumable;
+use crate::state::Record;
 use todo::Todo;
 
 /// Notes how the service's URL and the engine are before a change, so that a later failure can be
@@ -272,19 +275,40 @@ fn remove_networks(
     notes: &mut Vec<String>,
 ) -> Result<(), Problem> {
     let (target, outset) = (&plan.target, Outset::default());
+    let way = if scope.is_rollback() { Way::Back } else { Way::Ordinary };
     for (stack, desired) in target.effective_stacks().list.iter().zip(&target.effective().stacks) {
         let apply = applier(scope, plan, todo, &outset);
-        let removed = apply.release((stack, desired), &todo.actions, record, notes)?;
-        for (key, hash) in desired.topology.iter().filter(|(key, _)| removed.contains(key)) {
-            for projects in [&mut record.projects, &mut plan.observation.record.projects] {
-                if let Some(recorded) = projects.get_mut(&desired.project) {
-                    recorded.topology.insert(key.clone(), hash.clone());
-                }
+        for network in apply.release((stack, desired), (&todo.actions, way), record)? {
+            if let Renewal::Impossible(_, problem) = &network.renewal {
+                notes.push(format!("{}; so it is not taken back", problem.message));
             }
-            record.store()?;
+            note_network(record, desired, &network);
+            note_network(&mut plan.observation.record, desired, &network);
+            // The containers are down by now, and must be created even if the disk has just filled.
+            if let Err(problem) = record.store() {
+                log::warn!("{}: {problem}", scope.name());
+            }
         }
     }
     Ok(())
+}
+
+/// Enters what has become of a changed network of a stack. The consent to a change outlasts its rollback.
+fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetwork) {
+    if let Renewal::Impossible(staying, _) = &network.renewal {
+        record.pending.left_networks.insert(staying.name.clone(), staying.id.clone());
+        return;
+    }
+    let (key, Some(project)) = (&network.danger.topology, record.projects.get_mut(&stack.project)) else {
+        return;
+    };
+    let hash = &stack.topology[key];
+    if let Some(before) = project.topology.insert(key.clone(), hash.clone())
+        && network.goes_back
+    {
+        record.accepted.insert(topology_fingerprint(&stack.project, key, hash, &before));
+    }
+    record.pending.left_networks.remove(&stack.real_names[key]);
 }
 
 fn applier<'a>(

@@ -21,6 +21,7 @@ pub enum Check {
     BackOff,
     Handover,
     OldImages,
+    Networks,
     Refusals,
     Files,
     WayBack,
@@ -31,13 +32,13 @@ impl Check {
     /// All checks in their order. Those up to the lease may plan again.
     pub const ALL: &[Check] = &[
         Gate, Ties, Updates, Builds, Approval, Job, Down, Lease, LostImages, Provider, Repository,
-        Preflight, BackOff, Handover, OldImages, Refusals, Files, WayBack, Script,
+        Preflight, BackOff, Handover, OldImages, Networks, Refusals, Files, WayBack, Script,
     ];
 
     /// Returns true if a run of this kind has to pass the check.
     pub fn applies_to(self, kind: RunKind) -> bool {
         match self {
-            Ties | Approval | Preflight | Handover | Refusals | WayBack => match kind {
+            Ties | Approval | Preflight | Handover | Networks | Refusals | WayBack => match kind {
                 Sync | Plan | PushPlan | HealDuringBuild | Rollback | RollbackDuringBuild => true,
             },
             // A failed change may have left the service down, so its rollback waits for nobody.

@@ -11,6 +11,7 @@ mod listed_ids;
 mod missing_file;
 mod mounted_images;
 mod needed;
+pub mod networks;
 mod observed_waits;
 pub mod predecessors;
 pub mod sealed_env;
@@ -80,6 +81,8 @@ pub struct Target {
     to_be_pulled: BTreeSet<String>,
     /// The files of the host that it tracks again, with other content.
     pub contested: Unmoved,
+    /// What the latest observation says of changed networks.
+    pub network_facts: networks::NetworkFacts,
     /// Mounts of renew's own directories.
     pub exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
@@ -90,7 +93,8 @@ impl Target {
     /// Plans the actions that lead from `observation` to this target.
     pub fn actions(&self, observation: &Observation) -> Vec<Action> {
         let memory = self.stacks.memory(&observation.record);
-        let actions = plan(&self.desired, &memory, &observation.observed);
+        let mut actions = plan(&self.desired, &memory, &observation.observed);
+        actions.iter_mut().for_each(|action| self.network_facts.add_to(&mut action.detail));
         match &self.fallback {
             Some(fallback) => fallback.put_off(actions, &self.desired, &memory, observation),
             None => actions,
@@ -129,6 +133,7 @@ impl Target {
             decision: Decision::default(),
             released: None,
             question: approval::Question::default(),
+            network_facts: networks::NetworkFacts::default(),
             clock_problem: None,
             to_be_pulled: BTreeSet::new(),
         };
@@ -187,6 +192,7 @@ impl Target {
                 continue;
             }
             self.question.enter(&self.decision, &mut seen.record);
+            self.network_facts = networks::NetworkFacts::find(cx.clients, self, &seen)?;
             let old = seen.outgoing.iter().map(|container| container.key());
             seen.observed.never_stopped =
                 old.filter(|key| self.restores(key) && seen.is_still_served(key)).collect();

@@ -143,6 +143,7 @@ pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
         &["Companion", "Dependency", "MissingImage", "NeededBy"],
         "they take a tie, as the histories have",
     ),
+    (&["Network"], "it takes a network, as the histories have"),
     (&["Frozen", "Rename"], "they block as a refusal does"),
     (&["Retry"], "it is a quarantine with an end"),
     (&["StartOutage"], "nothing starts meanwhile"),

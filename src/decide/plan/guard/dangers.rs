@@ -264,21 +264,23 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
             continue;
         };
         let real = stack.real_names.get(name).map_or(name.as_str(), String::as_str);
-        let (kind, look, description, rest) = if name.starts_with("volume ") {
+        let (kind, description, way_out) = if name.starts_with("volume ") {
             (
                 DangerKind::Volume,
-                format!("docker volume inspect {real}"),
                 format!("{name} ({real}) is declared differently now; the existing one is kept"),
-                "to get the new one, give the volume another key in git, and another `name` if it has one; \
-                 or to go on with the old one",
+                format!(
+                    "look at `docker volume inspect {real}` and, in your own clone, `docker compose \
+                     config`; to get the new one, give the volume another key in git, and another \
+                     `name` if it has one; or to go on with the old one"
+                ),
             )
         } else {
             (
                 DangerKind::Network,
-                // Under a new name it does not exist yet.
-                "docker ps --format '{{.Names}} {{.Networks}}'".to_owned(),
                 format!("{name} ({real}) changed, which is done for the whole stack or not at all"),
-                "if the whole stack may stop and be recreated, and no other stack needs the old network",
+                "change a network in a commit of its own, since other changes may keep a rollback \
+                 from undoing it; if the whole stack may stop and be recreated"
+                    .to_owned(),
             )
         };
         found.push(Danger {
@@ -287,13 +289,16 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
             services: stack.services.keys().cloned().collect(),
             topology: name.clone(),
             description,
-            way_out: format!(
-                "look at `{look}` and, in your own clone, `docker compose config`; {rest}"
-            ),
-            fingerprint: format!("topology {} {name}: {before} -> {hash}", stack.project),
+            way_out,
+            fingerprint: topology_fingerprint(&stack.project, name, before, hash),
         });
     }
     found
+}
+
+/// The fingerprint of the change of a network or a volume `from` one definition `to` another.
+pub fn topology_fingerprint(project: &str, name: &str, from: &str, to: &str) -> String {
+    format!("topology {project} {name}: {from} -> {to}")
 }
 
 /// Finds the projects that belong to another directory: another checkout of the same name, or this

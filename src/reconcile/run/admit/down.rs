@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::missing_images;
-use super::preflight::{denied_privileges, impossible};
+use super::preflight::denied_privileges;
+use super::{missing_images, networks};
 use crate::decide::in_force::{Waiter, Why};
 use crate::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
 use crate::problem::Problem;
@@ -28,7 +28,8 @@ pub fn fall_back(
     if down.is_empty() {
         return Ok(());
     }
-    let impossible = impossible(scope, plan, &down, &[])?;
+    let mut impossible = networks::on_the_way_forward(scope, plan, &plan.remaining(tried))?;
+    impossible.extend(super::preflight::impossible(scope, plan, &down, &[])?);
     let tied = missing_images::blocked(plan, &down);
     let mut blocked = BTreeSet::new();
     for action in &down {

@@ -15,7 +15,7 @@ use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::{difference, stack_files};
+use crate::reconcile::run::targets::{difference, networks, stack_files};
 use crate::reconcile::verify::Verdict;
 use crate::state::compared::{Basis, Compared, Position, Prospect, declarations, headline};
 use crate::state::{Record, StoredKey};
@@ -83,6 +83,7 @@ impl Ending<'_> {
                 .is_some_and(|it| it.replicas == 0 || it.policy.heal != Heal::All)
         };
         Compared {
+            left_networks: positions.keys().filter_map(|key| self.left_network(key)).collect(),
             may_rest: positions.keys().filter(may_rest).cloned().collect(),
             basis: self.basis(),
             release: self.record.release,
@@ -133,6 +134,12 @@ impl Ending<'_> {
                 || !recreate_on.config && self.is_redeclared(key))
     }
 
+    /// Names the network of a compose service that a rollback has left otherwise than git declares it.
+    fn left_network(&self, key: &ServiceKey) -> Option<String> {
+        let Plan { target, observation, .. } = self.plan;
+        networks::left_behind(target, observation, key).map(|danger| danger.topology)
+    }
+
     fn is_redeclared(&self, key: &ServiceKey) -> bool {
         let (target, keys) = (&self.plan.target, [key.clone()].into());
         !difference::redeclared(&target.stacks, &target.desired, self.record, &keys).is_empty()
@@ -154,7 +161,7 @@ impl Ending<'_> {
         }
         let is_unlike = self.record.service(&key).is_some_and(|past| past.unlike.is_some());
         match self.hindrance(action) {
-            None if is_unlike => Position::waits(WaitsFor::Accept),
+            None if is_unlike || self.left_network(&key).is_some() => Position::waits(WaitsFor::Accept),
             None if self.is_left_to_person(&key) => Position::waits(WaitsFor::Recreate),
             None => Position::Matches,
             Some(position) if self.differs(action) => position,
@@ -203,7 +210,10 @@ impl Ending<'_> {
         let is_rebuilt = declared.policy.builder == Builder::Renew
             && has_new_image(self.plan, &key)
             && !build.is_some_and(|build| build.only_bases_changed);
-        let is_begun = self.record.attempt(&key).is_some_and(|it| it.goal.files != past.files);
+        let is_begun = self.record.attempt(&key).is_some_and(|it| {
+            it.goal.files != past.files
+                || observation.unproven.contains(&key) && !it.is_reopened() && it.goal.declared() != past.declared()
+        });
         // Such a refusal is about the stack as a whole, as for a network that nothing uses.
         let is_refused = action.reason == Reason::Refused
             && self.decision.pending.iter().all(|it| *it != key && has_new_image(self.plan, it));
@@ -214,6 +224,7 @@ impl Ending<'_> {
             || is_begun
             || is_refused
             || is_foreign
+            || self.left_network(&key).is_some()
             || !changed_mounts(self.scope, self.plan, &key).is_empty()
             || self.is_redeclared(&key)
     }

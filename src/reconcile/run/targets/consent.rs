@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::networks::NetworkFacts;
 use super::versions::Versions;
 use super::{Target, listed_ids};
 use crate::config::stack_settings::IdList;
@@ -59,7 +60,7 @@ pub fn review(
             let dangers = refused.into_iter().map(|danger| danger.fingerprint).collect();
             consent.given = Some(GivenConsent { id, by, stakes, dangers });
         } else {
-            consent.request = request_for(&at, id, &refused);
+            consent.request = request_for(&at, id, &refused, &target.network_facts);
             consent.stakes = stakes;
         }
     }
@@ -139,14 +140,21 @@ fn source_at<'d>(definition: &'d Value, target: &str) -> Option<[&'d Value; 3]> 
 }
 
 /// Returns `None` if git has no file for the line.
-fn request_for(at: &Versions<'_>, id: String, refused: &[Danger]) -> Option<ConsentRequest> {
+fn request_for(
+    at: &Versions<'_>,
+    id: String,
+    refused: &[Danger],
+    facts: &NetworkFacts,
+) -> Option<ConsentRequest> {
     let all = at.stacks.list.iter();
     let concerned =
         all.clone().filter(|it| refused.iter().any(|danger| danger.project == it.project()));
     let file = concerned.chain(all).find_map(|stack| listed_ids::file_of(stack, at.scope))?;
+    let mut changes = Vec::from_iter(refused.iter().map(Danger::describe));
+    changes.iter_mut().for_each(|change| facts.add_to(change));
     Some(ConsentRequest {
         id,
-        changes: refused.iter().map(|danger| hide(&danger.describe())).collect(),
+        changes: changes.iter().map(|change| hide(change)).collect(),
         file: at.scope.configured.approval_by_commit.then_some(file),
     })
 }

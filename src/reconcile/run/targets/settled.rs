@@ -81,14 +81,15 @@ fn needs_git(target: &Target) -> bool {
         || target.stacks.list.iter().any(|stack| !stack.resolved.large.is_empty())
 }
 
-/// Returns true if an action is refused for a compose service of another directory, or with other mounts.
-/// The data guard lets git create nothing for it, so only the current release can heal it.
+/// Returns true if an action is refused for a compose service of another directory, or with other mounts or
+/// networks. The data guard lets git create nothing for it, so only the current release can heal it.
 pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
-    let moves_mount = action.gist == Gist::Obstacle(DangerKind::MountMoved.name().to_owned());
+    let is_for = |kind: DangerKind| action.gist == Gist::Obstacle(kind.name().to_owned());
+    let is_rearranged = is_for(DangerKind::MountMoved) || is_for(DangerKind::Network);
     action.reason == Reason::Refused
         && record.service(&action.key()).is_some_and(|past| {
             past.elsewhere.is_some()
-                || (moves_mount || !past.mounted_otherwise.is_empty())
+                || (is_rearranged || !past.mounted_otherwise.is_empty())
                     && action.image.running.is_none()
         })
 }

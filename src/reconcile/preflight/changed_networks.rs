@@ -1,0 +1,161 @@
+//! Checks the networks whose definition a run changes, which have to be removed and created anew. The way
+//! forward and the way back pass the same checks. Changes nothing.
+
+use std::collections::BTreeMap;
+
+use super::lookup::{Blocked, Preflight};
+use super::networks::{belongs_to, check_subnet};
+use super::addresses;
+use crate::decide::plan::{Danger, DangerKind, DesiredStack, Step, changed_topology};
+use crate::docker::engine::{Container, NetworkInspected};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::stack::Stack;
+use crate::state::Record;
+
+/// The containers that are replaced or removed, by compose service.
+pub type Leaving<'a> = BTreeMap<&'a str, Vec<&'a Container>>;
+
+/// A network whose definition is not the recorded one.
+pub struct ChangedNetwork {
+    pub danger: Danger,
+    /// The compose services on it that get new containers.
+    pub members: Vec<String>,
+    /// True if one of them gets the definition of its release.
+    pub goes_back: bool,
+    pub renewal: Renewal,
+}
+
+/// What it takes to give a network its new definition.
+pub enum Renewal {
+    /// Nothing of this name has to go.
+    Free,
+    /// This network has to be removed.
+    Removal(NetworkInspected),
+    /// It cannot be removed, or could not be created again.
+    Impossible(NetworkInspected, Problem),
+}
+
+/// Lists the networks whose definition is not the recorded one, each with its engine name.
+pub fn find<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(Danger, &'s String)> {
+    let changed = changed_topology(stack, &record.memory()).into_iter();
+    let networks = changed.filter(|danger| danger.kind == DangerKind::Network);
+    networks.filter_map(|it| stack.real_names.get(&it.topology).map(|real| (it, real))).collect()
+}
+
+/// Examines the changed networks of a stack; none unless the actions create one of its containers.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn examine(
+    preflight: &Preflight<'_>,
+    (stack, desired): (&Stack, &DesiredStack),
+    record: &Record,
+) -> Result<Vec<ChangedNetwork>, Problem> {
+    let made = Vec::from_iter(preflight.candidates().filter(|it| desired.service(&it.key).is_some()));
+    let Some(first) = made.first() else { return Ok(Vec::new()) };
+    let leaving = leaving(preflight, (stack, desired));
+    let mut all = Vec::new();
+    for (danger, real) in find(desired, record) {
+        let mut members = Vec::from_iter(made.iter().map(|it| it.name().to_owned()));
+        members.retain(|name| desired.services[name].networks.contains(&danger.topology));
+        let goes_back = members.iter().any(|name| stack.recorded.contains(name));
+        let found = preflight.clients.engine()?.network(real)?;
+        let own = found.filter(|it| belongs_to(it, &desired.project) || !stack.uses_foreign_networks());
+        let Some(network) = own else {
+            all.push(ChangedNetwork { danger, members, goes_back, renewal: Renewal::Free });
+            continue;
+        };
+        let name = members.first().map_or(first.name(), String::as_str);
+        let definition = stack.model().top("networks", key_of(&danger));
+        let renewal = match check_removable(&network, &desired.project, &leaving) {
+            Some(_) if goes_back && was_left_behind(&network, &leaving) => Renewal::Free,
+            Some(problem) => Renewal::Impossible(network, problem),
+            None => match check_subnet(preflight, name, real, definition)? {
+                Some(problem) => Renewal::Impossible(network, problem),
+                None => Renewal::Removal(network),
+            },
+        };
+        all.push(ChangedNetwork { danger, members, goes_back, renewal });
+    }
+    Ok(all)
+}
+
+/// The key of a changed network in the compose file.
+pub fn key_of(danger: &Danger) -> &str {
+    danger.topology.trim_start_matches("network ")
+}
+
+/// Finds the compose services whose fixed address a `network` lacks, which stays for this `reason`.
+pub fn stranded(preflight: &Preflight<'_>, network: &NetworkInspected, reason: &Problem) -> Blocked {
+    let mut blocked = Blocked::new();
+    for candidate in preflight.candidates() {
+        if let Some(address) = addresses::outside(&candidate, network) {
+            let message = format!(
+                "{} stays as it is, since it needs the address {address}, and {}",
+                candidate.name(),
+                reason.message
+            );
+            blocked.insert(candidate.key, reason.clone().with_message(message));
+        }
+    }
+    blocked
+}
+
+/// Lists the containers of a stack's project that the actions replace or take back.
+pub fn leaving<'a>(
+    preflight: &Preflight<'a>,
+    (stack, desired): (&Stack, &DesiredStack),
+) -> Leaving<'a> {
+    let mut leaving = Leaving::new();
+    for action in preflight.actions.iter().filter(|action| action.project == desired.project) {
+        let key = action.key();
+        let is_replaced = action.makes() && desired.service(&key).is_some();
+        let is_undone = action.step == Step::Remove && !stack.recorded.is_empty();
+        let own = preflight.observation.containers.iter().filter(|it| it.belongs_to(&key));
+        if is_replaced || is_undone {
+            let own = own.filter(|it| is_replaced || action.containers.contains(&it.id.0));
+            leaving.insert(&action.compose_service, own.collect());
+        }
+    }
+    leaving
+}
+
+/// A network does not list a container between two of its restarts.
+pub fn is_in(container: &Container, network: &NetworkInspected) -> bool {
+    network.containers.contains_key(&container.id)
+        || container.networks.iter().any(|it| it.name == network.name)
+}
+
+/// Returns true if the containers have moved to a network of another name, so that this one has not changed.
+fn was_left_behind(network: &NetworkInspected, leaving: &Leaving<'_>) -> bool {
+    let mut containers = leaving.values().flatten().peekable();
+    containers.peek().is_some() && containers.all(|container| !is_in(container, network))
+}
+
+/// Checks that a network belongs to the project, and that all containers in it are being replaced.
+fn check_removable(
+    network: &NetworkInspected,
+    project: &str,
+    leaving: &Leaving<'_>,
+) -> Option<Problem> {
+    let mut others = Vec::new();
+    for (id, name) in &network.containers {
+        if !leaving.values().flatten().any(|container| container.id == *id) {
+            others.push(name.as_str());
+        }
+    }
+    let of_project = belongs_to(network, project);
+    if others.is_empty() && of_project {
+        return None;
+    }
+    let why = if of_project {
+        format!("{} would not be recreated with it", others.join(", "))
+    } else {
+        format!("it was not made for project {project}")
+    };
+    Some(Problem::engine(
+        Cause::NetworkInUse,
+        format!("network {} cannot be recreated: {why}", network.name),
+        format!("look at `docker network inspect {}`; nothing was stopped", network.name),
+    ))
+}

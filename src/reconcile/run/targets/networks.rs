@@ -1,0 +1,75 @@
+//! What people have to know of the networks that git declares otherwise than the host has them. Changes
+//! nothing.
+
+use std::collections::BTreeSet;
+
+use super::Target;
+use crate::decide::plan::{Danger, ServiceKey};
+use crate::docker::engine::Container;
+use crate::problem::Problem;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::difference;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::preflight::changed_networks::{find, key_of};
+
+/// The facts that the planner lacks, for the description of each changed network.
+#[derive(Default)]
+pub struct NetworkFacts(Vec<(String, String)>);
+
+impl NetworkFacts {
+    /// Finds the changed keys, and the other stacks on each network. Asks the engine only if there is one.
+    pub(super) fn find(
+        clients: &Clients<'_>,
+        target: &Target,
+        Observation { record, containers, .. }: &Observation,
+    ) -> Result<NetworkFacts, Problem> {
+        let mut all = Vec::new();
+        for (stack, desired) in target.stacks.list.iter().zip(&target.desired.stacks) {
+            for (danger, real) in find(desired, record) {
+                let declared = stack.model().top("networks", key_of(&danger));
+                let own = record.services().filter(|(key, _)| key.project == danger.project);
+                let mut released = own.map(|(_, past)| &past.definition["networks"][key_of(&danger)]);
+                let old = released.find(|it| it.is_object() && *it != declared);
+                let mut facts = old.map(|old| format!("; it differs in {}", difference(old, declared)));
+                let name = old.and_then(|old| old["name"].as_str()).unwrap_or(real);
+                let mut guests = clients.engine()?.lasting_containers()?;
+                guests.retain(|it| containers.iter().all(|own| own.id != it.id));
+                let guests = stacks_on(name, &guests);
+                if !guests.is_empty() {
+                    let first = if name == real { ", and has to leave it first" } else { "" };
+                    *facts.get_or_insert_default() += &format!("; {guests} would be cut off{first}");
+                }
+                all.extend(facts.map(|facts| (danger.description, facts)));
+            }
+        }
+        Ok(NetworkFacts(all))
+    }
+
+    /// Adds them to a `text`, wherever that describes such a network.
+    pub fn add_to(&self, text: &mut String) {
+        for (description, facts) in &self.0 {
+            *text = text.replace(description, &format!("{description}{facts}"));
+        }
+    }
+}
+
+/// Names the projects of the `containers` in a network, and the containers without one.
+fn stacks_on(network: &str, containers: &[Container]) -> String {
+    let joined = containers.iter().filter(|it| it.networks.iter().any(|it| it.name == network));
+    let names = joined.map(|it| if it.project.is_empty() { &*it.name } else { &*it.project });
+    Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
+}
+
+/// Finds the change that a rollback has left undone in a network of a compose service.
+///
+/// The record alone would not do: it keeps the old definition of a network that somebody has recreated by hand.
+pub fn left_behind(target: &Target, observation: &Observation, key: &ServiceKey) -> Option<Danger> {
+    let record = &observation.record;
+    let stack = target.desired.stacks.iter().find(|stack| stack.service(key).is_some());
+    let stack = stack.filter(|_| !record.pending.left_networks.is_empty())?;
+    let is_left = |name: &String| {
+        let mut joined = observation.containers_of(key).flat_map(|it| &it.networks);
+        joined.any(|it| record.pending.left_networks.get(name) == Some(&it.id))
+    };
+    find(stack, record).into_iter().find(|(_, real)| is_left(real)).map(|(danger, _)| danger)
+}
