@@ -7,6 +7,7 @@ pub mod down;
 pub mod footprint;
 pub mod handover;
 pub mod lease;
+mod left_files;
 mod missing_images;
 mod namespaces;
 mod networks;

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::repository::{level, with_wiki};
+use crate::fixtures::shell;
 
 #[test]
 fn a_pushed_compose_file_is_followed() {
@@ -34,4 +35,35 @@ fn an_untracked_override_counts_once_containers_were_made_with_it() {
     sandbox.plan_then_sync(0);
     assert!(sandbox.has_env("wiki", "LEVEL=2"));
     sandbox.settled();
+}
+
+#[test]
+fn a_rename_waits_for_the_files_of_the_host_whether_or_not_git_ever_had_them() {
+    let uses = "    environment: ['LEVEL=${LEVEL:-0}']\n    volumes: [./key:/key:ro]\n";
+    let files = [("apps/wiki/.env", "LEVEL=2"), ("apps/wiki/key", "secret")];
+    for (was_tracked, project) in [(true, "SANDBOX-wiki"), (false, "SANDBOX-{name}")] {
+        let settings = json!({ "compose_project_name": project, "on_removed": "down" });
+        let Some(sandbox) = with_wiki(&settings) else { return };
+        if was_tracked {
+            sandbox.commit(&files, "Add files");
+        } else {
+            sandbox.write_beside_wiki(".env", files[0].1);
+            sandbox.write_beside_wiki("key", files[1].1);
+        }
+        sandbox.push_stacks(&[("wiki", uses)]);
+        sandbox.renew(["sync"]).expect(0);
+        sandbox.author("rm -q --ignore-unmatch apps/wiki/.env apps/wiki/key");
+        sandbox.commit(&[(".gitignore", ".env\nkey\n")], "Ignore them");
+        sandbox.renew(["sync"]).expect(0);
+
+        let before = sandbox.ids();
+        sandbox.push_after("mv apps/wiki apps/notes");
+        for name in ["key", ".env"] {
+            sandbox.renew(["sync"]).shows(&[&format!("apps/wiki/{name} has stayed behind")]);
+            sandbox.only_changed(&before, &[]);
+            shell(&sandbox, &format!("cd SANDBOX/apps; mkdir -p notes; cp wiki/{name} notes"));
+        }
+        sandbox.renew(["sync"]).expect(0);
+        assert_eq!(sandbox.shell_in("wiki", "echo $LEVEL $(cat /key)"), "2 secret");
+    }
 }

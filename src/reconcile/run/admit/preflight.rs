@@ -1,6 +1,6 @@
 //! The checks that look at the plan of one service alone. Changes no container.
 
-use super::{blocked, denied, missing_images, namespaces, paused_dependents};
+use super::{blocked, denied, left_files, missing_images, namespaces, paused_dependents};
 use crate::decide::data::Keys;
 use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::docker::engine::ContainerId;
@@ -101,6 +101,7 @@ pub fn impossible(
         let forward: Vec<&Action> = actions.iter().filter(|a| !target.restores(&a.key())).collect();
         impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
         impossible.extend(denied::blocked(scope, plan, &forward));
+        impossible.extend(left_files::blocked(scope, plan, &forward)?);
         impossible.extend(namespaces::blocked(scope.service, &forward));
         impossible.extend(paused_dependents::blocked(scope, plan, &forward)?);
     }

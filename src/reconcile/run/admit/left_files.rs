@@ -1,0 +1,81 @@
+//! The obstacle of files of the host that stay behind when a stack's folder is renamed, since git does not move
+//! them. Docker would make an empty folder in place of a mounted one, and variables would fall to their defaults.
+//! Changes nothing.
+
+use std::path::{Path, PathBuf};
+
+use crate::decide::plan::Action;
+use crate::git::tracked;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::model::opened::path_of;
+use crate::reconcile::preflight::Blocked;
+use crate::reconcile::run::comparison::Comparison;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::stack::{Stack, declared};
+
+/// Finds the `actions` that would create the first container in a new folder without such a file.
+///
+/// # Errors
+/// Fails if git cannot list its files.
+pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<Blocked, Problem> {
+    let (mut blocked, Plan { target, observation, .. }) = (Blocked::new(), plan);
+    let Some(moved) = scope.service.discovered.as_ref().and_then(|it| it.moved.as_ref()) else {
+        return Ok(blocked);
+    };
+    let (git, record) = (scope.cx.git, &observation.record);
+    for action in actions.iter().filter(|it| it.makes() && target.follows_git(&it.key())) {
+        let key = action.key();
+        let Some((stack, service)) = declared(&target.stacks.list, &key) else { continue };
+        let folder = stack.folder(scope.top());
+        let has_arrived =
+            observation.facts_of(&key).any(|it| it.working_dir.as_deref() == folder.to_str());
+        if has_arrived || record.is_release() && !Comparison::new(plan, record).is_change(action) {
+            continue;
+        }
+        for (name, cause) in lacking(stack, service, scope.top()) {
+            for former in moved.folders().map(|former| git.base().join(former).join(&name)) {
+                if scope.top().join(&former).exists() && is_of_host(scope, &former)? {
+                    blocked.insert(
+                        key.clone(),
+                        problem(&scope.top().join(former), &folder.join(&name), &cause),
+                    );
+                }
+            }
+        }
+    }
+    Ok(blocked)
+}
+
+/// The files below its folder that a `service` would read, and that neither git nor the host has there. The
+/// data guard asks about writable mounts.
+fn lacking(stack: &Stack, service: &serde_json::Value, top: &Path) -> Vec<(PathBuf, Cause)> {
+    let folder = stack.folder(top);
+    let mounts = service["volumes"].as_array().into_iter().flatten();
+    let binds = mounts.filter(|it| it["type"] == "bind" && it["read_only"] == true);
+    let mut files = vec![(folder.join(".env"), Cause::ComposeEnvFile)];
+    files.extend(binds.filter_map(path_of).map(|path| (path.into(), Cause::MountMissing)));
+
+    let comes = |path: &Path| {
+        let path = path.strip_prefix(top).ok().and_then(Path::to_str).unwrap_or_default();
+        stack.resolved.sources.contains_key(path) || stack.resolved.tracked.contains_key(path)
+    };
+    files.retain(|(path, _)| !path.exists() && !comes(path));
+    let below =
+        |(path, cause): (PathBuf, _)| Some((path.strip_prefix(&folder).ok()?.into(), cause));
+    files.into_iter().filter_map(below).collect()
+}
+
+/// Returns true if git does not track a path, or is about to cede it.
+fn is_of_host(scope: RunScope<'_>, path: &Path) -> Result<bool, Problem> {
+    let is_ceded = scope.cx.worktree.choice.ceded.leaving.contains(&*path.to_string_lossy());
+    Ok(is_ceded || !tracked::list(scope.cx.git)?.has(path))
+}
+
+fn problem(former: &Path, new: &Path, cause: &Cause) -> Problem {
+    Problem::setup(
+        cause.clone(),
+        format!("the stack's folder was renamed, and {} has stayed behind", former.display()),
+        format!("copy it to {}; or remove it, if the stack is to do without", new.display()),
+    )
+}
