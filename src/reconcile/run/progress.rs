@@ -9,6 +9,7 @@ use super::applied::Applied;
 use super::change::snapshot::Snapshotting;
 use super::change::todo::Todo;
 use super::change::{self, Applying, early, evidence, ordered, restore, revival};
+use super::comparison::Comparison;
 use super::copies::data_record;
 use super::images::builds::Building;
 use super::images::meanwhile::Meanwhile;
@@ -76,9 +77,12 @@ impl Progress {
             }
             Stage::AwaitHooks(_) | Stage::Build(..) | Stage::Snapshot(_) if !scope.is_inner() => {
                 let memory = LazyCell::new(|| record.memory());
+                let comparison = Comparison::new(&self.plan, record);
                 let changes = |action: &&Action| {
                     action.step != Step::Nothing
-                        && (!record.is_release() || is_change(action, &target.desired, &memory))
+                        && (!record.is_release()
+                            || is_change(action, &target.desired, &memory)
+                            || comparison.is_change(action))
                 };
                 tracker.changing = actions.iter().filter(changes).map(Action::key).collect();
                 let is_open = |key: &_| record.attempt(key).is_some_and(|attempt| !attempt.ended);
