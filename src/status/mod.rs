@@ -96,7 +96,7 @@ pub struct Document<'s> {
     services: Vec<ServicePart<'s>>,
     /// What somebody should look at.
     needs_human: &'s [Attention],
-    /// What can wait, such as `service_removed`, `new_stack`, `orphan`, `volume_differs`, and the risks
+    /// What can wait, such as `service_removed`, `new_stack`, `orphan`, `volume_differs`, `network_differs`, and the risks
     /// `exposes_repository`, `remote_unprotected` and `env_file_open`. Mounts are those that the last run saw.
     warnings: &'s [Attention],
     /// The [local work](rules/drift.md#local-work-and-untracked-files) that syncs have saved, the oldest

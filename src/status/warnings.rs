@@ -21,7 +21,8 @@ pub(super) fn of_leftovers(service: &ServiceAnswers) -> Vec<Attention> {
         warnings.push(Attention::new(Some(name), "orphan", message, resolution));
     }
     for network in &service.left_networks {
-        let message = format!("{network} differs from git, since a rollback could not take it back");
+        let message =
+            format!("{network} differs from git, since a rollback could not take it back");
         let resolution =
             format!("once nothing else is in its way, `renew accept {name}` recreates it");
         warnings.push(Attention::new(Some(name), "network_differs", message, resolution));

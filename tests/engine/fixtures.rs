@@ -1,5 +1,7 @@
 //! Stacks and sandboxes that many tests start from.
 
+use std::sync::LazyLock;
+
 use crate::support::{Output, Sandbox};
 
 /// The stack that most tests start with.
@@ -95,4 +97,17 @@ pub fn web_running() -> Option<Sandbox> {
     sandbox.commit(&[("compose.yaml", &web(""))], "A web");
     sandbox.renew(["sync", "app"]).expect(0);
     Some(sandbox)
+}
+
+/// The environment in which the clock of a program is shifted, as by `+2h`.
+pub fn clock(offset: &str) -> [(&str, &str); 4] {
+    static LIBRARY: LazyLock<String> = LazyLock::new(|| {
+        format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH)
+    });
+    [
+        ("LD_PRELOAD", &LIBRARY),
+        ("FAKETIME", offset),
+        ("DONT_FAKE_MONOTONIC", "1"),
+        ("NO_FAKE_STAT", "1"),
+    ]
 }

@@ -73,6 +73,7 @@ mod data_guards {
     pub mod moved_volume;
     mod needless_questions;
     mod network_back;
+    mod orphans;
 }
 mod faults {
     pub mod concurrency;
@@ -168,6 +169,7 @@ mod reporting {
     pub mod status_after_failure;
 }
 mod rollback {
+    mod additions;
     mod as_it_was;
     pub mod restore;
 }

@@ -91,6 +91,7 @@ mod faults {
     pub mod attempts;
     pub mod host;
     pub mod killed_in_remedy;
+    mod no_starts;
     pub mod outages;
     pub mod races;
 }

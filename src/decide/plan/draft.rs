@@ -51,9 +51,10 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
             (Some(renamed), _) => (Step::Remove, describe_rename(renamed, &all)),
             (None, Orphans::Remove) => match (&desired.leaving, anonymous_volume(&key, observed)) {
                 (Some(leaving), _) => (Step::Remove, leaving.detail()),
-                (None, Some(volume)) => {
-                    (Step::Nothing, format!("no longer in any compose file; kept, because {volume}"))
-                }
+                (None, Some(volume)) => (
+                    Step::Nothing,
+                    format!("no longer in any compose file; kept, because {volume}"),
+                ),
                 (None, None) => {
                     (Step::Remove, "no longer in any compose file of this project".to_owned())
                 }

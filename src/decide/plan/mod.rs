@@ -32,10 +32,10 @@ pub use dependents::{settle, together};
 pub use detail::{BACK, DetailKind, changed_keys_in};
 pub use draft::wanted;
 pub(crate) use gist::{Gist, networks as networks_in_words};
-pub(crate) use guard::{anonymous_volume, moves_mount_of, once_used, topology_fingerprint};
 pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
 };
+pub(crate) use guard::{anonymous_volume, moves_mount_of, once_used, topology_fingerprint};
 pub use key::ServiceKey;
 pub(crate) use leaving::Leaving;
 pub use limits::blocked;

@@ -138,3 +138,20 @@ fn a_name_conflict_is_recognised() {
     assert_eq!(taken_name(words), Some("8c084e4d193b_p-a-1"));
     assert_eq!(taken_name("port is already allocated"), None);
 }
+
+#[test]
+fn an_error_ends_where_it_would_quote_an_env_file() {
+    for (said, shown) in [
+        (r#"line 1: unexpected character "$" in variable name "a$b=c""#, "in variable name ***"),
+        (r#"unexpected character "\x00" in variable name "P\x00W\x00""#, "saved as UTF-8"),
+        ("/a/.env: line 2: unterminated quoted value 'plum", "unterminated quoted value ***"),
+        (r#"failed to read /a/.env: Invalid template: "${plum""#, "Invalid template ***"),
+        ("invalid env file: invalid utf8 bytes at line 1: [255 254 80 0]", "saved as UTF-8"),
+        ("invalid env file: no variable name on line '=plum'", "no variable name on line ***"),
+        ("invalid env file: variable 'a plum' contains whitespaces", "variable ' ***"),
+        ("service web has neither an image\nnor a build", "neither an image\nnor a build"),
+    ] {
+        let cut = super::compose::without_env_text(said);
+        assert!(cut.ends_with(shown), "{cut}");
+    }
+}

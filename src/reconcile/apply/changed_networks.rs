@@ -45,7 +45,8 @@ impl Apply<'_> {
         (todo, way): (&[Action], Way),
         record: &Record,
     ) -> Result<Vec<ChangedNetwork>, Problem> {
-        let preflight = Preflight::new(self.clients, self.stacks, self.observation, todo, &self.top);
+        let preflight =
+            Preflight::new(self.clients, self.stacks, self.observation, todo, &self.top);
         let observed = find(desired, &self.observation.record);
         let mut changed = Vec::new();
         for mut network in examine(&preflight, (stack, desired), record)? {
@@ -118,4 +119,3 @@ pub(super) fn shield(work: &StackWork<'_>, model: &mut Value) -> Result<(), Prob
     }
     Ok(())
 }
-

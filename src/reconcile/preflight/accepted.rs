@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, Desired, Reason, ServiceKey, dangers, moves_mount_of, withholds};
+use crate::decide::plan::{
+    Action, Desired, Reason, ServiceKey, dangers, moves_mount_of, withholds,
+};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::topology::follow_volume_names;
 use crate::reconcile::stack::Stacks;

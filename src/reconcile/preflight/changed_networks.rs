@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use super::addresses;
 use super::lookup::{Blocked, Preflight};
 use super::networks::{belongs_to, check_subnet};
-use super::addresses;
 use crate::decide::plan::{Danger, DangerKind, DesiredStack, Step, changed_topology};
 use crate::docker::engine::{Container, NetworkInspected};
 use crate::problem::{Cause, Problem};
@@ -51,7 +51,8 @@ pub fn examine(
     (stack, desired): (&Stack, &DesiredStack),
     record: &Record,
 ) -> Result<Vec<ChangedNetwork>, Problem> {
-    let made = Vec::from_iter(preflight.candidates().filter(|it| desired.service(&it.key).is_some()));
+    let made =
+        Vec::from_iter(preflight.candidates().filter(|it| desired.service(&it.key).is_some()));
     let Some(first) = made.first() else { return Ok(Vec::new()) };
     let leaving = leaving(preflight, (stack, desired));
     let mut all = Vec::new();
@@ -60,7 +61,8 @@ pub fn examine(
         members.retain(|name| desired.services[name].networks.contains(&danger.topology));
         let goes_back = members.iter().any(|name| stack.recorded.contains(name));
         let found = preflight.clients.engine()?.network(real)?;
-        let own = found.filter(|it| belongs_to(it, &desired.project) || !stack.uses_foreign_networks());
+        let own =
+            found.filter(|it| belongs_to(it, &desired.project) || !stack.uses_foreign_networks());
         let Some(network) = own else {
             all.push(ChangedNetwork { danger, members, goes_back, renewal: Renewal::Free });
             continue;
@@ -86,7 +88,11 @@ pub fn key_of(danger: &Danger) -> &str {
 }
 
 /// Finds the compose services whose fixed address a `network` lacks, which stays for this `reason`.
-pub fn stranded(preflight: &Preflight<'_>, network: &NetworkInspected, reason: &Problem) -> Blocked {
+pub fn stranded(
+    preflight: &Preflight<'_>,
+    network: &NetworkInspected,
+    reason: &Problem,
+) -> Blocked {
     let mut blocked = Blocked::new();
     for candidate in preflight.candidates() {
         if let Some(address) = addresses::outside(&candidate, network) {

@@ -98,7 +98,9 @@ pub(super) fn check_subnet(
     network: &str,
     definition: &Value,
 ) -> Result<Option<Problem>, Problem> {
-    let Some((subnet, holder)) = holder_of_subnet(preflight, network, definition)? else { return Ok(None) };
+    let Some((subnet, holder)) = holder_of_subnet(preflight, network, definition)? else {
+        return Ok(None);
+    };
     let message = format!(
         "{name} needs the network {network} with the subnet {subnet}, which {} has",
         describe_network(holder)

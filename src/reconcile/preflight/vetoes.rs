@@ -109,8 +109,8 @@ impl Source {
         match self {
             Move | WayBack | Resolve | EarlyStart | Image | Snapshot | Attempt | Script | Lease
             | Update | Turn | NotRequested | Record => true,
-            Job | Down | OldImage | Preflight | Network | Refusal | Deferral | DeniedFile | Failure
-            | Delay | Quarantine | Privilege => false,
+            Job | Down | OldImage | Preflight | Network | Refusal | Deferral | DeniedFile
+            | Failure | Delay | Quarantine | Privilege => false,
         }
     }
 }

@@ -299,7 +299,8 @@ fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetw
         record.pending.left_networks.insert(staying.name.clone(), staying.id.clone());
         return;
     }
-    let (key, Some(project)) = (&network.danger.topology, record.projects.get_mut(&stack.project)) else {
+    let (key, Some(project)) = (&network.danger.topology, record.projects.get_mut(&stack.project))
+    else {
         return;
     };
     let hash = &stack.topology[key];

@@ -72,7 +72,8 @@ fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
     let mut applied = Applied::new(&observation, record);
     if !scope.is_inner() {
         let inherited = inherited::actions(&target, record, &observation).into_iter();
-        (applied.by_hand, applied.resumed) = inherited.partition(|it| it.gist == Gist::StartedByHand);
+        (applied.by_hand, applied.resumed) =
+            inherited.partition(|it| it.gist == Gist::StartedByHand);
     }
 
     let plan = Plan::draft(scope, target, observation, record);

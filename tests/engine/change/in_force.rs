@@ -164,13 +164,15 @@ fn new_mounts_follow_their_compose_file() {
 
 #[test]
 fn a_rollback_by_hand_removes_what_was_added_since() {
-    let database = |name| beside(name, "3", "restart: always, volumes: ['../rows:/data', /spare]");
+    let database = |name, spare| {
+        beside(name, "3", &format!("restart: always, volumes: ['../rows:/data', {spare}]"))
+    };
     let named = "container_name: SANDBOX-entrance";
-    let old = web("1", &format!("    {named}\n")) + &database("db");
+    let old = web("1", &format!("    {named}\n")) + &database("db", "");
     let Some(sandbox) = running(json!({"remove_orphans": true}), &old) else { return };
     let new = [
         web("1", ""),
-        database("renamed"),
+        database("renamed", "/spare"),
         beside("proxy", "3", named),
         beside("worker", "3", ""),
         beside("queue", "3", "volumes: [/data], depends_on: [relay]"),
@@ -182,7 +184,7 @@ fn a_rollback_by_hand_removes_what_was_added_since() {
         let names = "{{range .Mounts}}{{if eq .Type \"volume\"}}{{.Name}}{{end}}{{end}}";
         sandbox.docker(["inspect", "-f", names, &container])
     };
-    let mut spares = vec![spare_of("db")];
+    let mut spares = Vec::new();
     push(&sandbox, &new.concat());
     sandbox.renew(["sync"]).expect(0);
     sandbox.shell_in("queue", "echo mail >/data/jobs");
@@ -190,9 +192,9 @@ fn a_rollback_by_hand_removes_what_was_added_since() {
 
     let back = sandbox.renew(["rollback", "app"]).expect(0);
     assert!(back.stderr.contains("queue is no part of release 1, but stays"), "{back}");
+    back.shows(&[&format!("its /spare stays behind in volume {}", spares[0])]);
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["db", "queue", "relay", "web"]);
-    spares.push(spare_of("db"));
     sandbox.renew(["follow", "app"]).expect(0);
     assert_eq!(
         Vec::from_iter(sandbox.ids().into_keys()),

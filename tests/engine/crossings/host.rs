@@ -101,11 +101,7 @@ impl Host {
             }
             Change::AllData => self.set("snapshot", true),
             Change::Overridden => self.stack["services"]["db"]["entrypoint"] = json!(["false"]),
-            Change::GitTag
-            | Change::MovedTag
-            | Change::Variable
-            | Change::File
-            | Change::Reclaimed => {}
+            Change::GitTag | Change::MovedTag | Change::Variable | Change::File => {}
         }
         if self.cell.state == State::SharedFile {
             let script = PROGRAM.replace(">>/data/log", "").replace(">>/ledger/starts", "");
@@ -127,10 +123,6 @@ impl Host {
             let file = self.sandbox.host.join("apps/shop/compose.override.yaml");
             fs::write(file, "services: {db: {entrypoint: [busybox, env]}}").expect("a file");
             self.compose("up -d");
-        } else if self.cell.change == Change::Reclaimed {
-            self.renew("sync").expect(0);
-            self.write_in_git(".gitignore", "conf");
-            self.sandbox.push_after("rm conf");
         }
     }
 
@@ -153,10 +145,6 @@ impl Host {
             }
             Change::Variable | Change::Overridden => db["environment"]["VARIABLE"] = json!(value),
             Change::File => self.write_in_git("conf", value),
-            Change::Reclaimed => {
-                self.write_in_git(".gitignore", "");
-                self.write_in_git("conf", value);
-            }
             Change::Secret => self.sandbox.write("secret.env", &format!("SECRET='{value}'\n")),
             Change::Sealed => {
                 let sealed = Tool::Age.seal(&self.sandbox, &format!("PW={value}\n"));

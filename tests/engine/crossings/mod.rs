@@ -28,8 +28,7 @@ const SAMPLE: &str = "Settled:Secret:BesideDaemon Approval:GitTag:OtherUp TooNew
     SharedFile:File:Removed Quarantined:GitTag:Neighbour Held:MovedTag:Up \
     FailedRollback:Variable:Up Window:Build:Left Gate:File:LostState Backup:Variable:RenamedService \
     Job:AllData:Removed Download:MovedTag:Removed Window:File:TornFile \
-    Approval:StatelessBuild:Nothing ApprovalInGit:MovedTag:LostState Quarantined:Overridden:Removed \
-    Window:Reclaimed:Removed";
+    Approval:StatelessBuild:Nothing ApprovalInGit:MovedTag:LostState Quarantined:Overridden:Removed";
 
 /// Further cells at known seams, which `make crossings` runs with every seed.
 const SEAMS: &str = "Window:MovedTag:Pull Approval:MovedTag:Up Approval:GitTag:RenewUp \

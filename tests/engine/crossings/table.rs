@@ -71,8 +71,6 @@ axis! {
         /// The same in a stack that runs with an untracked override.
         Overridden,
         File,
-        /// The same for a file that git has ceded to the host, and now tracks again.
-        Reclaimed,
         Secret,
         Sealed,
     }
@@ -221,12 +219,6 @@ impl Cell {
             }
             (_, Event::RenamedService | Event::RenamedFolder) if change == Change::Overridden => {
                 "no commit renames anything in a file of the host"
-            }
-            (_, Event::TornFile) if change == Change::Reclaimed => {
-                "git cannot mend a file of the host"
-            }
-            (_, Event::LostState | Event::Left) if change == Change::Reclaimed => {
-                "without the list of ceded files, the host's file is in the way like any other"
             }
             _ => return None,
         })

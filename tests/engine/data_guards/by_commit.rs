@@ -175,3 +175,29 @@ fn the_command_takes_several_names_and_no_unknown_one() {
     sandbox.renew(["sync"]).expect(0);
     assert!(!has_volume(&sandbox, "old"));
 }
+
+#[test]
+fn the_consent_to_a_moved_mount_ends_with_its_rollback() {
+    let crashing = stack("new", "1")
+        .replace("    volumes:", "    command: ['false']\n    restart: always\n    volumes:");
+    for by_commit in [true, false] {
+        let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+        push(&sandbox, &crashing);
+        let line = offered_line(&sandbox);
+        if by_commit {
+            push_with(&sandbox, &crashing, &line);
+        } else {
+            sandbox.renew(["accept", "app"]).expect(0);
+        }
+        sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
+
+        push_with(&sandbox, &stack("new", "1"), &line);
+        let asked = sandbox.renew(["sync"]).expect(3).shows(&["both places have been used"]);
+        assert!(!asked.stdout.contains("move the data") && has_volume(&sandbox, "old"), "{asked}");
+        let new_line = offered_line(&sandbox);
+        assert_ne!(new_line, line);
+        push_with(&sandbox, &stack("new", "1"), &new_line);
+        sandbox.renew(["sync"]).expect(0);
+        assert!(has_volume(&sandbox, "new"));
+    }
+}

@@ -4,7 +4,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::support::{Sandbox, text};
+use crate::fixtures::shell;
+use crate::support::{Sandbox, needs, text};
 
 /// A folder outside the repository that can be taken away.
 struct Share(PathBuf);
@@ -212,4 +213,31 @@ fn a_share_that_vanishes_in_probation_quarantines_nothing() {
     });
     sandbox.renew(["sync", "--json"]).shows(&["has vanished"]);
     assert!(sandbox.record()["quarantine"].is_null());
+}
+
+#[test]
+fn a_device_that_vanishes_in_probation_costs_no_version() {
+    let Some(sandbox) = published().filter(|_| needs::root()) else { return };
+    let stick = sandbox.root().join("stick");
+    let plug_in = || shell(&sandbox, "mknod stick c 1 3");
+    plug_in();
+    let program = "[sh, -c, 'trap \"exit 1\" USR1; sleep 999 & wait']";
+    for tag in [1, 2] {
+        let stack = format!(
+            "services: {{web: {{image: 'IMAGES/web:{tag}', healthcheck: {{test: [NONE]}}, \
+             stop_grace_period: 0s, devices: ['{}:/dev/stick'], command: {program}}}}}",
+            stick.display()
+        );
+        sandbox.commit(&[("compose.yaml", &stack)], "Next");
+        sandbox.renew(["sync"]).expect(0);
+    }
+    let id = &sandbox.ids()["web"][0];
+    shell(&sandbox, "rm stick");
+    sandbox.trigger(id, "kill -USR1 1");
+    sandbox.docker(["wait", id]);
+    sandbox.renew(["sync"]).expect(2).shows(&["stick"]);
+    plug_in();
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.runs(&["web"]);
+    assert!(sandbox.version("web").starts_with("web:2 "));
 }

@@ -1,7 +1,10 @@
 //! SIGKILL in the middle of a change: renew alone, or together with everything it started.
 
+use serde_json::json;
+
+use crate::change::asking::{configure, events, running, web};
 use crate::chaos::{Call, Ended, Point, Route, Source, Victim, World};
-use crate::support::Sandbox;
+use crate::support::{Sandbox, wait_for};
 use crate::{SLOW, slow_running};
 
 /// One sync must be enough to reach the new version, with nothing left of the interrupted one.
@@ -171,4 +174,28 @@ fn a_kill_during_verification_leaves_the_verdict_to_the_next_run() {
     let point: Point = "change:watch:2:before:renew".parse().expect("a point");
     let ended = world.run(point).unwrap_or_else(|why| panic!("make chaos POINT={point}\n{why}"));
     assert_eq!(ended, Ended::Recovered(1));
+}
+
+#[test]
+fn a_change_that_the_next_run_verifies_gets_its_entry_and_its_notice() {
+    let lasting = "    restart: always\n    stop_grace_period: 0s\n";
+    let Some(sandbox) = running(json!({}), &web("1", lasting)) else { return };
+    configure(&sandbox, json!({ "verify": { "soak": "5m" } }));
+    let commit = sandbox.commit(&[("compose.yaml", &web("2", lasting))], "The second");
+    let sync = sandbox.start_renew(["sync"]);
+    wait_for("the soak", 120, || {
+        sandbox.renew(["status", "--json"]).stdout.contains("\"watching\"").then_some(())
+    });
+    sync.kill_alone();
+
+    configure(&sandbox, json!({}));
+    let before = sandbox.ids();
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.settled();
+    sandbox.only_changed(&before, &[]);
+    let notices = events(&sandbox, "changed");
+    assert_eq!((notices.len(), &notices[1]["commit"]), (2, &json!(commit)), "{notices:#?}");
+    assert_eq!(notices[1]["change"]["result"], "changed");
+    sandbox.renew(["history", "app"]).shows(&["The second"]);
+    sandbox.renew(["why", "app"]).shows(&[&commit[..12]]);
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::ceding::{
     FILES, assert_host_has, assert_web_has, cede, edit, notices, running, stack, track,
 };
-use crate::change::asking::{asked, closed_window, configure, push};
+use crate::change::asking::{closed_window, configure, push};
 use crate::support::Sandbox;
 
 fn saved(sandbox: &Sandbox) -> usize {
@@ -53,26 +53,54 @@ fn no_rollback_brings_the_content_of_git_back() {
 }
 
 #[test]
-fn a_failed_commit_that_tracks_them_again_gives_them_back() {
-    gives_them_back("new", "bad");
+fn the_revert_of_a_failed_commit_keeps_the_live_files() {
+    let Some(sandbox) = running() else { return };
+    cede(&sandbox, "bad");
+    sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
+    edit(&sandbox, "live");
+    track(&sandbox, "old", "1");
+    sandbox.renew(["sync"]).expect(1).shows(&["take it out of git again"]);
+    assert_host_has(&sandbox, "live");
+    assert_ne!(sandbox.renew(["wait", "--timeout", "0"]).code, 0);
+    cede(&sandbox, "1");
+    sandbox.plan_then_sync(0);
+    assert_web_has(&sandbox, "live");
+    sandbox.settled();
 }
 
 #[test]
-fn bad_content_that_git_brings_back_does_not_stay() {
-    gives_them_back("bad", "1");
+fn each_use_of_such_a_file_holds_its_service_and_no_other() {
+    for file in FILES {
+        let Some(sandbox) = running() else { return };
+        let side =
+            "name: SANDBOX-side\nservices: {side: {image: 'IMAGES/web:1', network_mode: none}}";
+        sandbox.amend_config(|config| {
+            let entry = json!({ "name": "side", "compose_files": ["side/compose.yaml"] });
+            config["services"].as_array_mut().expect("a list").push(entry);
+        });
+        sandbox.draft("side/compose.yaml", side);
+        cede(&sandbox, "1");
+        sandbox.renew(["sync"]).expect(0);
+        fs::write(sandbox.host.join(file), "VALUE=mine").expect("a file");
+        let before = sandbox.ids();
+        sandbox.draft("side/compose.yaml", &side.replace("none", "none, user: '1'"));
+        track(&sandbox, "old", "2");
+        let run = sandbox.plan_then_sync(1);
+        run.result("side", "changed").trouble().says("untracked_in_the_way", &[file], "git rm");
+        sandbox.only_changed(&before, &["side"]);
+    }
 }
 
-fn gives_them_back(value: &str, level: &str) {
+#[test]
+fn a_failed_commit_that_tracks_the_same_content_gives_the_files_back() {
     let Some(sandbox) = running() else { return };
     edit(&sandbox, "mine");
     cede(&sandbox, "1");
     sandbox.renew(["sync"]).expect(0);
-    track(&sandbox, value, level);
+    track(&sandbox, "mine", "bad");
     sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
+    sandbox.renew(["sync"]).expect(2);
     assert_web_has(&sandbox, "mine");
-    sandbox.renew(["sync"]);
-    assert_web_has(&sandbox, "mine");
-    assert_eq!(saved(&sandbox), 1);
     cede(&sandbox, "1");
     sandbox.plan_then_sync(0);
     assert_web_has(&sandbox, "mine");
@@ -80,43 +108,43 @@ fn gives_them_back(value: &str, level: &str) {
 }
 
 #[test]
-fn the_files_stay_as_they_are_while_the_window_is_closed() {
+fn a_rollback_restores_what_an_earlier_renew_has_replaced() {
     let Some(sandbox) = running() else { return };
-    let wait_and_deploy = |value: &str| {
-        configure(&sandbox, json!({ "windows": closed_window() }));
-        let before = sandbox.ids();
-        for _ in 0..2 {
-            sandbox.plan_then_sync(0).result("app", "deferred");
-            sandbox.renew(["compose", "app", "config"]).expect(0);
-            assert_host_has(&sandbox, "mine");
-        }
-        sandbox.only_changed(&before, &[]);
-        assert_eq!((notices(&sandbox), saved(&sandbox)), (1, 0));
-        configure(&sandbox, json!({}));
-        sandbox.plan_then_sync(0).result("app", "changed");
-        assert_web_has(&sandbox, value);
-    };
     edit(&sandbox, "mine");
-    cede(&sandbox, "2");
-    wait_and_deploy("mine");
+    cede(&sandbox, "1");
+    sandbox.renew(["sync"]).expect(0);
+    let git = |args: &[&str]| sandbox.git(&sandbox.host, args);
+    git(&[&["add", "-f"][..], &FILES].concat());
+    let saved = git(&["commit-tree", "-m", "files of the host", &git(&["write-tree"])]);
+    git(&["reset", "-q"]);
+    edit(&sandbox, "new");
     track(&sandbox, "new", "2");
-    wait_and_deploy("new");
+    sandbox.renew(["sync"]).expect(0);
+    let entries = FILES.map(|path| (path.to_owned(), json!({ "saved_in": saved })));
+    let list = json!({ "format": 1, "ceded": serde_json::Map::from_iter(entries) });
+    sandbox.write("state/ceded-files.json", &list.to_string());
+
+    sandbox.renew(["rollback", "app"]).expect(0);
+    assert_web_has(&sandbox, "mine");
 }
 
 #[test]
-fn files_that_come_back_wait_for_the_approval_of_their_commit() {
+fn the_files_stay_as_they_are_while_the_window_is_closed() {
     let Some(sandbox) = running() else { return };
-    sandbox.publish("web:2");
-    configure(&sandbox, json!({ "approval": "major" }));
-    cede(&sandbox, "1");
-    sandbox.renew(["sync"]).expect(0);
-    track(&sandbox, "new", "1");
-    push(&sandbox, &stack("1").replace("web:1", "web:2"));
+    edit(&sandbox, "mine");
+    cede(&sandbox, "2");
+    configure(&sandbox, json!({ "windows": closed_window() }));
+    let before = sandbox.ids();
     for _ in 0..2 {
-        asked(&sandbox);
-        assert_web_has(&sandbox, "old");
+        sandbox.plan_then_sync(0).result("app", "deferred");
+        sandbox.renew(["compose", "app", "config"]).expect(0);
+        assert_host_has(&sandbox, "mine");
     }
-    assert_eq!(saved(&sandbox), 0);
+    sandbox.only_changed(&before, &[]);
+    assert_eq!((notices(&sandbox), saved(&sandbox)), (1, 0));
+    configure(&sandbox, json!({}));
+    sandbox.plan_then_sync(0).result("app", "changed");
+    assert_web_has(&sandbox, "mine");
 }
 
 #[test]

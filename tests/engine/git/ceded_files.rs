@@ -1,9 +1,11 @@
 //! The main path of files that leave git and stay on the host.
 
-use super::ceding::{assert_web_has, cede, edit, notices, running, track};
+use std::fs;
+
+use super::ceding::{FILES, assert_web_has, cede, edit, notices, running, track};
 
 #[test]
-fn files_that_leave_git_stay_in_use_until_it_tracks_them_again() {
+fn files_that_leave_git_stay_in_use_until_a_person_moves_them_aside() {
     let Some(sandbox) = running() else { return };
     edit(&sandbox, "mine");
     cede(&sandbox, "1");
@@ -12,11 +14,20 @@ fn files_that_leave_git_stay_in_use_until_it_tracks_them_again() {
     assert_web_has(&sandbox, "mine");
     sandbox.settled();
 
+    let before = sandbox.ids();
     track(&sandbox, "new", "1");
-    sandbox.renew(["plan"]).shows(&["a sync puts that aside"]);
+    let advice = "take it out of git again";
+    sandbox.plan_then_sync(1).trouble().says("untracked_in_the_way", &["git tracks"], advice);
+    sandbox.only_changed(&before, &[]);
+    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.renew(["sync"]).expect(1);
+    assert_web_has(&sandbox, "mine");
+
+    for path in FILES {
+        fs::remove_file(sandbox.host.join(path)).expect("to remove it");
+    }
     sandbox.plan_then_sync(0).result("app", "changed");
     assert_web_has(&sandbox, "new");
-    sandbox.renew(["status"]).shows(&["refs/renew/saved", "data/db.json"]);
     sandbox.settled();
     assert_eq!(notices(&sandbox), 1);
 }

@@ -5,7 +5,6 @@ use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
-use std::sync::LazyLock;
 
 use renew::control::http::{self, ServerResponse};
 use renew::push::host::keys::HostKeys;
@@ -17,21 +16,10 @@ use renew::push::sender::link::HostLink;
 use serde_json::{Value, json};
 
 use super::{refusal, running, shell};
+use crate::fixtures::clock;
 use crate::support::{Output, Running, Sandbox, run, text, wait_for};
 
 const REFUSED: &str = "the invitation is wrong, has expired or was used";
-
-fn clock(offset: &str) -> [(&str, &str); 4] {
-    static LIBRARY: LazyLock<String> = LazyLock::new(|| {
-        format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH)
-    });
-    [
-        ("LD_PRELOAD", &LIBRARY),
-        ("FAKETIME", offset),
-        ("DONT_FAKE_MONOTONIC", "1"),
-        ("NO_FAKE_STAT", "1"),
-    ]
-}
 
 fn unenrolled() -> Option<(Sandbox, Running)> {
     let sandbox = Sandbox::open()?;

@@ -463,3 +463,37 @@ fn no_private_copy_is_left_behind() {
     });
     assert!(!started.line.contains("app.env"), "compose reads what was hashed: {started:?}");
 }
+
+#[test]
+fn no_message_quotes_an_env_file_that_compose_rejects() {
+    let line = "DB_PASSWORD=plum81\r\n";
+    let units = |text: &str, order: fn(u16) -> [u8; 2]| -> Vec<u8> {
+        text.encode_utf16().flat_map(order).collect()
+    };
+    let marked = format!("\u{feff}{line}");
+    let cases = [
+        (".env", units(&marked, u16::to_le_bytes), "is in UTF-16"),
+        ("web.env", units(&marked, u16::to_be_bytes), "is in UTF-16"),
+        ("web.env", units(line, u16::to_le_bytes), "is in UTF-16"),
+        (".env", b"DB_PASSWORD(\xe4)=plum81\xe4\n".to_vec(), "in variable name ***"),
+    ];
+    let Some(sandbox) = Sandbox::open() else { return };
+    let stack = "services: {web: {image: 'IMAGES/web:1', env_file: web.env}}";
+    for (name, content, cause) in cases {
+        sandbox.draft(".env", "");
+        sandbox.draft("web.env", "");
+        fs::write(sandbox.root().join("author").join(name), content).expect("a file");
+        sandbox.commit(&[("compose.yaml", stack)], "Save it otherwise");
+        let synced = sandbox.renew(["sync"]).expect(1);
+        sandbox.host_pull();
+        for output in [synced, sandbox.renew(["status"]), sandbox.renew(["validate", "--compose"])]
+        {
+            let said = format!("{}{}", output.stdout, output.stderr).replace("\\x00", "");
+            let said = Vec::from_iter(said.split_whitespace()).join(" ");
+            assert!(
+                said.contains(cause) && !said.contains("plum") && !said.contains("DB_"),
+                "{output}"
+            );
+        }
+    }
+}

@@ -32,7 +32,8 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked
         let key = action.key();
         let is_in_the_way = |path: &&String| match plan.target.contested.0.contains(*path) {
             true => {
-                (mounts(plan, &key, path) || defines(plan, &key, path)) && comparison.is_change(action)
+                (mounts(plan, &key, path) || defines(plan, &key, path))
+                    && comparison.is_change(action)
             }
             false => action.follows() && mounts(plan, &key, path),
         };

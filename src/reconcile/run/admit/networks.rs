@@ -36,7 +36,8 @@ pub fn on_the_way_forward(
     if scope.is_rollback() {
         return Ok(blocked);
     }
-    let following = Vec::from_iter(actions.iter().filter(|it| target.follows_git(&it.key())).cloned());
+    let following =
+        Vec::from_iter(actions.iter().filter(|it| target.follows_git(&it.key())).cloned());
     let preflight =
         Preflight::new(scope.cx.clients, &target.stacks, observation, &following, scope.top());
     for stack in target.stacks.list.iter().zip(&target.desired.stacks) {
@@ -44,7 +45,8 @@ pub fn on_the_way_forward(
             if let Renewal::Impossible(_, problem) = network.renewal
                 && observation.record.accepted.contains(&network.danger.fingerprint)
             {
-                let keys = network.members.iter().map(|it| ServiceKey::new(&network.danger.project, it));
+                let keys =
+                    network.members.iter().map(|it| ServiceKey::new(&network.danger.project, it));
                 blocked.extend(keys.map(|key| (key, problem.clone())));
             }
         }

@@ -161,7 +161,9 @@ impl Ending<'_> {
         }
         let is_unlike = self.record.service(&key).is_some_and(|past| past.unlike.is_some());
         match self.hindrance(action) {
-            None if is_unlike || self.left_network(&key).is_some() => Position::waits(WaitsFor::Accept),
+            None if is_unlike || self.left_network(&key).is_some() => {
+                Position::waits(WaitsFor::Accept)
+            }
             None if self.is_left_to_person(&key) => Position::waits(WaitsFor::Recreate),
             None => Position::Matches,
             Some(position) if self.differs(action) => position,
@@ -212,7 +214,9 @@ impl Ending<'_> {
             && !build.is_some_and(|build| build.only_bases_changed);
         let is_begun = self.record.attempt(&key).is_some_and(|it| {
             it.goal.files != past.files
-                || observation.unproven.contains(&key) && !it.is_reopened() && it.goal.declared() != past.declared()
+                || observation.unproven.contains(&key)
+                    && !it.is_reopened()
+                    && it.goal.declared() != past.declared()
         });
         // Such a refusal is about the stack as a whole, as for a network that nothing uses.
         let is_refused = action.reason == Reason::Refused

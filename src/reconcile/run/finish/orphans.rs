@@ -11,7 +11,8 @@ use crate::state::compared::remove_orphan;
 
 /// The orphans that a plan keeps, and that have an anonymous volume.
 pub fn with_volume(plan: &Plan) -> Keys {
-    let kept = plan.actions.iter().filter(|it| (it.step, it.reason) == (Step::Nothing, Reason::Orphan));
+    let kept =
+        plan.actions.iter().filter(|it| (it.step, it.reason) == (Step::Nothing, Reason::Orphan));
     let keys = kept.map(|action| action.key());
     keys.filter(|key| anonymous_volume(key, &plan.observation.observed).is_some()).collect()
 }

@@ -12,7 +12,12 @@ use crate::reconcile::run::targets::start_outage;
 use crate::state::{Quarantine, Record, ServiceRecord};
 
 /// Gives a target that the engine could not start a later try, if the old version has not started either.
-pub fn excuse_unstarted(scope: RunScope<'_>, decision: &Decision, applied: &Applied, new: &mut Record) {
+pub fn excuse_unstarted(
+    scope: RunScope<'_>,
+    decision: &Decision,
+    applied: &Applied,
+    new: &mut Record,
+) {
     let is_unstarted = |entry: &Quarantine| Cause::from_key(&entry.reason) == Cause::CannotStart;
     let failed = applied.failed();
     for key in decision.going_back() {
@@ -24,7 +29,8 @@ pub fn excuse_unstarted(scope: RunScope<'_>, decision: &Decision, applied: &Appl
         }
         last.until = Some(scope.now() + CHANGE.after(last.tries));
         // A compose service that stays down for a cause of its own must not hold the others again and again.
-        let is_first = last.tries == 1 && !earlier.iter().any(|it| is_unstarted(it) && it.until.is_some());
+        let is_first =
+            last.tries == 1 && !earlier.iter().any(|it| is_unstarted(it) && it.until.is_some());
         if is_first && let Err(problem) = start_outage::begin(scope, key) {
             log::warn!("{}: {problem}", scope.name());
         }

@@ -97,7 +97,8 @@ pub fn conclude(
 ) -> Outcome {
     for (key, problem) in returning {
         let has_gone = forward.tried.iter().any(|it| it.belongs_to(key) && it.makes());
-        let fate = if has_gone { "went forward again, because" } else { "cannot go forward, although" };
+        let fate =
+            if has_gone { "went forward again, because" } else { "cannot go forward, although" };
         report.notes.push(format!("{} {fate} in the rollback {}", key.service, problem.message));
     }
     report.error = forward.error;

@@ -28,16 +28,19 @@ impl NetworkFacts {
             for (danger, real) in find(desired, record) {
                 let declared = stack.model().top("networks", key_of(&danger));
                 let own = record.services().filter(|(key, _)| key.project == danger.project);
-                let mut released = own.map(|(_, past)| &past.definition["networks"][key_of(&danger)]);
+                let mut released =
+                    own.map(|(_, past)| &past.definition["networks"][key_of(&danger)]);
                 let old = released.find(|it| it.is_object() && *it != declared);
-                let mut facts = old.map(|old| format!("; it differs in {}", difference(old, declared)));
+                let mut facts =
+                    old.map(|old| format!("; it differs in {}", difference(old, declared)));
                 let name = old.and_then(|old| old["name"].as_str()).unwrap_or(real);
                 let mut guests = clients.engine()?.lasting_containers()?;
                 guests.retain(|it| containers.iter().all(|own| own.id != it.id));
                 let guests = stacks_on(name, &guests);
                 if !guests.is_empty() {
                     let first = if name == real { ", and has to leave it first" } else { "" };
-                    *facts.get_or_insert_default() += &format!("; {guests} would be cut off{first}");
+                    *facts.get_or_insert_default() +=
+                        &format!("; {guests} would be cut off{first}");
                 }
                 all.extend(facts.map(|facts| (danger.description, facts)));
             }

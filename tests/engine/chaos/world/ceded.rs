@@ -1,4 +1,5 @@
-//! Two mounted files that the host edits. Each commit cedes one of them, and tracks the other again.
+//! Two mounted files. Each commit cedes one that the host has edited, and tracks the other again with the
+//! content that the host has.
 
 use std::fs;
 
@@ -23,7 +24,7 @@ impl Ceded {
         ceded
     }
 
-    /// Edits them on the host, and prepares the commit of this `turn`. After a bad one it tries the same again.
+    /// Edits the ceded one on the host, and prepares the commit of this `turn`. After a bad one it tries the same again.
     pub fn draft(&mut self, sandbox: &Sandbox, turn: usize, push: Push) {
         if self.last == Push::Good {
             std::mem::swap(&mut self.tracked, &mut self.ignored);
@@ -31,9 +32,8 @@ impl Ceded {
             sandbox.draft(".gitignore", self.ignored);
         }
         self.last = push;
-        for path in [self.tracked, self.ignored] {
-            fs::write(sandbox.host.join(path), of_host(turn)).expect("a file");
-        }
+        fs::write(sandbox.host.join(self.tracked), OF_GIT).expect("a file");
+        fs::write(sandbox.host.join(self.ignored), of_host(turn)).expect("a file");
         for reference in own_references(sandbox) {
             sandbox.git(&sandbox.host, &["update-ref", "-d", &reference]);
         }
@@ -59,30 +59,19 @@ impl World {
         fs::write(file, of_host).map_err(|cause| cause.to_string())
     }
 
-    /// Checks that the host's content is in place, or saved where git's has replaced it, and that nothing
-    /// else is saved.
+    /// Checks that the host's content is in place, and that nothing had to be saved.
     pub(super) fn host_keeps_its_content(&self) -> Result<(), String> {
         let git = |args: &[&str]| self.sandbox.git(&self.sandbox.host, args);
         let saved = own_references(&self.sandbox);
-        let Some(Ceded { tracked, ignored, last }) = self.ceded else {
-            return if saved.is_empty() { Ok(()) } else { Err(format!("{saved:?} were saved")) };
-        };
-        let of_host = of_host(self.pushes);
-        let (content, in_index) = match last {
-            Push::Good => (OF_GIT, tracked),
-            Push::Bad => (of_host.as_str(), ""),
-        };
+        if !saved.is_empty() {
+            return Err(format!("{saved:?} were saved"));
+        }
+        let Some(Ceded { tracked, ignored, last }) = self.ceded else { return Ok(()) };
+        let in_index = if last == Push::Good { tracked } else { "" };
         let read = |path| fs::read_to_string(self.sandbox.host.join(path)).unwrap_or_default();
         let found = [read(tracked), read(ignored), git(&["ls-files", "kept"])];
-        if found != [content, &of_host, in_index] {
+        if found != [OF_GIT, &of_host(self.pushes), in_index] {
             return Err(format!("{tracked}, {ignored} and the index have {found:?}"));
-        }
-        let mut contents =
-            Vec::from_iter(saved.iter().map(|it| git(&["show", &format!("{it}:{tracked}")])));
-        // A run that is killed after saving leaves the next one to save again.
-        contents.dedup();
-        if contents != [of_host] {
-            return Err(format!("{saved:?} have {contents:?} in {tracked}"));
         }
         Ok(())
     }

@@ -71,7 +71,7 @@ impl World {
                 || self.known[index].versions_with_cache.contains(&app.version),
             "a rollback must remove what its release never had",
         )?;
-        if stack.has(Part::Twin) {
+        if stack.has(Part::Twin) && !self.known[index].may_be_split {
             let web = self.container(index, "web");
             let version = web.and_then(|it| label(it, "org.opencontainers.image.version"));
             self.check(

@@ -269,7 +269,7 @@ impl Stack {
         if !self.has(Part::AnonymousVolume) {
             return compose_service("exec sleep 9999");
         }
-        let mut cache = compose_service("exec busybox httpd -f -h /ledger");
+        let mut cache = compose_service("trap exit TERM; busybox httpd -f -h /ledger & wait");
         cache["volumes"] = json!(["../../ledger:/ledger:ro", "/cache"]);
         cache
     }

@@ -118,8 +118,7 @@ impl Step {
     /// A change that concerns data or a network, something that happens on the host, and a way back or on.
     fn draw_regret(random: &mut Random, stacks: &[Stack], stack: usize) -> Vec<Step> {
         use Kind::*;
-        let mut change =
-            Step::of(random, &[Rework, Move, Renumber, Untrack], stacks, Some(stack));
+        let mut change = Step::of(random, &[Rework, Move, Renumber, Untrack], stacks, Some(stack));
         change.is_spoilt = random.below(3) == 0;
         let event = Step::of(random, &[Network, Network, Guest, Loss, Minor], stacks, Some(stack));
         let sequel = Step::of(random, &[change.kind, Relapse, Hold], stacks, Some(stack));
@@ -236,6 +235,7 @@ impl World {
             Kind::Untrack => self.git.stacks[index].tracks_live_file ^= true,
             other => panic!("{other:?} is no change"),
         }
+        self.known[index].may_be_split |= matches!(kind, Kind::Move | Kind::Untrack);
         self.change(index, Kind::Setting);
     }
 
@@ -248,7 +248,10 @@ impl World {
         if is_rollback && self.spool(index) != spool {
             self.give_up(index, Place::Spool);
         }
-        self.check(!ran || self.app(index).is_some(), "what ran before a rollback must run after it")
+        self.check(
+            !ran || self.app(index).is_some(),
+            "what ran before a rollback must run after it",
+        )
     }
 
     fn relapse(&mut self, index: usize) {

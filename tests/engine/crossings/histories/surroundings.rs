@@ -89,7 +89,8 @@ impl World {
 
     /// The networks of this history, by name.
     fn networks(&self) -> BTreeMap<String, Network> {
-        let format = "{{.Name}} {{(index .IPAM.Config 0).Subnet}}{{range .Containers}} {{.Name}}{{end}}";
+        let format =
+            "{{.Name}} {{(index .IPAM.Config 0).Subnet}}{{range .Containers}} {{.Name}}{{end}}";
         let script = format!(
             "docker network ls -qf name=SANDBOX | xargs -r docker network inspect -f '{format}'"
         );

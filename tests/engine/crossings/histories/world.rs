@@ -48,6 +48,8 @@ pub struct Known {
     pub started: BTreeSet<Start>,
     /// The versions that have run beside `cache`, other than in a hold.
     pub versions_with_cache: BTreeSet<Version>,
+    /// True once something may have held `app` alone, while its twin went ahead.
+    pub may_be_split: bool,
     pub approved_major: u32,
     /// A spool to which a person has agreed that `app` moves, until it has started there.
     pub accepted_spool: Option<u8>,

@@ -26,11 +26,6 @@ fn notices(site: &Site) -> usize {
     events.lines().filter(|line| line.contains("file_kept")).count()
 }
 
-fn saved_contents(site: &Site) -> Vec<String> {
-    let show = |name: &String| site.world.git(&site.world.host, &["show", &format!("{name}:.env")]);
-    site.saved().iter().map(show).collect()
-}
-
 #[test]
 fn only_regular_files_that_the_target_ignores_stay() {
     let staying = [
@@ -105,22 +100,17 @@ fn a_file_that_an_earlier_version_has_held_back_stays() {
 }
 
 #[test]
-fn a_file_that_git_tracks_again_is_saved_if_it_differs() {
-    for (content, saved) in [("new", &["the host's"][..]), ("the host's", &[])] {
-        let site = site();
-        site.synced();
-        site.world.publish(&[(".gitignore", ""), (".env", content)]);
-        site.synced();
-        assert_eq!(site.world.read(".env"), content);
-        assert_eq!(saved_contents(&site), saved);
-        assert_eq!(site.renew("status").out.contains("refs/renew/saved"), !saved.is_empty());
-        site.world.assert_settled();
+fn a_file_that_git_tracks_again_keeps_its_content_until_it_is_moved_aside() {
+    let site = site();
+    site.synced();
+    site.world.publish(&[(".gitignore", ""), (".env", "new"), ("other", "1")]);
+    assert!(site.synced().err.contains(".env does not follow git"));
+    assert_eq!([".env", "other"].map(|path| site.world.read(path)), ["the host's", "1"]);
 
-        site.world.remove(&[".env"]);
-        site.world.publish(&[(".gitignore", ".env\n")]);
-        site.synced();
-        assert_eq!((&*site.world.read(".env"), notices(&site)), (content, 2));
-    }
+    fs::rename(site.world.host.join(".env"), site.path("aside")).unwrap();
+    site.synced();
+    assert_eq!((&*site.world.read(".env"), site.saved().len()), ("new", 0));
+    site.world.assert_settled();
 }
 
 #[test]
@@ -170,7 +160,6 @@ esac
     let is_killed = ended_or_killed(site.command("sync"), &[Signal::KILL]).code == -1;
     fs::remove_file(site.path("bin/git")).unwrap();
     site.synced();
-    site.world.assert_settled();
     is_killed
 }
 
@@ -180,11 +169,11 @@ fn no_kill_loses_the_content_or_repeats_the_notice() {
         let site = site();
         let was_ceding = sync_with_kill(&site, n);
         assert_eq!((&*site.world.read(".env"), notices(&site)), ("the host's", 1), "{n}");
+        site.world.assert_settled();
         site.world.publish(&[(".gitignore", ""), (".env", "new")]);
-        let was_reclaiming = sync_with_kill(&site, n);
-        assert_eq!(site.world.read(".env"), "new", "{n}");
-        assert_eq!(saved_contents(&site).last().unwrap(), "the host's", "{n}");
-        if !was_ceding && !was_reclaiming {
+        let was_tracking = sync_with_kill(&site, n);
+        assert_eq!(site.world.read(".env"), "the host's", "{n}");
+        if !was_ceding && !was_tracking {
             assert!(n > 3, "the wrapper has killed at each step");
             break;
         }
