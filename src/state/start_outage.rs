@@ -1,7 +1,7 @@
 //! The first time that the engine started neither version of a compose service. It may start nothing at
 //! all then. If the file is lost, no moved tag waits for that.
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
@@ -9,6 +9,9 @@ use super::file::{FileFormat, StateFile};
 use crate::problem::Problem;
 
 const NAME: &str = "start-outage.json";
+
+/// The cause may lie with one stack after all, and on a quiet host nothing else would ever start.
+const HOLD_MAX: TimeDelta = TimeDelta::days(1);
 
 /// The beginning of such a time.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -35,6 +38,11 @@ impl StartOutage {
         Some(StartOutage::load_or_default(&state.root().join(NAME))).filter(StateFile::is_needed)
     }
 
+    /// Returns true if it is recent enough to hold moved tags back.
+    pub fn holds_at(&self, now: DateTime<Utc>) -> bool {
+        (self.since..self.since + HOLD_MAX).contains(&now)
+    }
+
     /// Stores it. The default value ends the stored one.
     ///
     /// # Errors
@@ -46,7 +54,7 @@ impl StartOutage {
 
 #[cfg(test)]
 mod tests {
-    use super::{StartOutage, StateFile};
+    use super::{StartOutage, StateFile, TimeDelta};
     use crate::state::file::render;
 
     #[test]
@@ -55,5 +63,12 @@ mod tests {
         let outage = StartOutage::parse(golden, "golden".as_ref()).unwrap();
         assert_eq!(outage.first, "shop/web");
         assert_eq!(render(&outage), golden);
+    }
+
+    #[test]
+    fn it_holds_for_a_day_and_not_once_the_clock_was_set_back() {
+        let outage = StartOutage::new("shop/web".to_owned(), chrono::Utc::now());
+        let holds = [-1, 0, 23, 24].map(|n| outage.holds_at(outage.since + TimeDelta::hours(n)));
+        assert_eq!(holds, [false, true, true, false]);
     }
 }

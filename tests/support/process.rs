@@ -45,11 +45,23 @@ impl Output {
     /// Fails the test unless standard output has all `parts`, wherever its lines are broken.
     #[track_caller]
     pub fn shows(self, parts: &[&str]) -> Output {
-        let flat = self.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+        self.has_in(&self.stdout, parts);
+        self
+    }
+
+    /// The same for standard error.
+    #[track_caller]
+    pub fn logs(self, parts: &[&str]) -> Output {
+        self.has_in(&self.stderr, parts);
+        self
+    }
+
+    #[track_caller]
+    fn has_in(&self, stream: &str, parts: &[&str]) {
+        let flat = stream.split_whitespace().collect::<Vec<_>>().join(" ");
         for part in parts {
             assert!(flat.contains(part), "expected {part:?}\n{self}");
         }
-        self
     }
 
     /// Standard output as JSON.

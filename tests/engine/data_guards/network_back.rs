@@ -76,7 +76,7 @@ fn fail_probation(sandbox: &Sandbox, name: &str) {
 /// Starts a container of the project `SANDBOX-guest` on the network.
 fn add_guest(sandbox: &Sandbox) {
     let labels = "-l com.docker.compose.project=SANDBOX-guest -l com.docker.compose.service=guest";
-    let options = format!("--name SANDBOX-guest --network SANDBOX_default {labels}");
+    let options = format!("--name SANDBOX-guest-guest-1 --network SANDBOX_default {labels}");
     shell(sandbox, &format!("docker run -d {options} IMAGES/web:1"));
 }
 
@@ -213,13 +213,13 @@ fn the_containers_come_back_although_the_record_cannot_be_stored() {
     let record = sandbox.state().join("services/app.json");
     fs::remove_file(&record).and_then(|()| fs::create_dir(&record)).expect("an obstacle");
     sandbox.write("sign/go", "");
-    rollback.finish().shows(&["app.json"]);
+    rollback.finish().logs(&["app.json"]);
     assert_eq!(network(&sandbox), "open");
 }
 
-#[test]
-fn a_network_that_a_rollback_has_left_is_not_green_until_it_is_recreated() {
-    let Some(sandbox) = accepted(OPEN, &closed()) else { return };
+/// A host whose network has stayed closed for a guest, through a rollback and a revert.
+fn with_left_network() -> Option<Sandbox> {
+    let sandbox = accepted(OPEN, &closed())?;
     sandbox.renew(["sync"]).expect(0);
     add_guest(&sandbox);
     sandbox.renew(["rollback", "app"]).expect(0).shows(&["so it is not taken back"]);
@@ -227,19 +227,35 @@ fn a_network_that_a_rollback_has_left_is_not_green_until_it_is_recreated() {
     sandbox.renew(["follow", "app"]).expect(0);
     let status = sandbox.renew(["status", "--json"]).shows(&["network_differs"]).json();
     assert_eq!(status["services"][0]["git"], "waiting");
+    Some(sandbox)
+}
 
+#[test]
+fn a_network_that_a_rollback_has_left_is_green_once_it_is_recreated_by_hand() {
+    let Some(sandbox) = with_left_network() else { return };
+    shell(&sandbox, "docker rm -f SANDBOX-guest-guest-1");
+    sandbox.compose(["down"]);
+    sandbox.compose(["up", "-d"]);
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(network(&sandbox), "open");
+    sandbox.renew(["wait"]).expect(0);
+}
+
+#[test]
+fn a_network_that_a_rollback_has_left_is_recreated_with_consent() {
+    let Some(sandbox) = with_left_network() else { return };
     sandbox.renew(["accept", "app"]).expect(0);
     let before = sandbox.ids();
     sandbox.plan_then_sync(2).trouble().says("network_in_use", &["-guest"], "nothing was stopped");
     sandbox.only_changed(&before, &[]);
-    shell(&sandbox, "docker rm -f SANDBOX-guest");
+    shell(&sandbox, "docker rm -f SANDBOX-guest-guest-1");
     sandbox.plan_then_sync(0);
     assert_eq!(network(&sandbox), "open");
     sandbox.renew(["wait"]).expect(0);
 }
 
 #[test]
-fn the_refusal_names_the_key_and_the_other_stacks_and_a_change_by_hand_ends_it() {
+fn the_refusal_names_the_key_and_the_other_stacks_and_holds_no_healing() {
     let Some(sandbox) = accepted(OPEN, &closed()) else { return };
     add_guest(&sandbox);
     let renamed = format!("{OPEN}networks:\n  default:\n    name: SANDBOX-inner\n");
@@ -249,12 +265,6 @@ fn the_refusal_names_the_key_and_the_other_stacks_and_a_change_by_hand_ends_it()
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     sandbox.renew(["sync"]).expect(3);
     sandbox.runs(&["db", "guest", "web"]);
-
-    shell(&sandbox, "docker rm -f SANDBOX-guest; cp author/compose.yaml SANDBOX");
-    sandbox.compose(["down"]);
-    sandbox.compose(["up", "-d"]);
-    sandbox.renew(["sync"]).expect(0);
-    sandbox.renew(["wait"]).expect(0);
 }
 
 #[test]
@@ -263,7 +273,7 @@ fn a_failed_version_that_stays_for_its_migration_does_not_match_its_revert() {
     let awaits = "  web:\n    depends_on: {job: {condition: service_completed_successfully}}\n";
     let with_job = |stack: &str| stack.replace("services:\n", job).replace("  web:\n", awaits);
     let Some(sandbox) = accepted(&with_job(OPEN), &with_job(&crashing(&closed()))) else { return };
-    sandbox.renew(["sync"]).expect(2).shows(&["not rolled back"]);
+    sandbox.renew(["sync"]).expect(2).logs(&["not rolled back"]);
     sandbox.commit(&[("compose.yaml", &with_job(OPEN))], "Revert");
     sandbox.renew(["sync"]);
     let status = sandbox.renew(["status", "--json"]).json();

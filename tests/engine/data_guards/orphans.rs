@@ -51,7 +51,7 @@ fn a_new_name_does_not_start_on_the_data_of_the_kept_one() {
     let Some(sandbox) = running(json!({ "remove_orphans": true }), &stack("db")) else { return };
     let before = sandbox.ids();
     push(&sandbox, &stack("renamed"));
-    sandbox.renew(["sync"]).expect(2).shows(&["remove the container that nobody declares"]);
+    sandbox.renew(["sync"]).expect(2).logs(&["remove the container that nobody declares"]);
     sandbox.only_changed(&before, &[]);
     sandbox.docker(["rm", "-fv", &before["db"][0]]);
     sandbox.renew(["sync"]).expect(0);

@@ -235,7 +235,7 @@ fn a_device_that_vanishes_in_probation_costs_no_version() {
     shell(&sandbox, "rm stick");
     sandbox.trigger(id, "kill -USR1 1");
     sandbox.docker(["wait", id]);
-    sandbox.renew(["sync"]).expect(2).shows(&["stick"]);
+    sandbox.renew(["sync"]).expect(2).logs(&["stick"]);
     plug_in();
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["web"]);

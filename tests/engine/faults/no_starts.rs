@@ -22,6 +22,7 @@ fn host() -> Option<Sandbox> {
     sandbox.on_an_engine_with(96, &json!({ "runtimes": runtimes, "default-runtime": "fickle" }));
     let entry = |name| json!({ "name": name, "compose_files": [format!("{name}/compose.yaml")] });
     sandbox.config(json!(STACKS.map(entry)));
+    sandbox.amend_config(|config| config["disk_floor"] = json!("0"));
     for name in STACKS {
         sandbox.publish_version(&format!("{name}:latest"), "1");
         sandbox.draft(&format!("{name}/compose.yaml"), &stack(name, ""));
@@ -54,7 +55,7 @@ fn it_costs_one_stack_and_no_image() {
     let Some(sandbox) = host() else { return };
     sandbox.write("refuses", "");
     move_tags(&sandbox, &["app"]);
-    sandbox.renew(["sync"]).expect(2).shows(&["journalctl -u docker"]);
+    sandbox.renew(["sync"]).expect(2).logs(&["journalctl -u docker"]);
     move_tags(&sandbox, &["blog", "wiki"]);
     sandbox.plan_then_sync(2).result("blog", "deferred");
     assert_eq!(versions(&sandbox), "-11");
@@ -105,8 +106,6 @@ fn the_hold_lasts_a_day_from_the_first_failure() {
     move_tags(&sandbox, &["app"]);
     sandbox.renew(["sync"]).expect(2);
     move_tags(&sandbox, &["blog"]);
-    for (shift, expected) in [("+23h", "-11"), ("+25h", "--1")] {
-        sandbox.renew_with(["sync"], &clock(shift)).expect(2);
-        assert_eq!(versions(&sandbox), expected);
-    }
+    let synced = sandbox.renew_with(["sync", "blog"], &clock("+25h")).expect(2);
+    assert_eq!(versions(&sandbox), "--1", "{synced}");
 }

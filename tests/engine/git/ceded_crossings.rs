@@ -59,7 +59,7 @@ fn the_revert_of_a_failed_commit_keeps_the_live_files() {
     sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
     edit(&sandbox, "live");
     track(&sandbox, "old", "1");
-    sandbox.renew(["sync"]).expect(1).shows(&["take it out of git again"]);
+    sandbox.renew(["sync"]).expect(1).logs(&["take it out of git again"]);
     assert_host_has(&sandbox, "live");
     assert_ne!(sandbox.renew(["wait", "--timeout", "0"]).code, 0);
     cede(&sandbox, "1");

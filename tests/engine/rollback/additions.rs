@@ -22,10 +22,12 @@ fn an_addition_stays_if_another_stack_has_joined_its_network() {
     sandbox.compose(["-f", "../other.yaml", "up", "-d"]);
 
     let before = sandbox.ids();
-    sandbox.renew(["rollback", "app"]).expect(0).shows(&["vpn is no part", "another stack uses"]);
+    sandbox.renew(["rollback", "app"]).expect(0).logs(&["vpn is no part", "another stack uses"]);
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &["side", "web"]);
-    sandbox.runs(&["client", "vpn", "web"]);
+    for name in ["client", "vpn", "web"] {
+        assert_eq!(sandbox.container(name)["State"]["Running"], true, "{name}");
+    }
 }
 
 #[test]
@@ -40,6 +42,6 @@ fn an_addition_stays_if_only_the_override_of_the_host_declares_it() {
     sandbox.renew(["sync"]).expect(0);
 
     let back = sandbox.renew(["rollback", "wiki", "--to", "1"]).expect(0);
-    back.shows(&["tunnel is no part", "only a file of this host"]);
+    back.logs(&["tunnel is no part", "only a file of this host"]);
     assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["tunnel", "wiki"]);
 }

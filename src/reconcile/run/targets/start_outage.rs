@@ -1,7 +1,7 @@
 //! Holds moved tags back while the engine may start no container at all. Each would cost a stack that
 //! still runs, and none can be the fix. Changes no container.
 
-use chrono::{DateTime, TimeDelta, Utc};
+use chrono::{DateTime, Utc};
 
 use super::versions::Versions;
 use crate::decide::in_force::{Waiter, Why};
@@ -12,9 +12,6 @@ use crate::problem::foreign::engine::least_uptime;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::start_outage::StartOutage;
 
-/// The cause may lie with one stack after all, and on a quiet host nothing else would ever start.
-const HOLD_MAX: TimeDelta = TimeDelta::days(1);
-
 /// Lists the moved tags that wait. Reads no file and asks nothing unless a tag has moved.
 pub(super) fn waits(at: &Versions<'_>) -> Result<Vec<(Waiter, Why)>, Problem> {
     let scope = at.scope;
@@ -23,8 +20,9 @@ pub(super) fn waits(at: &Versions<'_>) -> Result<Vec<(Waiter, Why)>, Problem> {
     if moved.is_empty() || scope.is_rollback() || scope.cx.clients.urgency.ignores_windows {
         return Ok(Vec::new());
     }
-    let Some(StartOutage { since, first, .. }) = lasting(scope)? else { return Ok(Vec::new()) };
-    if !(since..since + HOLD_MAX).contains(&scope.now()) {
+    let recent = StartOutage::of(&scope.cx.state).filter(|it| it.holds_at(scope.now()));
+    let Some(StartOutage { since, first, .. }) = recent else { return Ok(Vec::new()) };
+    if has_ended(scope, since)? {
         return Ok(Vec::new());
     }
     let since = since.format("%Y-%m-%d %H:%M UTC");
@@ -34,26 +32,27 @@ pub(super) fn waits(at: &Versions<'_>) -> Result<Vec<(Waiter, Why)>, Problem> {
 
 /// Notes that neither version of a compose service has started, unless an earlier outage lasts.
 pub fn begin(scope: RunScope<'_>, key: &ServiceKey) -> Result<(), Problem> {
-    if lasting(scope)?.is_some() {
+    if let Some(earlier) = StartOutage::of(&scope.cx.state)
+        && !has_ended(scope, earlier.since)?
+    {
         return Ok(());
     }
     let first = format!("{}/{}", scope.name(), key.service);
     StartOutage::new(first, scope.now()).store(&scope.cx.state)
 }
 
-/// The stored outage, unless a container has started since. The engine soon forgets one that has ended again,
-/// so the file is then removed.
-fn lasting(scope: RunScope<'_>) -> Result<Option<StartOutage>, Problem> {
-    let Some(outage) = StartOutage::of(&scope.cx.state) else { return Ok(None) };
-    if !has_started_any(scope, outage.since)? {
-        return Ok(Some(outage));
+/// Returns true if a container has started since the outage began. The engine soon forgets one that has ended
+/// again, so the file is then removed.
+fn has_ended(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
+    if !has_started_any(scope, since)? {
+        return Ok(false);
     }
     if !scope.is_preview()
         && let Err(problem) = StartOutage::default().store(&scope.cx.state)
     {
         log::debug!("{problem}");
     }
-    Ok(None)
+    Ok(true)
 }
 
 fn has_started_any(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
