@@ -96,6 +96,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/stack/settings.rs",
             "reconcile/run/images/builds/untracked.rs",
             "reconcile/run/targets/sealed_files.rs",
+            "reconcile/takeover/later_additions.rs",
             "sys/exec.rs",
             "sys/exec/background.rs",
             "sys/fs.rs",

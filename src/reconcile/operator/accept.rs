@@ -95,8 +95,9 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let memory = target.stacks.memory(&observation.record);
     let actions = wanted(&target.desired, &memory, &observation.observed);
     let mut found = dangers(&target.desired, &memory, &observation.observed);
-    let left =
-        actions.iter().filter_map(|it| networks::left_behind(&target, &observation, &it.key()));
+    let left = actions
+        .iter()
+        .filter_map(|it| networks::left_behind(&target.desired, &observation, &it.key()));
     let left_networks = Vec::from_iter(left);
     let applies = |danger: &Danger| match danger.kind {
         DangerKind::ProjectMismatch => true,

@@ -192,7 +192,8 @@ impl Target {
                 continue;
             }
             self.question.enter(&self.decision, &mut seen.record);
-            self.network_facts = networks::NetworkFacts::find(cx.clients, self, &seen)?;
+            self.network_facts =
+                networks::NetworkFacts::find(cx.clients, &self.stacks, &self.desired, &seen)?;
             let old = seen.outgoing.iter().map(|container| container.key());
             seen.observed.never_stopped =
                 old.filter(|key| self.restores(key) && seen.is_still_served(key)).collect();

@@ -137,7 +137,7 @@ impl Ending<'_> {
     /// Names the network of a compose service that a rollback has left otherwise than git declares it.
     fn left_network(&self, key: &ServiceKey) -> Option<String> {
         let Plan { target, observation, .. } = self.plan;
-        networks::left_behind(target, observation, key).map(|danger| danger.topology)
+        networks::left_behind(&target.desired, observation, key).map(|danger| danger.topology)
     }
 
     fn is_redeclared(&self, key: &ServiceKey) -> bool {

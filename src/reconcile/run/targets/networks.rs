@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use super::Target;
-use crate::decide::plan::{Danger, ServiceKey};
+use crate::decide::plan::{Danger, Desired, ServiceKey};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::difference;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::changed_networks::{find, key_of};
+use crate::reconcile::stack::Stacks;
 
 /// The facts that the planner lacks, for the description of each changed network.
 #[derive(Default)]
@@ -20,11 +20,12 @@ impl NetworkFacts {
     /// Finds the changed keys, and the other stacks on each network. Asks the engine only if there is one.
     pub(super) fn find(
         clients: &Clients<'_>,
-        target: &Target,
+        stacks: &Stacks,
+        desired: &Desired,
         Observation { record, containers, .. }: &Observation,
     ) -> Result<NetworkFacts, Problem> {
         let mut all = Vec::new();
-        for (stack, desired) in target.stacks.list.iter().zip(&target.desired.stacks) {
+        for (stack, desired) in stacks.list.iter().zip(&desired.stacks) {
             for (danger, real) in find(desired, record) {
                 let declared = stack.model().top("networks", key_of(&danger));
                 let own = record.services().filter(|(key, _)| key.project == danger.project);
@@ -66,9 +67,13 @@ fn stacks_on(network: &str, containers: &[Container]) -> String {
 /// Finds the change that a rollback has left undone in a network of a compose service.
 ///
 /// The record alone would not do: it keeps the old definition of a network that somebody has recreated by hand.
-pub fn left_behind(target: &Target, observation: &Observation, key: &ServiceKey) -> Option<Danger> {
+pub fn left_behind(
+    desired: &Desired,
+    observation: &Observation,
+    key: &ServiceKey,
+) -> Option<Danger> {
     let record = &observation.record;
-    let stack = target.desired.stacks.iter().find(|stack| stack.service(key).is_some());
+    let stack = desired.stacks.iter().find(|stack| stack.service(key).is_some());
     let stack = stack.filter(|_| !record.pending.left_networks.is_empty())?;
     let is_left = |name: &String| {
         let mut joined = observation.containers_of(key).flat_map(|it| &it.networks);
