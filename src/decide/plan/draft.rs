@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::action::{Action, ImagePair, Reason, Step};
 use super::dependents::follow;
 use super::gist::Gist;
-use super::guard::anonymous_volume;
 use super::judge::action_for;
 use super::key::ServiceKey;
 use super::mounts::MountSource;
@@ -49,7 +48,7 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
         let renamed = desired.renamed.iter().find(|renamed| renamed.leaves(&key));
         let (step, detail) = match (renamed, &desired.orphans) {
             (Some(renamed), _) => (Step::Remove, describe_rename(renamed, &all)),
-            (None, Orphans::Remove) => match (&desired.leaving, anonymous_volume(&key, observed)) {
+            (None, Orphans::Remove) => match (&desired.leaving, observed.anonymous_volume(&key)) {
                 (Some(leaving), _) => (Step::Remove, leaving.detail()),
                 (None, Some(volume)) => (
                     Step::Nothing,

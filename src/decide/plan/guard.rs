@@ -9,7 +9,6 @@ mod renamed;
 pub use danger::{Danger, DangerKind};
 pub use dangers::{changed_topology, dangers, exposing};
 pub(crate) use dangers::{moves_mount_of, once_used, topology_fingerprint};
-pub(crate) use removal::anonymous_volume;
 pub use renamed::stay_as_one;
 
 use super::action::{Action, Reason, Step};

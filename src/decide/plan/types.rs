@@ -295,6 +295,13 @@ impl Observed {
             .collect()
     }
 
+    /// Describes the first anonymous volume of a compose service.
+    pub(crate) fn anonymous_volume(&self, key: &ServiceKey) -> Option<String> {
+        let mut mounts = self.present(key).into_iter().flat_map(|container| &container.mounts);
+        let mount = mounts.find(|it| matches!(it.source, MountSource::Anonymous(_)))?;
+        Some(format!("{} is {}, which a revert would not find again", mount.target, mount.source))
+    }
+
     /// Returns true if a container of the compose service is running.
     pub fn is_running(&self, key: &ServiceKey) -> bool {
         self.containers_of(key).any(|container| container.state == ContainerState::Running)

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::danger::{Danger, DangerKind};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::leaving::Leaving;
-use crate::decide::plan::mounts::MountSource;
 use crate::decide::plan::types::{DesiredStack, Memory, Observed};
 
 /// The dangers of a removal. Each covers a whole project, so that none goes in part.
@@ -13,7 +12,7 @@ pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Danger> {
     let (Leaving { folder, removed, doubt, .. }, mut found) = (leaving, Vec::new());
     for project in removed.iter().map(|key| &key.project).collect::<BTreeSet<_>>() {
         let mut keys = removed.iter().filter(|key| key.project == *project);
-        let anonymous = keys.find_map(|key| anonymous_volume(key, observed));
+        let anonymous = keys.find_map(|key| observed.anonymous_volume(key));
         let reasons: Vec<String> = doubt.map(str::to_owned).into_iter().chain(anonymous).collect();
         found.extend((!reasons.is_empty()).then(|| Danger {
             kind: DangerKind::Removal,
@@ -35,7 +34,7 @@ pub fn scaled_to_zero(stack: &DesiredStack, memory: &Memory, observed: &Observed
         let key = ServiceKey::new(&stack.project, name);
         // The containers of a change that goes back were never part of a release.
         let was_on = memory.service(&key).is_some_and(|past| past.replicas > 0);
-        let Some(volume) = anonymous_volume(&key, observed).filter(|_| was_on) else { continue };
+        let Some(volume) = observed.anonymous_volume(&key).filter(|_| was_on) else { continue };
         found.push(Danger {
             kind: DangerKind::Removal,
             project: stack.project.clone(),
@@ -47,11 +46,4 @@ pub fn scaled_to_zero(stack: &DesiredStack, memory: &Memory, observed: &Observed
         });
     }
     found
-}
-
-/// Describes the first anonymous volume of a compose service.
-pub fn anonymous_volume(key: &ServiceKey, observed: &Observed) -> Option<String> {
-    let mut mounts = observed.present(key).into_iter().flat_map(|container| &container.mounts);
-    let mount = mounts.find(|it| matches!(it.source, MountSource::Anonymous(_)))?;
-    Some(format!("{} is {}, which a revert would not find again", mount.target, mount.source))
 }

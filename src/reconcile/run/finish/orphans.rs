@@ -1,7 +1,7 @@
 //! Tells people of the orphans that are kept for their anonymous volumes. Changes no container.
 
 use crate::decide::data::Keys;
-use crate::decide::plan::{Orphans, Reason, Step, anonymous_volume};
+use crate::decide::plan::{Orphans, Reason, Step};
 use crate::events::Event;
 use crate::reconcile::record::publish;
 use crate::reconcile::run::plan::Plan;
@@ -14,7 +14,7 @@ pub fn with_volume(plan: &Plan) -> Keys {
     let kept =
         plan.actions.iter().filter(|it| (it.step, it.reason) == (Step::Nothing, Reason::Orphan));
     let keys = kept.map(|action| action.key());
-    keys.filter(|key| anonymous_volume(key, &plan.observation.observed).is_some()).collect()
+    keys.filter(|key| plan.observation.observed.anonymous_volume(key).is_some()).collect()
 }
 
 /// Sends the notice of each that leaves the release with the `new` record, and would be removed otherwise.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::difference::redeclared;
 use crate::decide::data::Keys;
 use crate::decide::in_force::{Decision, Why};
-use crate::decide::plan::{Action, Desired, Orphans, Reason, ServiceKey, anonymous_volume, plan};
+use crate::decide::plan::{Action, Desired, Orphans, Reason, ServiceKey, plan};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::ties::release_needs;
 use crate::reconcile::stack::Stacks;
@@ -23,7 +23,7 @@ pub fn removals(
     let mut removed = Vec::from_iter(present.map(|(key, _)| key));
     removed.retain(|key| decision.follows_git(key) && is_removed(desired, key));
     removed.retain(|key| {
-        desired.service(key).is_some() || anonymous_volume(key, &observation.observed).is_none()
+        desired.service(key).is_some() || observation.observed.anonymous_volume(key).is_none()
     });
     if removed.is_empty() || desired.leaving.is_some() {
         return found;

@@ -13,8 +13,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
 impl Target {
-    /// Adds the waits for tools, for approval, for a host that starts nothing and for what a release needs. Has the observation show the
-    /// image of the release wherever only the new one waits.
+    /// Adds the waits for tools, for approval, for a host that starts nothing and for what a release needs. Has the
+    /// observation show the image of the release wherever only the new one waits.
     pub(super) fn add_observed_waits(
         &mut self,
         scope: RunScope<'_>,
