@@ -5,8 +5,8 @@ use std::path::Path;
 
 use super::options::Scope;
 use crate::problem::foreign::compose::{
-    beside_required, is_beyond_schema, is_remote_refused, lacks_required, missing_env_file,
-    missing_file, required_variables, unset_variable, without_warnings,
+    beside_required, is_about_env_line, is_beyond_schema, is_remote_refused, lacks_required,
+    missing_env_file, missing_file, required_variables, unset_variable, without_warnings,
 };
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::sys::fs::text_or_empty;
@@ -55,6 +55,11 @@ pub(crate) fn problem(scope: &Scope, output: &str) -> Problem {
     }
     match missing_env_file(complaint) {
         Some(path) => Problem::setup(Cause::ComposeEnvFile, message, how_to_provide(path)),
+        None if is_about_env_line(complaint) => Problem::setup(
+            Cause::ComposeConfig,
+            message,
+            "correct the stack's `.env` or env_file; until then the running version stays",
+        ),
         None if !unset.is_empty() => Problem::setup(
             Cause::ComposeConfig,
             format!("{message}; nothing sets {}", Vec::from_iter(unset).join(", ")),

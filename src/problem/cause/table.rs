@@ -406,7 +406,7 @@ causes! {
         /// https to the peers cannot be set up.
         HealthTls = "health_tls" in Refused: "Install `ca-certificates`.";
         /// A network must be recreated, but a foreign container uses it.
-        NetworkInUse = "network_in_use" in Blocked: "Disconnect or remove that container.";
+        NetworkInUse = "network_in_use" in Blocked: "Stop or disconnect that container.";
         /// The [command](secrets.md#when-a-command-fails) failed or printed no variable.
         EnvCommand = "env_command" in Resolve: "Run it by hand, and check its key.";
         /// The engine has [limits](reference/platforms.md#engines).

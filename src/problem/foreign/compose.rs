@@ -87,7 +87,7 @@ const BEFORE_ENV_TEXT: [&str; 6] = [
 const SIGNS_OF_UTF16: [&str; 4] = ["\\x00", "\0", "[255 254 ", "[254 255 "];
 
 /// What renew says in place of such a quotation.
-pub(crate) const IS_UTF16: &str = "; that file is in UTF-16, and has to be saved as UTF-8";
+pub(crate) const IS_UTF16: &str = "; an env file is in UTF-16, and has to be saved as UTF-8";
 
 /// Cuts each error where it begins to quote from an env file. A search for the values would miss those
 /// that compose spells in its own way.
@@ -104,6 +104,11 @@ pub(crate) fn without_env_text(output: &str) -> String {
         });
     }
     lines.join("\n")
+}
+
+/// Returns true if an error is about a line of an env file.
+pub(crate) fn is_about_env_line(error: &str) -> bool {
+    BEFORE_ENV_TEXT.iter().any(|words| error.contains(words))
 }
 
 /// Joins the last five lines of a failed `compose up`, without progress lines.

@@ -154,14 +154,16 @@ fn check_removable(
     if others.is_empty() && of_project {
         return None;
     }
-    let why = if of_project {
-        format!("{} would not be recreated with it", others.join(", "))
+    let (why, advice) = if of_project {
+        let why = format!("{} would not be recreated with it", others.join(", "));
+        (why, "stop or disconnect that, and sync again".to_owned())
     } else {
-        format!("it was not made for project {project}")
+        let why = format!("it was not made for project {project}");
+        (why, format!("look at `docker network inspect {}`", network.name))
     };
     Some(Problem::engine(
         Cause::NetworkInUse,
         format!("network {} cannot be recreated: {why}", network.name),
-        format!("look at `docker network inspect {}`; nothing was stopped", network.name),
+        format!("{advice}; nothing was stopped"),
     ))
 }

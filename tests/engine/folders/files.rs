@@ -40,6 +40,7 @@ fn an_untracked_override_counts_once_containers_were_made_with_it() {
 #[test]
 fn a_rename_waits_for_the_files_of_the_host_whether_or_not_git_ever_had_them() {
     let uses = "    environment: ['LEVEL=${LEVEL:-0}']\n    volumes: [./key:/key:ro]\n";
+    let uses = &format!("{uses}  side: {{image: 'IMAGES/web:1', stop_grace_period: 0s}}\n");
     let files = [("apps/wiki/.env", "LEVEL=2"), ("apps/wiki/key", "secret")];
     for (was_tracked, project) in [(true, "SANDBOX-wiki"), (false, "SANDBOX-{name}")] {
         let settings = json!({ "compose_project_name": project, "on_removed": "down" });
@@ -58,10 +59,10 @@ fn a_rename_waits_for_the_files_of_the_host_whether_or_not_git_ever_had_them() {
 
         let before = sandbox.ids();
         sandbox.push_after("mv apps/wiki apps/notes");
-        for name in ["key", ".env"] {
+        for name in [".env", "key"] {
             sandbox.renew(["sync"]).shows(&[&format!("apps/wiki/{name} has stayed behind")]);
             sandbox.only_changed(&before, &[]);
-            shell(&sandbox, &format!("cd SANDBOX/apps; mkdir -p notes; cp wiki/{name} notes"));
+            shell(&sandbox, &format!("cd SANDBOX/apps; mkdir -p notes; mv wiki/{name} notes"));
         }
         sandbox.renew(["sync"]).expect(0);
         assert_eq!(sandbox.shell_in("wiki", "echo $LEVEL $(cat /key)"), "2 secret");

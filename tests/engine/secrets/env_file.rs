@@ -484,7 +484,7 @@ fn no_message_quotes_an_env_file_that_compose_rejects() {
         sandbox.draft("web.env", "");
         fs::write(sandbox.root().join("author").join(name), content).expect("a file");
         sandbox.commit(&[("compose.yaml", stack)], "Save it otherwise");
-        let synced = sandbox.renew(["sync"]).expect(1);
+        let synced = sandbox.renew(["sync"]).expect(1).logs(&["correct the stack's `.env`"]);
         sandbox.git(&sandbox.host, &["reset", "-q", "--hard", "origin/main"]);
         for output in [synced, sandbox.renew(["status"]), sandbox.renew(["validate", "--compose"])]
         {

@@ -69,8 +69,8 @@ fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
             Cause::UntrackedInTheWay,
             format!("git tracks {path} again, but this host has other content, which stays"),
             format!(
-                "take it out of git again (`git rm --cached {}`, and ignore it); or if git's content \
-                 is meant, move {} aside",
+                "take it out of git again (`git rm --cached {}` in your own clone, and ignore it); or \
+                 if git's content is meant, move {} aside",
                 shell_word(path),
                 file.display()
             ),

@@ -14,16 +14,18 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::stack::{Stack, declared};
 
-/// Finds the `actions` that would create the first container in a new folder without such a file.
+/// Finds the `actions` that would create the first containers in a new folder, if one of them lacks such a file.
+/// They all wait, or a part of the stack would run twice.
 ///
 /// # Errors
 /// Fails if git cannot list its files.
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<Blocked, Problem> {
-    let (mut blocked, Plan { target, observation, .. }) = (Blocked::new(), plan);
     let Some(moved) = scope.service.discovered.as_ref().and_then(|it| it.moved.as_ref()) else {
-        return Ok(blocked);
+        return Ok(Blocked::new());
     };
+    let Plan { target, observation, .. } = plan;
     let (git, record) = (scope.cx.git, &observation.record);
+    let (mut arriving, mut problems) = (Vec::new(), Vec::new());
     for action in actions.iter().filter(|it| it.makes() && target.follows_git(&it.key())) {
         let key = action.key();
         let Some((stack, service)) = declared(&target.stacks.list, &key) else { continue };
@@ -33,18 +35,17 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
         if has_arrived || record.is_release() && !Comparison::new(plan, record).is_change(action) {
             continue;
         }
+        arriving.push(key);
         for (name, cause) in lacking(stack, service, scope.top()) {
             for former in moved.folders().map(|former| git.base().join(former).join(&name)) {
                 if scope.top().join(&former).exists() && is_of_host(scope, &former)? {
-                    blocked.insert(
-                        key.clone(),
-                        problem(&scope.top().join(former), &folder.join(&name), &cause),
-                    );
+                    problems.push(problem(&scope.top().join(former), &folder.join(&name), &cause));
                 }
             }
         }
     }
-    Ok(blocked)
+    let Some(first) = problems.first() else { return Ok(Blocked::new()) };
+    Ok(arriving.into_iter().map(|key| (key, first.clone())).collect())
 }
 
 /// The files below its folder that a `service` would read, and that neither git nor the host has there. The
@@ -76,6 +77,6 @@ fn problem(former: &Path, new: &Path, cause: &Cause) -> Problem {
     Problem::setup(
         cause.clone(),
         format!("the stack's folder was renamed, and {} has stayed behind", former.display()),
-        format!("copy it to {}; or remove it, if the stack is to do without", new.display()),
+        format!("move it to {}; or remove it, if the stack is to do without", new.display()),
     )
 }
