@@ -75,7 +75,7 @@ fn a_changed_network_is_applied_to_the_whole_stack_once_it_is_accepted() {
     sandbox.commit(&[("compose.yaml", &with_label(STACK, "red"))], "A red network");
     sandbox.plan_then_sync(3).assert_actions(ALL_REFUSED).result("app", "refused");
     let plan = sandbox.renew(["plan", "--json"]).expect(0).stdout;
-    for words in ["no other stack needs", "docker compose config", "accept app"] {
+    for words in ["it differs in labels", "in a commit of its own", "accept app"] {
         assert!(plan.contains(&sandbox.fill(words)), "{words}: {plan}");
     }
     let said = sandbox.renew(["accept", "app"]).expect(0).stdout;

@@ -194,7 +194,7 @@ fn a_volume_of_the_image_is_refused_only_if_it_would_be_lost() {
 }
 
 #[test]
-fn a_removed_orphan_leaves_its_data() {
+fn an_orphan_that_is_removed_as_advised_leaves_its_data() {
     let Some(sandbox) = written() else { return };
     sandbox.config(json!([
         { "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true },
@@ -202,7 +202,8 @@ fn a_removed_orphan_leaves_its_data() {
     let mounts = sandbox.container("db")["Mounts"].clone();
     let without = "services:\n  web:\n    image: IMAGES/web:1\n";
     sandbox.commit(&[("compose.yaml", without)], "No database any more");
-    sandbox.plan_then_sync(0).assert_actions("db remove orphan\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db none orphan\n web none settled");
+    sandbox.compose(["-p", &sandbox.id, "rm", "-sf", "db"]);
     sandbox.settled();
     // The anonymous volume stays too. It is removed here because the sandbox's cleanup would miss it.
     let mut scratch = mounts.as_array().expect("mounts").iter();
