@@ -157,6 +157,13 @@ fn record_service(
         return None;
     }
     let change = definition_change(deployment, key, action, declared)?;
+    // The verdict is on what an earlier run has made, and the next change has not begun.
+    if action.makes()
+        && deployment.observation.unproven.contains(key)
+        && !deployment.tried.iter().any(|it| it.belongs_to(key))
+    {
+        return past.cloned();
+    }
     let mut now = current(deployment, stack, key, declared, past)?;
     // A one-shot stays completed while somebody else runs it again.
     now.completed |= action.step == Step::Nothing

@@ -18,6 +18,8 @@ pub struct Deployment<'a> {
     pub desired: &'a Desired,
     /// The planned actions.
     pub actions: &'a [Action],
+    /// The actions that were begun.
+    pub tried: &'a [Action],
     /// The verdicts on the actions.
     pub verdicts: &'a Verdicts,
     /// The compose services whose change stays open, so that the next run judges it.

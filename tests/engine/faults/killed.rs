@@ -176,19 +176,41 @@ fn a_kill_during_verification_leaves_the_verdict_to_the_next_run() {
     assert_eq!(ended, Ended::Recovered(1));
 }
 
-#[test]
-fn a_change_that_the_next_run_verifies_gets_its_entry_and_its_notice() {
-    let lasting = "    restart: always\n    stop_grace_period: 0s\n";
-    let Some(sandbox) = running(json!({}), &web("1", lasting)) else { return };
-    configure(&sandbox, json!({ "verify": { "soak": "5m" } }));
-    let commit = sandbox.commit(&[("compose.yaml", &web("2", lasting))], "The second");
+const LASTING: &str = "    restart: always\n    stop_grace_period: 0s\n";
+
+/// Kills a run while it verifies what it has made.
+fn kill_in_soak(sandbox: &Sandbox) {
+    configure(sandbox, json!({ "verify": { "soak": "5m" } }));
     let sync = sandbox.start_renew(["sync"]);
     wait_for("the soak", 120, || {
         sandbox.renew(["status", "--json"]).stdout.contains("\"watching\"").then_some(())
     });
     sync.kill_alone();
+    configure(sandbox, json!({}));
+}
 
-    configure(&sandbox, json!({}));
+#[test]
+fn the_verdict_on_a_killed_healing_is_not_that_of_a_blocked_change() {
+    let Some(sandbox) = running(json!({}), &web("1", LASTING)) else { return };
+    sandbox.commit(&[("compose.yaml", &web("late", LASTING))], "Its image is missing");
+    sandbox.renew(["sync"]).expect(2);
+    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    kill_in_soak(&sandbox);
+
+    sandbox.renew(["sync"]).expect(2);
+    assert_eq!(sandbox.renew(["status", "--json"]).json()["services"][0]["git"], "failed");
+    let record = sandbox.record();
+    let released = &record["projects"][&sandbox.id]["services"]["web"]["image"];
+    assert_eq!(*released, sandbox.fill("IMAGES/web:1"));
+    assert!(record["attempts"].is_null(), "{record:#}");
+}
+
+#[test]
+fn a_change_that_the_next_run_verifies_gets_its_entry_and_its_notice() {
+    let Some(sandbox) = running(json!({}), &web("1", LASTING)) else { return };
+    let commit = sandbox.commit(&[("compose.yaml", &web("2", LASTING))], "The second");
+    kill_in_soak(&sandbox);
+
     let before = sandbox.ids();
     sandbox.renew(["sync"]).expect(0);
     sandbox.settled();

@@ -41,6 +41,7 @@ pub fn store(
         stacks: target.effective_stacks(),
         desired: target.effective(),
         actions,
+        tried: &applied.tried,
         verdicts: &verdicts_of_planned(actions, applied),
         open: &applied.open,
         withheld: &applied.withheld,
