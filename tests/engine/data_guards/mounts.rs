@@ -159,6 +159,7 @@ fn the_current_release_is_healed_while_its_change_is_refused() {
         .assert_actions("db start stopped\n web none settled");
     sandbox.only_changed(&before, &[]);
     keeps(&sandbox, &PLACES);
+    assert_eq!(sandbox.renew(["status", "--json"]).json()["services"][0]["git"], "waiting");
     let file = fs::read_to_string(sandbox.host.join("compose.yaml")).expect("the file");
     assert!(file.contains("- data:/data"), "the files wait with the change: {file}");
     sandbox.plan_then_sync(3).assert_actions("db none refused\n web none settled");

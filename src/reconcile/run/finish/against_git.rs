@@ -7,7 +7,7 @@ use crate::decide::answers::WaitsFor;
 use crate::decide::in_force::{Decision, Why};
 use crate::decide::outcome::Gate;
 use crate::decide::plan::{
-    Action, Builder, Definition, Gist, Heal, Reason, ServiceKey, Step, mark_unbuilt,
+    Action, Builder, Definition, Gist, Heal, Reason, ServiceKey, Step, mark_unbuilt, withholds,
 };
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem, Trouble};
@@ -134,6 +134,15 @@ impl Ending<'_> {
                 || !recreate_on.config && self.is_redeclared(key))
     }
 
+    /// Returns true if an action starts old containers in place of a refused change.
+    fn is_healed_instead(&self, action: &Action) -> bool {
+        let Plan { target, observation, .. } = self.plan;
+        action.starts_again() && {
+            let memory = target.stacks.memory(&observation.record);
+            withholds(std::slice::from_ref(action), &target.desired, &memory, &observation.observed)
+        }
+    }
+
     /// Names the network of a compose service that a rollback has left otherwise than git declares it.
     fn left_network(&self, key: &ServiceKey) -> Option<String> {
         let Plan { target, observation, .. } = self.plan;
@@ -164,6 +173,7 @@ impl Ending<'_> {
             None if is_unlike || self.left_network(&key).is_some() => {
                 Position::waits(WaitsFor::Accept)
             }
+            None if self.is_healed_instead(action) => Position::waits(WaitsFor::Accept),
             None if self.is_left_to_person(&key) => Position::waits(WaitsFor::Recreate),
             None => Position::Matches,
             Some(position) if self.differs(action) => position,
