@@ -104,6 +104,9 @@ impl Ownership {
                 all.set_failed(name, failed_files(name, &record));
             }
             all.add_parents(name, &record);
+            // After a rollback, the release mounts files that git may have dropped.
+            let mounted = record.services().flat_map(|(_, past)| past.files.keys().cloned());
+            all.add(name, mounted.collect());
             let Record { mut paths, projects, attempts, .. } = record;
             if paths.is_empty() {
                 paths = folders(service, git.base());

@@ -120,3 +120,23 @@ fn updates_of_a_side_service_leave_the_previous_version_for_seven_days() {
     deploy(5);
     sandbox.renew(["rollback", "app", "--to", "1"]).expect(1);
 }
+
+#[test]
+fn a_file_that_the_release_mounts_stays_while_the_way_forward_is_blocked() {
+    let mounting = |tag, name| web(tag, &format!("    volumes: ['./{name}:/settings:ro']\n"));
+    let Some(sandbox) = running(json!({}), &web("1", "")) else { return };
+    sandbox.commit(&[("old.conf", "1"), ("compose.yaml", &mounting("1", "old.conf"))], "Mount it");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.author("mv old.conf new.conf");
+    push(&sandbox, &mounting("2", "new.conf"));
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.renew(["rollback", "app"]).expect(0);
+
+    push(&sandbox, &mounting("late", "new.conf"));
+    sandbox.renew(["sync"]);
+    sandbox.renew(["follow", "app"]).expect(2);
+    assert!(sandbox.host.join("old.conf").is_file());
+    sandbox.publish("web:late");
+    sandbox.renew(["retry", "app"]).expect(0);
+    assert_eq!(sandbox.git(&sandbox.host, &["status", "--porcelain"]), "");
+}
