@@ -51,6 +51,8 @@ fn a_manual_stop_or_restart_in_probation_causes_no_rollback() {
         let restarts = web["RestartCount"].as_u64().is_some_and(|count| count >= 4);
         (restarts && web["State"]["Status"] == "running").then_some(())
     });
+    // It counts as a crash loop until it has clearly outlived its last run.
+    std::thread::sleep(std::time::Duration::from_secs(5));
     let run = sandbox.renew(["sync", "--json"]).expect(0);
     assert_eq!(run.json()["services"][0]["result"], "ok", "{run}");
     sandbox.only_changed(&before, &[]);
