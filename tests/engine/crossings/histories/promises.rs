@@ -96,7 +96,7 @@ impl World {
         let may_ask = stack.has(Part::Approval) && app.version.major != target.version.major;
         if target.quality == Quality::Good && !may_ask {
             self.check(self.has_target(index), "a version that nothing holds back must arrive")?;
-        } else if stack.has(Part::MovingTag) && self.known[index].relapsed.is_none() {
+        } else if stack.has(Part::MovingTag) {
             self.check(app.settings == target.settings, "a moved tag must hold back no setting")?;
         }
         let destination = text(&in_tree, "/job/environment/DESTINATION");

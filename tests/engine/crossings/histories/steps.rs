@@ -467,7 +467,7 @@ impl World {
         self.transcript += "== the end\n";
         let indexes = 0..self.known.len();
         for index in indexes.clone() {
-            let has_relapsed = self.known[index].relapsed.take().is_some();
+            let has_relapsed = self.known[index].relapsed.is_some();
             if has_relapsed || self.target(index).quality != Quality::Good {
                 self.change(index, Kind::Minor);
             }
@@ -482,8 +482,16 @@ impl World {
                 self.toggle(index, wait);
             }
         }
+        // A failed probation may leave a container whose mount no commit explains, so none can accept its move.
+        for index in indexes.clone() {
+            let (stack, known) = (&self.git.stacks[index], &self.known[index]);
+            if known.relapsed.is_some() && known.accepted_spool == Some(stack.spool) {
+                self.renew(&format!("accept {}", stack.name));
+            }
+        }
         self.sync()?;
         indexes.for_each(|index| self.approve(index));
+        self.known.iter_mut().for_each(|known| known.relapsed = None);
         self.sync()?;
         self.check_end()
     }

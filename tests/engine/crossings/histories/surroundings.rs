@@ -17,7 +17,11 @@ struct Network {
 impl World {
     /// Returns true if git's version of a stack rightly does not run, although it is good.
     pub fn is_held_back(&self, index: usize) -> bool {
-        self.known[index].relapsed == Some(self.git.stacks[index].version)
+        let stack = &self.git.stacks[index];
+        // Settings arrive without the new image of a moving tag, and so can fail without it.
+        self.known[index]
+            .relapsed
+            .is_some_and(|it| it == stack.version || stack.has(Part::MovingTag))
             || self.has_contested_file(index)
             || self.is_network_blocked(index)
     }
