@@ -87,7 +87,11 @@ impl World {
         self.check(has_token, "the files of a stack must be of one commit")?;
         let mut mounts = in_tree["app"]["volumes"].as_array().into_iter().flatten();
         let has_sources = mounts.all(|mount| Path::new(text(mount, "/source")).exists());
-        self.check(has_sources, "compose by hand must find what it mounts")?;
+        // The rules name this limit.
+        let may_be_older = self.known[index].waits.contains(&Wait::Hold)
+            && stack.has(Part::MovingTag)
+            && stack.has(Part::Approval);
+        self.check(has_sources || may_be_older, "compose by hand must find what it mounts")?;
         if !self.known[index].waits.is_empty() || self.is_held_back(index) {
             return Ok(());
         }
