@@ -11,22 +11,18 @@ pub(crate) mod writers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use super::closure::closure;
+use super::needs::{Edge, Graph, Keys};
 use super::plan::ServiceKey;
 
-/// Some compose services.
-pub(crate) type Keys = BTreeSet<ServiceKey>;
+/// The edges from a client to what it calls. The configuration of a proxy names hosts too.
+const CALLS: &[Edge] = &[Edge::DependsOn, Edge::Names, Edge::Joins];
 
 /// A compose service, as far as data is concerned.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Member {
     /// The listed data that it mounts writable.
     pub writes: BTreeSet<PathBuf>,
-    /// The compose services in its `depends_on`.
-    pub depends_on: Keys,
-    /// Those that its environment or command names, or the configuration of a proxy.
-    pub names: Keys,
-    /// Those whose namespaces it shares.
-    pub joins: Keys,
     pub role: Role,
     /// The way in which others reach it, apart from the containers in its networks.
     pub reach: Option<Reach>,
@@ -85,20 +81,23 @@ pub(crate) struct Parts {
 
 /// The compose services of one service, with their ties to listed data and to each other.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct DataTies(BTreeMap<ServiceKey, Member>);
+pub(crate) struct DataTies {
+    members: BTreeMap<ServiceKey, Member>,
+    graph: Graph,
+}
 
 impl DataTies {
     /// Drops the names that are no hosts: a database is often named after its application.
-    pub fn new(members: BTreeMap<ServiceKey, Member>) -> DataTies {
-        let all = DataTies(members);
+    pub fn new(members: BTreeMap<ServiceKey, Member>, graph: Graph) -> DataTies {
+        let all = DataTies { members, graph };
         let mut kept = all.clone();
-        for (key, member) in &mut kept.0 {
-            member.names.retain(|other| {
-                let is_named_back = all.get(other).is_some_and(|it| it.names.contains(key));
-                let serves_it = is_named_back && all.is_owner(key) && !all.is_owner(other);
-                other != key && !serves_it && !all.dependencies(other).contains(key)
-            });
-        }
+        kept.graph.drop_where(Edge::Names, |key, other| {
+            let is_named_back = all.graph.leads(other, &[Edge::Names], key);
+            let serves_it = is_named_back && all.is_owner(key) && !all.is_owner(other);
+            other == key
+                || serves_it
+                || all.graph.needed_by(other, &[Edge::DependsOn]).contains(key)
+        });
         kept
     }
 
@@ -112,7 +111,7 @@ impl DataTies {
 
     /// The compose services that one depends on, names or joins.
     pub fn calls(&self, key: &ServiceKey) -> Keys {
-        self.get(key).map(|it| &(&it.depends_on | &it.names) | &it.joins).unwrap_or_default()
+        self.graph.targets(key, CALLS)
     }
 
     /// Returns true if a new image of this compose service calls for a copy.
@@ -125,8 +124,8 @@ impl DataTies {
     /// takes along what it calls, since it may be a client, but is not stopped for the others.
     pub fn circle(&self, keys: &Keys) -> Circle {
         let tied = keys.iter().filter(|key| self.needs_copy(key, CopyFor::OwnersAndClients));
-        let members = closure(tied.cloned().collect(), |key| {
-            let writes = &self.0[key].writes;
+        let members = closure(tied.cloned(), |key| {
+            let writes = &self.members[key].writes;
             let others = self.select(|other, it| {
                 let is_client = it.role != Role::Proxy && self.owners_of(other).contains(key);
                 is_client || !it.writes.is_disjoint(writes)
@@ -134,7 +133,7 @@ impl DataTies {
             &others | &self.owners_of(key)
         });
         Circle {
-            places: members.iter().flat_map(|key| self.0[key].writes.clone()).collect(),
+            places: members.iter().flat_map(|key| self.members[key].writes.clone()).collect(),
             members,
         }
     }
@@ -146,7 +145,7 @@ impl DataTies {
 
     /// Returns `keys` with all that would lose a namespace if they stopped.
     pub fn with_sidecars(&self, keys: &Keys) -> Keys {
-        closure(keys.clone(), |key| self.select(|_, member| member.joins.contains(key)))
+        closure(keys.clone(), |key| self.graph.sources(&[Edge::Joins], key))
     }
 
     /// The members of a circle that stay down until a change is judged: the unchanged clients of unchanged
@@ -175,7 +174,7 @@ impl DataTies {
 
     /// A compose service with all that it calls, at any distance.
     pub fn needs(&self, key: &ServiceKey) -> Keys {
-        closure([key.clone()].into(), |key| self.calls(key))
+        closure([key.clone()], |key| self.calls(key))
     }
 
     /// The owners of which a compose service is a client.
@@ -188,33 +187,21 @@ impl DataTies {
 
     /// The way to a compose service, or to one whose namespace it shares.
     fn reach(&self, key: &ServiceKey) -> Option<Reach> {
-        let parents =
-            |key: &ServiceKey| self.get(key).map(|it| it.joins.clone()).unwrap_or_default();
-        closure([key.clone()].into(), parents).iter().find_map(|key| self.get(key)?.reach.clone())
-    }
-
-    fn dependencies(&self, key: &ServiceKey) -> Keys {
-        closure([key.clone()].into(), |key| {
-            self.get(key).map(|it| it.depends_on.clone()).unwrap_or_default()
-        })
+        let parents = closure([key.clone()], |key| self.graph.targets(key, &[Edge::Joins]));
+        parents.iter().find_map(|key| self.get(key)?.reach.clone())
     }
 
     fn get(&self, key: &ServiceKey) -> Option<&Member> {
-        self.0.get(key)
+        self.members.get(key)
     }
 
     fn select(&self, is_wanted: impl Fn(&ServiceKey, &Member) -> bool) -> Keys {
-        self.0.iter().filter(|(key, it)| is_wanted(key, it)).map(|(key, _)| key.clone()).collect()
+        self.members
+            .iter()
+            .filter(|(key, it)| is_wanted(key, it))
+            .map(|(key, _)| key.clone())
+            .collect()
     }
-}
-
-/// Returns `keys` with all that `next` leads to, at any distance.
-fn closure(mut keys: Keys, next: impl Fn(&ServiceKey) -> Keys) -> Keys {
-    let mut open = Vec::from_iter(keys.clone());
-    while let Some(key) = open.pop() {
-        open.extend(next(&key).into_iter().filter(|other| keys.insert(other.clone())));
-    }
-    keys
 }
 
 /// Returns true for an image of Traefik, Caddy, nginx or HAProxy, but not for a tool beside one.

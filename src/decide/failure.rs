@@ -6,7 +6,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use super::data::Keys;
+use super::needs::Keys;
 use super::plan::ServiceKey;
 use super::rollback::{ChangedServices, kept, tied_to, with_bound};
 
@@ -102,7 +102,7 @@ pub(crate) fn find(run: &Verdicts) -> Ruling {
     }
     if !failed.is_empty() {
         let reversible =
-            run.changed.keys().filter(|key| hindrance(key).is_none()).cloned().collect();
+            run.changed.all.iter().filter(|key| hindrance(key).is_none()).cloned().collect();
         ruling.with_data = with_data;
         run.take_back(&failed, &reversible, &mut ruling);
     }
@@ -139,7 +139,7 @@ impl Verdicts {
         let mut open: Keys = self.undecided.keys().cloned().collect();
         if !open.is_empty() {
             let is_fresh = !open.is_disjoint(&self.acted_on);
-            let parts = self.changed.keys().filter(|key| self.unproven.contains(key));
+            let parts = self.changed.all.iter().filter(|key| self.unproven.contains(key));
             open.extend(parts.filter(|key| is_fresh || !self.acted_on.contains(key)).cloned());
         }
         open

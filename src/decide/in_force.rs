@@ -15,7 +15,7 @@ mod why;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::data::Keys;
+use super::needs::Keys;
 use super::plan::{Action, Gist, KeptUntil, Observed, Reason, ServiceKey, Step, Waits};
 
 pub(crate) use wait_list::{WaitList, Waiter};

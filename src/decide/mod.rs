@@ -3,6 +3,7 @@
 
 pub(crate) mod answers;
 pub mod backoff;
+pub(crate) mod closure;
 pub(crate) mod data;
 pub mod debounce;
 pub mod duration;
@@ -11,6 +12,7 @@ pub mod gate;
 pub mod handover;
 pub(crate) mod in_force;
 pub(crate) mod named;
+pub(crate) mod needs;
 pub mod outcome;
 pub mod plan;
 pub mod quarantine;

@@ -4,65 +4,38 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use super::closure::closure;
+use super::needs::{Edge, Graph, Keys};
 
-use crate::decide::plan::ServiceKey;
+/// The edges across which a failure takes another change back, in either direction and one step far.
+pub(crate) const TIES: &[Edge] = &[Edge::DependsOn, Edge::Names, Edge::Shares];
 
-/// A compose service that was part of the change.
+/// The compose services of one change.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ChangedService {
-    /// True if it was good and holds writable data, and `on_failure` does not demand a rollback.
-    pub is_worth_keeping: bool,
-    /// The compose services that it depends on at any distance, or names.
-    pub needs: BTreeSet<ServiceKey>,
-    /// The compose services that use the same data or the same changed image.
-    pub shares_with: BTreeSet<ServiceKey>,
-    /// The compose services that cannot be at another version than this one: they share a namespace
-    /// or a changed file, or one took a port or a name from the other.
-    pub bound_to: BTreeSet<ServiceKey>,
+pub(crate) struct ChangedServices {
+    pub all: Keys,
+    /// Those that were good and hold writable data, unless `on_failure` demands a rollback.
+    pub worth_keeping: Keys,
+    /// The edges from them. A dependency at any distance has an edge of its own, since the compose services
+    /// in between need not change.
+    pub ties: Graph,
 }
 
-/// The compose services of one change. A tie may be listed on either of its sides.
-pub(crate) type ChangedServices = BTreeMap<ServiceKey, ChangedService>;
-
 /// Returns `keys` with the compose services that have a tie to one of them.
-pub(crate) fn tied_to(keys: &BTreeSet<ServiceKey>, all: &ChangedServices) -> BTreeSet<ServiceKey> {
+pub(crate) fn tied_to(keys: &Keys, change: &ChangedServices) -> Keys {
     let mut tied = keys.clone();
-    for (key, service) in all {
-        for other in service.needs.iter().chain(&service.shares_with) {
-            if keys.contains(key) || keys.contains(other) {
-                tied.extend([key.clone(), other.clone()]);
-            }
-        }
-    }
-    with_bound(tied, all)
+    tied.extend(keys.iter().flat_map(|key| change.ties.adjacent(key, TIES)));
+    with_bound(tied, change)
 }
 
 /// Returns the compose services that keep their new version when the `failed` go back.
-pub(crate) fn kept(failed: &BTreeSet<ServiceKey>, all: &ChangedServices) -> BTreeSet<ServiceKey> {
-    let tied = tied_to(failed, all);
-    let kept = all.iter().filter(|(key, service)| service.is_worth_keeping && !tied.contains(key));
-    with_bound(kept.map(|(key, _)| key.clone()).collect(), all)
+pub(crate) fn kept(failed: &Keys, change: &ChangedServices) -> Keys {
+    with_bound(&change.worth_keeping - &tied_to(failed, change), change)
 }
 
 /// Returns `keys` with all compose services that are bound to them, at any distance.
-pub(crate) fn with_bound(
-    mut keys: BTreeSet<ServiceKey>,
-    all: &ChangedServices,
-) -> BTreeSet<ServiceKey> {
-    loop {
-        let before = keys.len();
-        for (key, service) in all {
-            for other in &service.bound_to {
-                if keys.contains(key) || keys.contains(other) {
-                    keys.extend([key.clone(), other.clone()]);
-                }
-            }
-        }
-        if keys.len() == before {
-            return keys;
-        }
-    }
+pub(crate) fn with_bound(keys: Keys, change: &ChangedServices) -> Keys {
+    closure(keys, |key| change.ties.adjacent(key, &[Edge::Bound]))
 }
 
 /// Returns true if `text` has `host` as a name of its own: not as part of a longer word or a path.

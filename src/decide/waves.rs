@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::closure::closure;
+
 /// The state that a compose service awaits in a dependency: compose's `condition`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Condition {
@@ -85,16 +87,8 @@ fn reachable_by(name: &str, depends_on: &Dependencies, how: Condition) -> BTreeS
 
 /// Everything `name` depends on, at any distance.
 pub fn reachable(name: &str, depends_on: &Dependencies) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    let mut open = vec![name.to_owned()];
-    while let Some(next) = open.pop() {
-        for other in depends_on.get(&next).into_iter().flat_map(BTreeMap::keys) {
-            if found.insert(other.clone()) {
-                open.push(other.clone());
-            }
-        }
-    }
-    found
+    let direct = |name: &str| depends_on.get(name).into_iter().flat_map(BTreeMap::keys).cloned();
+    closure(direct(name), |next| direct(next))
 }
 
 #[cfg(test)]

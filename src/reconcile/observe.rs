@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::config::Service;
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{
     ContainerFact, ContainerState, Definition, Desired, ImageFact, Mount, Observed, ServiceKey,
 };

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use super::writers::{Contact, Neighbour, Outsider, Ran, SinceCopy};
 use super::{CopyFor, DataTies, Keys, Member, Parts, Reach, Role, ServiceKey, is_proxy};
+use crate::decide::needs::{Edge, Graph};
 
 fn key(name: &str) -> ServiceKey {
     ServiceKey::new("p", name)
@@ -18,16 +19,16 @@ fn names(keys: &Keys) -> String {
 /// Reads compose services like `app /files >db ~cache &vpn port`: it owns `/files`, depends on `db`,
 /// names `cache`, joins `vpn` and publishes a port.
 fn stack(text: &str) -> DataTies {
-    let mut members = BTreeMap::new();
+    let (mut members, mut graph) = (BTreeMap::new(), Graph::default());
     for line in text.split(", ") {
         let (mut words, mut member) = (line.split(' '), Member::default());
         let name = words.next().unwrap();
         for word in words {
             match word.split_at(1) {
                 ("/", _) => member.writes.extend([word.into()]),
-                (">", other) => member.depends_on.extend([key(other)]),
-                ("~", other) => member.names.extend([key(other)]),
-                ("&", other) => member.joins.extend([key(other)]),
+                (">", other) => graph.add(&key(name), Edge::DependsOn, [key(other)]),
+                ("~", other) => graph.add(&key(name), Edge::Names, [key(other)]),
+                ("&", other) => graph.add(&key(name), Edge::Joins, [key(other)]),
                 _ if word == "port" => member.reach = Some(Reach::Port),
                 _ if word == "proxy" => member.role = Role::Proxy,
                 _ if word == "job" => member.role = Role::Job,
@@ -36,7 +37,7 @@ fn stack(text: &str) -> DataTies {
         }
         members.insert(key(name), member);
     }
-    DataTies::new(members)
+    DataTies::new(members, graph)
 }
 
 #[test]

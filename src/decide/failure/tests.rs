@@ -1,5 +1,5 @@
 use super::{Fault, Keys, ServiceKey, Verdicts, find};
-use crate::decide::rollback::ChangedService;
+use crate::decide::needs::Edge;
 
 fn key(name: &str) -> ServiceKey {
     ServiceKey::new("p", name)
@@ -24,11 +24,9 @@ fn verdicts(text: &str) -> Verdicts {
         run.restorable.extend(when("copied"));
         run.acted_on.insert(key(words[0]));
         run.unproven.insert(key(words[0]));
-        let is_worth_keeping = when("data").is_some();
-        run.changed.insert(
-            key(words[0]),
-            ChangedService { is_worth_keeping, needs, ..ChangedService::default() },
-        );
+        run.changed.all.insert(key(words[0]));
+        run.changed.worth_keeping.extend(when("data"));
+        run.changed.ties.add(&key(words[0]), Edge::DependsOn, needs);
     }
     run
 }

@@ -4,6 +4,7 @@ use chrono::{DateTime, TimeDelta};
 
 use super::ties::TiedChanges;
 use super::*;
+use crate::decide::needs::Edge;
 use crate::decide::plan::{ImageFact, ImagePair, KeptImage, StopTool};
 
 /// The ways in which a reason reaches the decision.
@@ -201,7 +202,8 @@ fn a_commit_holds_its_tied_changes_and_a_tag_only_images() {
             ("worker", "db", 1),
             ("blog", "", 9),
         ] {
-            changes.ties.entry(key(name)).or_default().needs = keys(needs);
+            changes.change.all.insert(key(name));
+            changes.change.ties.add(&key(name), Edge::DependsOn, keys(needs));
             changes.changed_at.insert(key(name), day(changed));
         }
         let mut expected = Vec::from_iter(keys(whole).into_iter().map(Waiter::ComposeService));
@@ -227,8 +229,9 @@ fn no_change_goes_ahead_without_the_new_compose_service_that_it_needs() {
             beside_images: keys(beside_images),
             ..TiedChanges::default()
         };
-        changes.ties.entry(key("app")).or_default().needs = keys("new");
-        changes.ties.entry(key("new")).or_default().shares_with = keys(same_image);
+        changes.change.all = keys("app new");
+        changes.change.ties.add(&key("app"), Edge::DependsOn, keys("new"));
+        changes.change.ties.add(&key("new"), Edge::Shares, keys(same_image));
         let mut expected = Vec::from_iter(keys(whole).into_iter().map(Waiter::ComposeService));
         expected.extend(keys(images).into_iter().map(Waiter::ImageOf));
         let waiters = changes.waiters(&keys("app"), &keys(""));

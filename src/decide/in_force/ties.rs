@@ -9,14 +9,18 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use super::Waiter;
-use crate::decide::data::Keys;
+use crate::decide::closure::closure;
+use crate::decide::needs::{Edge, Keys};
 use crate::decide::plan::ServiceKey;
-use crate::decide::rollback::ChangedServices;
+use crate::decide::rollback::{ChangedServices, TIES};
+
+/// The edges to what a change needs.
+const NEEDS: &[Edge] = &[Edge::DependsOn, Edge::Names];
 
 /// All changes of a target.
 #[derive(Default)]
 pub(crate) struct TiedChanges {
-    pub ties: ChangedServices,
+    pub change: ChangedServices,
     /// Those that bring another image.
     pub new_images: Keys,
     /// Those of them that have their old reference, and could keep their image.
@@ -38,19 +42,18 @@ impl TiedChanges {
     /// Lists the `roots` and all that waits with them. Those `in_git` wait as a whole, and the others
     /// for their moved tags.
     pub fn waiters(&self, roots: &Keys, in_git: &Keys) -> Vec<Waiter> {
-        let tied = self.closure(roots | in_git, |one, other| self.are_tied(one, other));
+        let ties = &self.change.ties;
+        let tied = self.spread(roots | in_git, |one, other| self.are_tied(one, other));
 
         // Nothing of these can go ahead, and neither can what is replaced together with them.
         let mut whole = self.of_same_commits(in_git);
         let images = &self.new_images & &tied;
         let needed = self.needed_additions(&images, &whole);
         whole.extend(&(&images - &self.moved_tags) - &needed);
-        let whole = self.closure(whole, |one, other| {
+        let whole = self.spread(whole, |one, other| {
             let would_lack = self.added.contains(other) && !self.rotations.contains_key(one);
-            self.ties[one].bound_to.contains(other)
-                || self.ties[other].bound_to.contains(one)
-                || (would_lack || self.dependents.contains(one))
-                    && self.ties[one].needs.contains(other)
+            ties.connects(one, &[Edge::Bound], other)
+                || (would_lack || self.dependents.contains(one)) && ties.leads(one, NEEDS, other)
         });
 
         let mut waiters = Vec::new();
@@ -67,15 +70,13 @@ impl TiedChanges {
     /// The new compose services that go ahead for a change which needs them. One that uses or needs any
     /// of the other `images` may be the migration of that version, and stays.
     fn needed_additions(&self, images: &Keys, whole: &Keys) -> Keys {
-        let held = self.closure(&(images - &self.added) | whole, |one, other| {
-            let own = &self.ties[one];
-            self.added.contains(one)
-                && (own.needs.contains(other) || own.shares_with.contains(other))
+        let held = self.spread(&(images - &self.added) | whole, |one, other| {
+            self.added.contains(one) && self.change.ties.leads(one, TIES, other)
         });
         let free = &self.added - &held;
         let ahead = &(&self.beside_images - whole) - &(images - &self.moved_tags);
-        let ahead = self.closure(ahead, |one, other| {
-            free.contains(one) && self.ties[other].needs.contains(one)
+        let ahead = self.spread(ahead, |one, other| {
+            free.contains(one) && self.change.ties.leads(other, NEEDS, one)
         });
         &ahead & &free
     }
@@ -86,7 +87,7 @@ impl TiedChanges {
         let mut found = roots.clone();
         loop {
             let latest = found.iter().filter_map(|key| self.changed_at.get(key)).max();
-            let more = self.closure(found.clone(), |one, other| {
+            let more = self.spread(found.clone(), |one, other| {
                 self.are_tied(one, other) && self.rotations.get(one) <= latest
             });
             if more == found {
@@ -97,25 +98,16 @@ impl TiedChanges {
     }
 
     fn are_tied(&self, one: &ServiceKey, other: &ServiceKey) -> bool {
-        [(one, other), (other, one)].into_iter().any(|(from, to)| {
-            let from = &self.ties[from];
-            from.needs.contains(to) || from.shares_with.contains(to) || from.bound_to.contains(to)
-        })
+        let ties = &self.change.ties;
+        ties.connects(one, TIES, other) || ties.connects(one, &[Edge::Bound], other)
     }
 
     /// Adds each change that `goes_with` one that was `found` before.
-    fn closure(
-        &self,
-        mut found: Keys,
-        goes_with: impl Fn(&ServiceKey, &ServiceKey) -> bool,
-    ) -> Keys {
-        loop {
-            let (inside, outside): (Vec<_>, Vec<_>) =
-                self.ties.keys().partition(|key| found.contains(*key));
-            match outside.into_iter().find(|key| inside.iter().any(|other| goes_with(key, other))) {
-                Some(next) => found.insert(next.clone()),
-                None => return found,
-            };
-        }
+    fn spread(&self, found: Keys, goes_with: impl Fn(&ServiceKey, &ServiceKey) -> bool) -> Keys {
+        let all = &self.change.all;
+        closure(found, |other| {
+            let going = all.iter().filter(|one| all.contains(other) && goes_with(one, other));
+            Vec::from_iter(going.cloned())
+        })
     }
 }

@@ -1,23 +1,21 @@
 //! The extent of a rollback, as tables.
 
-use super::{ChangedServices, kept, mentions};
+use super::{ChangedServices, Edge, kept, mentions};
 use crate::decide::plan::ServiceKey;
 
 /// Reads ties such as `a needs b`. `bad` fails; the names in capitals are worth keeping.
 fn kept_of(ties: &str) -> String {
     let key = |name: &str| ServiceKey::new("shop", name);
-    let mut all = ChangedServices::new();
-    for name in ["bad", "plain", "DB", "WEB"] {
-        all.entry(key(name)).or_default().is_worth_keeping = name == name.to_uppercase();
-    }
+    let mut all =
+        ChangedServices { worth_keeping: ["DB", "WEB"].map(key).into(), ..Default::default() };
     for tie in ties.split_terminator(", ") {
         let [one, how, other] = tie.split(' ').collect::<Vec<_>>()[..] else { panic!("{tie}") };
-        let service = all.get_mut(&key(one)).unwrap();
-        match how {
-            "needs" => service.needs.insert(key(other)),
-            "shares" => service.shares_with.insert(key(other)),
-            _ => service.bound_to.insert(key(other)),
+        let edge = match how {
+            "needs" => Edge::DependsOn,
+            "shares" => Edge::Shares,
+            _ => Edge::Bound,
         };
+        all.ties.add(&key(one), edge, [key(other)]);
     }
     let names: Vec<_> = kept(&[key("bad")].into(), &all).into_iter().map(|k| k.service).collect();
     names.join(" ")

@@ -1,12 +1,11 @@
 //! Starts the containers of an action that compose does not start: stopped ones, and new ones that
 //! have to wait for a `pre_start` hook.
 
-use std::collections::BTreeSet;
-
 use super::batch::containers_of;
 use super::extra_networks;
 use super::launch::{Launched, Version};
 use super::work::StackWork;
+use crate::decide::needs::Edge;
 use crate::decide::plan::Action;
 use crate::docker::compose::Launch;
 use crate::docker::engine::{Container, ContainerId, Outgoing, State};
@@ -63,8 +62,8 @@ pub(super) fn held_up(
     action: &Action,
 ) -> Option<String> {
     let hook = running.iter().find(|hook| {
-        let needs = work.apply.outset.dependencies.get(&hook.key());
-        is_disturbed_by(hook, needs.unwrap_or(&BTreeSet::new()), action)
+        let needs = work.apply.outset.dependencies.needed_by(&hook.key(), &[Edge::DependsOn]);
+        is_disturbed_by(hook, &needs, action)
     })?;
     Some(still_running(&hook.name))
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::places::Places;
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::git::tree;
 use crate::problem::Problem;

@@ -2,7 +2,7 @@
 
 use super::places::entry_of;
 use super::survey::{Listed, Surveyor};
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::state::DataRecord;

@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::places::folder_of;
 use super::users::Users;
-use crate::decide::data::{DataTies, Keys, Member, Reach, Role, is_proxy};
+use crate::decide::data::{DataTies, Member, Reach, Role, is_proxy};
+use crate::decide::needs::{Edge, Graph, Keys};
 use crate::decide::plan::{Desired, ServiceKey, ties};
 use crate::decide::rollback::mentions;
 use crate::decide::waves::Condition;
@@ -50,29 +51,24 @@ impl Members<'_> {
             let is_local = ["bridge", "host", "null"].contains(&network.driver.as_str());
             open_networks.extend((!is_local).then_some(network.name));
         }
-        let (sharing, mut members) = (ties(self.desired), BTreeMap::new());
+        let mut graph = Graph::default().with_parents(ties(self.desired));
+        let mut members = BTreeMap::new();
         for key in &self.keys {
-            let parents =
-                sharing.get(key).into_iter().flatten().filter(|(it, _)| it.is_namespace());
-            let mut member = Member {
-                writes: self.writes(key, places)?,
-                joins: parents.map(|(_, parent)| parent.clone()).collect(),
-                ..Member::default()
-            };
+            let mut member = Member { writes: self.writes(key, places)?, ..Member::default() };
             if let Some((stack, definition)) = declared(&self.stacks.list, key) {
                 let needed = definition["depends_on"].as_object().into_iter().flatten();
-                member.depends_on =
-                    needed.map(|(it, _)| ServiceKey::new(&key.project, it)).collect();
+                let needed = needed.map(|(it, _)| ServiceKey::new(&key.project, it));
+                graph.add(key, Edge::DependsOn, needed);
                 member.role = self.role(stack.model(), key, definition);
                 member.reach = reach(stack.model(), key, definition, &open_networks);
             }
             let routes =
                 if member.role == Role::Proxy { self.settings_of(key) } else { String::new() };
-            member.names =
-                self.keys.iter().filter(|other| self.names(key, &routes, other)).cloned().collect();
+            let named = self.keys.iter().filter(|other| self.names(key, &routes, other));
+            graph.add(key, Edge::Names, named.cloned());
             members.insert(key.clone(), member);
         }
-        Ok(DataTies::new(members))
+        Ok(DataTies::new(members, graph))
     }
 
     /// The images with which these compose services exist. The `record` knows them by lasting ids.

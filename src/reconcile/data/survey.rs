@@ -10,7 +10,7 @@ use super::obstacles::{LEAVE_OUT, Obstacles, Trial, check_users, denied};
 use super::users::Users;
 use super::{candidates, impossible, places, why_impossible};
 use crate::config::Service;
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, ServiceKey};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;

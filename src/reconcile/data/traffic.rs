@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::data::Keys;
 use crate::decide::data::writers::Contact;
+use crate::decide::needs::Keys;
 use crate::docker::engine::{Container, ContainerId, Inspected, Visit, visits};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::{Model, hooks, referred};
+use crate::decide::closure::closure;
 
 impl Model<'_> {
     /// Returns the model with only the networks and volumes that the named services use. Compose
@@ -28,19 +29,12 @@ impl Model<'_> {
 
     /// Returns the transitive dependencies of the named services, excluding those services.
     pub fn below(&self, names: &[&str]) -> BTreeSet<String> {
-        let mut found: BTreeSet<String> = BTreeSet::new();
-        let mut next: Vec<&str> = names.to_vec();
-        while let Some(name) = next.pop() {
+        let mut found = closure(names.iter().map(|name| (*name).to_owned()), |name| {
             let on = self.service(name).and_then(|service| service["depends_on"].as_object());
-            for other in on.into_iter().flat_map(|on| on.keys()) {
-                if self.service(other).is_some()
-                    && !names.contains(&other.as_str())
-                    && found.insert(other.clone())
-                {
-                    next.push(other);
-                }
-            }
-        }
+            let needed = on.into_iter().flat_map(|on| on.keys());
+            needed.filter(|other| self.service(other).is_some()).cloned()
+        });
+        found.retain(|name| !names.contains(&name.as_str()));
         found
     }
 

@@ -3,10 +3,11 @@
 //! host's secrets. Refuses nothing itself.
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::config::risks::Sensitive;
+use crate::decide::closure::closure;
 use crate::decide::plan::{Desired, ServiceKey, exposing};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::context::Context;
@@ -65,17 +66,13 @@ pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
 
 /// Lists the paths that a compose service mounts, directly or through `volumes_from` in its stack.
 fn own_and_borrowed(model: Model<'_>, name: &str) -> Vec<(String, Access)> {
-    let (mut paths, mut seen) = (Vec::new(), BTreeSet::new());
-    let mut open = vec![name];
-    while let Some(name) = open.pop() {
-        let Some(service) = model.service(name).filter(|_| seen.insert(name)) else { continue };
-        paths.extend(mounted_paths(model, service));
-        for lender in service["volumes_from"].as_array().into_iter().flatten() {
-            // To be safe, a `:ro` behind the name does not count.
-            open.extend(lender.as_str().and_then(|lender| lender.split(':').next()));
-        }
-    }
-    paths
+    let all = closure([name], |name| {
+        let lenders = model.service(name).and_then(|it| it["volumes_from"].as_array());
+        // To be safe, a `:ro` behind the name does not count.
+        lenders.into_iter().flatten().filter_map(|lender| lender.as_str()?.split(':').next())
+    });
+    let services = all.into_iter().filter_map(|name| model.service(name));
+    services.flat_map(|service| mounted_paths(model, service)).collect()
 }
 
 /// The place that the engine will mount for `source` once the commit is checked out.

@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{Blocked, Claim, claimed, keeps, may_get};
+use crate::decide::closure::closure;
+use crate::decide::needs::{Edge, Graph};
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
@@ -252,25 +254,14 @@ pub fn bound_to(
     depends_on: &BTreeMap<String, Dependencies>,
     turns: &[Turn],
 ) -> BTreeSet<ServiceKey> {
-    let mut bound = keys.clone();
-    loop {
-        let before = bound.len();
-        for (project, dependencies) in depends_on {
-            for (name, on) in dependencies {
-                if on.keys().any(|other| bound.contains(&ServiceKey::new(project, other))) {
-                    bound.insert(ServiceKey::new(project, name));
-                }
-            }
-        }
-        for turn in turns {
-            if bound.contains(&turn.taker) || bound.contains(&turn.giver) {
-                bound.extend([turn.taker.clone(), turn.giver.clone()]);
-            }
-        }
-        if bound.len() == before {
-            return &bound - keys;
-        }
+    let mut graph = Graph::new(depends_on);
+    for turn in turns {
+        graph.add(&turn.taker, Edge::Bound, [turn.giver.clone()]);
     }
+    let bound = closure(keys.clone(), |key| {
+        &graph.sources(&[Edge::DependsOn], key) | &graph.adjacent(key, &[Edge::Bound])
+    });
+    &bound - keys
 }
 
 #[cfg(test)]

@@ -10,10 +10,10 @@ use super::ports::Ports;
 use super::scope::RunScope;
 use super::targets::stack_files::KeptFiles;
 use super::targets::{Target, predecessors};
-use super::ties::all_dependencies;
 use crate::config::Mode;
-use crate::decide::data::{DataTies, Keys};
+use crate::decide::data::DataTies;
 use crate::decide::in_force::{Decision, Facts, Waiter, Why, decide};
+use crate::decide::needs::Keys;
 use crate::decide::plan::{
     Action, BACK, Gist, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
 };
@@ -318,7 +318,7 @@ impl Plan {
         actions: &[Action],
     ) -> Result<Outset, Problem> {
         let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
-        let dependencies = all_dependencies(&target.stacks.depends_on());
+        let dependencies = target.stacks.dependencies();
         let mut checks = record.pending.conduct.checks.clone();
         // A rollback only has to bring back what there was.
         checks.failing.retain(|check| {

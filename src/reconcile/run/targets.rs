@@ -34,6 +34,7 @@ use std::sync::Arc;
 use super::scope::RunScope;
 use crate::config::Service;
 use crate::decide::in_force::{Decision, InForce, WaitList, Waiter, Why};
+use crate::decide::needs::{DECLARED, Graph};
 use crate::decide::plan::{Action, Changes, Desired, Observed, ServiceKey, Waits, plan, ties};
 use crate::decide::quarantine::Released;
 use crate::docker::engine::has_begun;
@@ -378,24 +379,14 @@ impl Target {
         scope.cx.worktree.unmoved(scope.name(), self.stacks.paths())
     }
 
+    /// The edges that its stacks declare.
+    pub fn graph(&self) -> Graph {
+        self.stacks.dependencies().with_parents(ties(&self.desired))
+    }
+
     /// All direct and indirect dependencies of a compose service, also in other stacks.
     pub fn dependencies_of(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
-        let (depends_on, sharing) = (self.stacks.depends_on(), ties(&self.desired));
-        let (mut found, mut open) = (BTreeSet::new(), vec![key.clone()]);
-        while let Some(next) = open.pop() {
-            if !found.insert(next.clone()) {
-                continue;
-            }
-            let declared = depends_on.get(&next.project).and_then(|all| all.get(&next.service));
-            for (name, _) in declared.into_iter().flatten() {
-                open.push(ServiceKey::new(&next.project, name));
-            }
-            for (_, parent) in sharing.get(&next).into_iter().flatten() {
-                open.push(parent.clone());
-            }
-        }
-        found.remove(key);
-        found
+        self.graph().needed_by(key, DECLARED)
     }
 
     /// The first dependency of a compose service that is among the `failed`.

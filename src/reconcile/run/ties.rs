@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use super::scope::RunScope;
 use crate::config::value::choice::OnFailure;
+use crate::decide::needs::{Edge, Graph};
 use crate::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
-use crate::decide::rollback::{ChangedService, ChangedServices};
+use crate::decide::rollback::ChangedServices;
 use crate::decide::version::{VersionChange, name_and_tag};
-use crate::decide::waves::{Dependencies, reachable};
 use crate::docker::engine::Container;
 use crate::reconcile::model::data::{mounted_by, written_by};
 use crate::reconcile::model::hosts::{aliases, calls, names};
@@ -19,9 +19,6 @@ use crate::reconcile::model::sharing;
 use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::observe::{Observation, mounts};
 use crate::state::ServiceRecord;
-
-/// The direct and indirect dependencies of each compose service.
-pub type AllDependencies = BTreeMap<ServiceKey, BTreeSet<ServiceKey>>;
 
 /// A compose service before and after a change. An empty record stands for its absence.
 pub struct Versions<'a> {
@@ -34,50 +31,39 @@ pub struct Versions<'a> {
     pub is_good: bool,
 }
 
-/// Closes the dependencies within each project.
-pub fn all_dependencies(by_project: &BTreeMap<String, Dependencies>) -> AllDependencies {
-    let mut all = AllDependencies::new();
-    for (project, depends_on) in by_project {
-        for name in depends_on.keys() {
-            let needed = reachable(name, depends_on);
-            let needed = needed.iter().map(|other| ServiceKey::new(project, other));
-            all.insert(ServiceKey::new(project, name), needed.collect());
-        }
-    }
-    all
-}
-
 /// Describes the compose services of a change in which the `failed` ones go back.
 pub fn describe(
     scope: RunScope<'_>,
     versions: &[Versions<'_>],
-    dependencies: &AllDependencies,
+    dependencies: &Graph,
     failed: &BTreeSet<ServiceKey>,
 ) -> ChangedServices {
     let takes_all = failed.iter().any(|key| demands_rollback(scope, key));
-    let mut all = ChangedServices::new();
+    let mut change = ChangedServices::default();
     for one in versions {
         let has_data = one.containers.iter().any(|c| holds_data(scope, c, &one.new.files));
-        let mut service = ChangedService {
-            is_worth_keeping: one.is_good
-                && has_data
-                && !takes_all
-                && !one.follows_a_network(versions, failed)
-                && !one.follows_a_twin(scope, versions, dependencies, failed)
-                && !demands_rollback(scope, &one.key),
-            needs: dependencies.get(&one.key).cloned().unwrap_or_default(),
-            ..ChangedService::default()
-        };
+        let is_worth_keeping = one.is_good
+            && has_data
+            && !takes_all
+            && !one.follows_a_network(versions, failed)
+            && !one.follows_a_twin(scope, versions, dependencies, failed)
+            && !demands_rollback(scope, &one.key);
+        change.all.insert(one.key.clone());
+        change.worth_keeping.extend(is_worth_keeping.then(|| one.key.clone()));
+        let needed = dependencies.needed_by(&one.key, &[Edge::DependsOn]);
+        change.ties.add(&one.key, Edge::DependsOn, needed);
         for other in versions.iter().filter(|other| other.key != one.key) {
             let containers = other.containers.iter().copied();
-            let is_named = addresses(&one.new, (&other.key, &other.new), containers);
-            service.needs.extend(is_named.then(|| other.key.clone()));
-            service.shares_with.extend(one.shares_with(other).then(|| other.key.clone()));
-            service.bound_to.extend(one.is_bound_to(other).then(|| other.key.clone()));
+            for (edge, holds) in [
+                (Edge::Names, addresses(&one.new, (&other.key, &other.new), containers)),
+                (Edge::Shares, one.shares_with(other)),
+                (Edge::Bound, one.is_bound_to(other)),
+            ] {
+                change.ties.add(&one.key, edge, holds.then(|| other.key.clone()));
+            }
         }
-        all.insert(one.key.clone(), service);
     }
-    all
+    change
 }
 
 /// Describes changes that have not begun. Waiting risks no data, so more counts as a tie than in a
@@ -85,25 +71,25 @@ pub fn describe(
 pub fn for_waiting(
     scope: RunScope<'_>,
     versions: &[Versions<'_>],
-    dependencies: &AllDependencies,
+    dependencies: &Graph,
     observation: &Observation,
 ) -> ChangedServices {
-    let mut all = describe(scope, versions, dependencies, &BTreeSet::new());
+    let mut change = describe(scope, versions, dependencies, &BTreeSet::new());
     let steps = BTreeMap::from_iter(
         versions.iter().map(|it| (&it.key, [it.step(scope), it.step_of_tags()])),
     );
-    for (key, service) in &mut all {
+    for (&key, own) in &steps {
         for (&other, theirs) in steps.iter().filter(|(other, _)| **other != key) {
             if release_needs(observation, key, other) {
-                service.needs.insert(other.clone());
+                change.ties.add(key, Edge::DependsOn, [other.clone()]);
             }
-            let is_twin = theirs.iter().any(|step| step.is_some() && steps[key].contains(step));
+            let is_twin = theirs.iter().any(|step| step.is_some() && own.contains(step));
             if is_twin && key.project == other.project {
-                service.shares_with.insert(other.clone());
+                change.ties.add(key, Edge::Shares, [other.clone()]);
             }
         }
     }
-    all
+    change
 }
 
 /// Returns true if the release of a compose service depends on an `other`, or names it.
@@ -151,15 +137,15 @@ pub fn may_use_a_database(
     scope: RunScope<'_>,
     key: &ServiceKey,
     definition: &Value,
-    dependencies: &AllDependencies,
+    dependencies: &Graph,
 ) -> bool {
     let definition = &definition["service"];
     let Ok(neighbours) = scope.cx.clients.observed_containers(&key.project) else {
         return true;
     };
+    let needed = dependencies.needed_by(key, &[Edge::DependsOn]);
     let is_used = |other: &&Container| {
-        let is_needed = dependencies.get(key).is_some_and(|it| it.contains(&other.key()));
-        !other.belongs_to(key) && (is_needed || calls(definition, other))
+        !other.belongs_to(key) && (needed.contains(&other.key()) || calls(definition, other))
     };
     let mut variables = definition["environment"].as_object().into_iter().flatten();
     variables.any(|(name, _)| is_database_address(name))
@@ -174,14 +160,14 @@ impl Versions<'_> {
         &self,
         scope: RunScope<'_>,
         all: &[Versions<'_>],
-        dependencies: &AllDependencies,
+        dependencies: &Graph,
         failed: &BTreeSet<ServiceKey>,
     ) -> bool {
         let Some(step) = self.step(scope) else { return false };
         let mut others =
             all.iter().filter(|it| failed.contains(&it.key) && it.key.project == self.key.project);
         others.any(|other| other.step(scope).as_ref() == Some(&step))
-            && !dependencies.values().any(|needed| needed.contains(&self.key))
+            && dependencies.sources(&[Edge::DependsOn], &self.key).is_empty()
             && !may_use_a_database(scope, &self.key, &self.new.definition, dependencies)
     }
 

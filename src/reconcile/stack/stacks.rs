@@ -11,6 +11,7 @@ use super::settings::DeclaredSettings;
 use super::{Stack, leaving};
 use crate::config::Service;
 use crate::decide::in_force::Unusable;
+use crate::decide::needs::Graph;
 use crate::decide::plan::{Leaving, Memory, MountSource, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
@@ -242,6 +243,11 @@ impl Stacks {
             all.entry(stack.project().to_owned()).or_default().extend(stack.model().depends_on());
         }
         all
+    }
+
+    /// The same as a graph.
+    pub(crate) fn dependencies(&self) -> Graph {
+        Graph::new(&self.depends_on())
     }
 
     /// Paths of the repository that the stacks use.

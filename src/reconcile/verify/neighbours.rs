@@ -7,6 +7,7 @@ use std::ops::Range;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::readiness::{self, Recollection};
+use crate::decide::needs::{Edge, Graph};
 use crate::decide::plan::ServiceKey;
 use crate::decide::rollback::mentions;
 use crate::decide::verdict::RESTARTS_MAX;
@@ -41,22 +42,21 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// Finds the relations of `key` in the `dependencies` of each compose service.
+    /// Finds the relations of `key` among the `dependencies`, at any distance.
     pub fn new<'k>(
         key: &ServiceKey,
-        dependencies: &BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
+        dependencies: &Graph,
         changed: impl Iterator<Item = &'k ServiceKey>,
         times: ChangeTimes,
         checks: Checks,
     ) -> Setting {
         let mut relations: BTreeMap<_, _> =
             changed.map(|other| (other.clone(), Relation::ChangedToo)).collect();
-        for (other, needed) in dependencies {
-            if other == key {
-                relations.extend(needed.iter().map(|one| (one.clone(), Relation::Dependency)));
-            } else if needed.contains(key) {
-                relations.insert(other.clone(), Relation::Dependent);
-            }
+        for (others, relation) in [
+            (dependencies.needing(key, &[Edge::DependsOn]), Relation::Dependent),
+            (dependencies.needed_by(key, &[Edge::DependsOn]), Relation::Dependency),
+        ] {
+            relations.extend(others.into_iter().map(|other| (other, relation)));
         }
         Setting { key: key.clone(), relations, unproven: BTreeSet::new(), times, checks }
     }

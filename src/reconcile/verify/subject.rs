@@ -7,6 +7,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::neighbours::Setting;
 use super::ports::OwedPorts;
+use crate::decide::needs::Graph;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::verdict::excuse::ChangeTimes;
 use crate::decide::verdict::exits::{DELAY_RESET, Habit};
@@ -68,8 +69,8 @@ pub struct Outset {
     well_since: BTreeMap<ServiceKey, DateTime<Utc>>,
     /// The times of the changes that earlier runs made and did not verify.
     earlier: BTreeMap<ServiceKey, DateTime<Utc>>,
-    /// The direct and indirect dependencies of each compose service.
-    pub dependencies: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
+    /// The dependencies between the compose services.
+    pub dependencies: Graph,
     /// The ports that the new containers owe.
     pub ports: BTreeMap<ServiceKey, OwedPorts>,
     /// The health checks, with those that they do not owe.
@@ -87,7 +88,7 @@ impl Outset {
         clients: &Clients<'_>,
         observation: &Observation,
         actions: &[Action],
-        dependencies: BTreeMap<ServiceKey, BTreeSet<ServiceKey>>,
+        dependencies: Graph,
         checks: Checks,
         soak: Duration,
     ) -> Result<Outset, Problem> {

@@ -1,7 +1,7 @@
 //! The checks that look at the plan of one service alone. Changes no container.
 
 use super::{blocked, denied, left_files, missing_images, namespaces, paused_dependents};
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::{blocked, lease, pre_script, preflight};
-use crate::decide::data::{DataTies, Keys, Role};
+use crate::decide::data::{DataTies, Role};
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};

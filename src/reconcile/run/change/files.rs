@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::observe::Observation;

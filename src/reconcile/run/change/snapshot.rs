@@ -5,7 +5,7 @@ use chrono::{DateTime, Utc};
 
 use super::{evidence, revival};
 use crate::decide::answers::Phase;
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Container, State};
 use crate::problem::{Problem, Trouble};

@@ -7,8 +7,9 @@ use chrono::{DateTime, Utc};
 
 use super::since_copy::{self, with_neighbourhood};
 use super::snapshot_need::outside_tie;
+use crate::decide::data::Circle;
 use crate::decide::data::writers::{Contact, Proof, Ran, Silences, Stays, Way, Writer};
-use crate::decide::data::{Circle, Keys};
+use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::events;
 use crate::problem::Problem;

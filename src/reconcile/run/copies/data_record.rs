@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use super::data_back::{self, Change, Served};
 use super::snapshot_need::names;
 use crate::decide::answers::Phase;
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::own_container::require_exchange;
 use crate::events::Event;

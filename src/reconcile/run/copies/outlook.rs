@@ -8,7 +8,8 @@ use super::snapshot_need::{
     SnapshotPlan, data, due, names, new_images, surveyor, without_snapshot,
 };
 use crate::decide::data::writers::{Contact, Ran, Silences, Stays, Writer};
-use crate::decide::data::{Circle, Keys, Role};
+use crate::decide::data::{Circle, Role};
+use crate::decide::needs::Keys;
 use crate::problem::Problem;
 use crate::reconcile::data::survey::Origin;
 use crate::reconcile::data::traffic::may_listen;

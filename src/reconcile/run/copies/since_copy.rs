@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use crate::decide::data::writers::{Contact, Outsider, Ran, SinceCopy};
-use crate::decide::data::{Circle, DataTies, Keys};
+use crate::decide::data::{Circle, DataTies};
+use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::reconcile::data::neighbours::Neighbourhood;

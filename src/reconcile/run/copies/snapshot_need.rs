@@ -8,8 +8,9 @@ use chrono::TimeDelta;
 
 use super::since_copy::in_demand;
 use crate::decide::data::writers::OutsideTie;
-use crate::decide::data::{Circle, CopyFor, DataTies, Keys, Parts, Role};
+use crate::decide::data::{Circle, CopyFor, DataTies, Parts, Role};
 use crate::decide::in_force::{Waiter, Why};
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::docker::engine::Container;
 use crate::problem::Problem;

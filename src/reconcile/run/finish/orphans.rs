@@ -1,6 +1,6 @@
 //! Tells people of the orphans that are kept for their anonymous volumes. Changes no container.
 
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Orphans, Reason, Step};
 use crate::events::Event;
 use crate::reconcile::record::publish;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::decide::data::Keys;
 use crate::decide::in_force::Decision;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Registry, ServiceKey};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::local_image::parse;

@@ -2,8 +2,8 @@
 //! failed image, and from an old version that did no better.
 
 use crate::decide::backoff::CHANGE;
-use crate::decide::data::Keys;
 use crate::decide::in_force::Decision;
+use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Cause;
 use crate::reconcile::run::applied::Applied;

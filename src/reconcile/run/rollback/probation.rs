@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, TimeDelta};
 
 use crate::decide::failure::KEPT;
+use crate::decide::needs::Graph;
 use crate::decide::plan::ServiceKey;
 use crate::decide::rollback::kept;
 use crate::decide::verdict::excuse::{ChangeTimes, Relation};
 use crate::decide::verdict::exits::ExitLog;
 use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, Sign, Time, judge};
+use crate::decide::waves::Dependencies;
 use crate::docker::engine::{Container, Inspected, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
@@ -23,7 +25,7 @@ use crate::reconcile::observe::crash_loop::{exits, is_loop};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::preflight::vanished;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::ties::{self, AllDependencies, Versions};
+use crate::reconcile::run::ties::{self, Versions};
 use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
 use crate::state::conduct::Conduct;
@@ -278,16 +280,18 @@ impl Review<'_> {
     }
 
     /// The dependencies according to the cached models.
-    fn dependencies(&self) -> AllDependencies {
-        let mut all = AllDependencies::new();
+    fn dependencies(&self) -> Graph {
+        let mut by_project: BTreeMap<String, Dependencies> = BTreeMap::new();
         for index in 0..self.scope.service.stacks.len() {
             if let Some(stack) = self.scope.cx.state.cached(self.scope.name(), index) {
                 let model = Model::new(&stack.model);
-                let by_project = [(model.project().to_owned(), model.depends_on())];
-                all.extend(ties::all_dependencies(&by_project.into()));
+                by_project
+                    .entry(model.project().to_owned())
+                    .or_default()
+                    .extend(model.depends_on());
             }
         }
-        all
+        Graph::new(&by_project)
     }
 
     fn hindrance(&self, key: &ServiceKey) -> Option<String> {

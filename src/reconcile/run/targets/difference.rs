@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, DesiredService, EnvRestart, ServiceKey};
 use crate::decide::quarantine::Difference;
 use crate::reconcile::model::{inside, opened};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::difference::redeclared;
-use crate::decide::data::Keys;
 use crate::decide::in_force::{Decision, Why};
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Desired, Orphans, Reason, ServiceKey, plan};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::ties::release_needs;

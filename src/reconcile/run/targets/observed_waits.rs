@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::versions::Versions;
 use super::{Target, needed, predecessors, start_outage, tied, unpulled, waits};
-use crate::decide::data::Keys;
 use crate::decide::in_force::{Decision, WaitList, Waiter, Why};
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Shared, StopTool, is_change, plan, ties};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;

@@ -9,7 +9,7 @@
 
 use super::Target;
 use crate::config::value::choice::Approval;
-use crate::decide::data::Keys;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{
     Action, Changes, ContainerFact, ContainerState, Definition, Reason, ServiceKey,
 };

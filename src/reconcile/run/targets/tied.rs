@@ -6,9 +6,9 @@ use super::difference;
 use super::unpulled::keep_released;
 use super::versions::{Change, Versions};
 use crate::config::value::choice::Approval;
-use crate::decide::data::Keys;
 use crate::decide::in_force::ties::TiedChanges;
 use crate::decide::in_force::{Waiter, Why};
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Reason, Registry, ServiceKey};
 use crate::decide::quarantine::Difference;
 use crate::decide::rollback::ChangedServices;
@@ -89,7 +89,7 @@ fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
     let record = &at.observation.record;
     let moved_tags = moved_tags(at, all)?;
     let mut changes = TiedChanges {
-        ties: describe(at, all),
+        change: describe(at, all),
         beside_images: beside_images(at, &moved_tags)?,
         moved_tags,
         ..TiedChanges::default()
@@ -187,6 +187,6 @@ fn describe(at: &Versions<'_>, all: &[Action]) -> ChangedServices {
             is_good: false,
         });
     }
-    let dependencies = ties::all_dependencies(&at.stacks.depends_on());
+    let dependencies = at.stacks.dependencies();
     ties::for_waiting(at.scope, &versions, &dependencies, at.observation)
 }

@@ -165,7 +165,7 @@ impl Versions<'_> {
         let (past, new) = (&old.version, action.image.declared.as_deref().unwrap_or_default());
         let [before, after] = self.claims(action, past).unwrap_or_default();
         let is_client = || {
-            let dependencies = ties::all_dependencies(&self.stacks.depends_on());
+            let dependencies = self.stacks.dependencies();
             ties::may_use_a_database(self.scope, &action.key(), &past.definition, &dependencies)
         };
         match (Update { old: (&past.image, before), new: (new, after) }).leap() {

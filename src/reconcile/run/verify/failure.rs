@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::value::choice::OnFailure;
-use crate::decide::data::Keys;
 use crate::decide::data::writers::Stays;
 use crate::decide::failure::{self, Fault, Ruling, Verdicts};
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::rollback::{ChangedServices, tied_to};
 use crate::docker::engine::State;
@@ -65,7 +65,7 @@ pub fn find(
     }
     let mut run = Verdicts { undecided, ..verdicts(scope, plan, record, applied, &failed) };
     let (changed, faulty): (Keys, Keys) =
-        (run.changed.keys().cloned().collect(), run.faults.keys().cloned().collect());
+        (run.changed.all.clone(), run.faults.keys().cloned().collect());
     let mut blamed = &faulty & &changed;
     blamed.retain(|key| !scope.service.for_compose_service(&key.service).is_exempt_from_snapshots);
     let served = served(scope, plan, applied, &failed)?;

@@ -7,6 +7,8 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::config::value::choice::UpdateOrder;
+use crate::decide::closure::closure;
+use crate::decide::needs::{Edge, Graph};
 use crate::decide::plan::{Action, Changes, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::health::HealthUrl;
@@ -28,6 +30,9 @@ use crate::state::Record;
 
 /// The silence after which dependents are restarted. Most find a new address sooner by themselves.
 const RESTART_AFTER: Duration = Duration::from_secs(5);
+
+/// The edges from the publisher of the URL to what stands behind it.
+const BEHIND: &[Edge] = &[Edge::DependsOn, Edge::Joins, Edge::Follows, Edge::Names];
 
 /// The wait for `health.local_url`.
 pub struct UrlCheck {
@@ -167,21 +172,23 @@ fn behind_url(
     let url = scope.service.health.local_url.as_ref();
     let port = url.and_then(|url| HealthUrl::new(url.as_str()).port());
     let containers = &plan.observation.containers;
-    let mut open: Vec<ServiceKey> = containers
-        .iter()
-        .filter(|container| container.ports.iter().any(|own| Some(own.number) == port))
-        .map(Container::key)
-        .collect();
-    let mut behind = BTreeSet::new();
-    while let Some(key) = open.pop() {
-        if behind.insert(key.clone())
-            && let Some((_, definition)) = declared(&plan.target.stacks.list, &key)
-        {
-            open.extend(plan.target.dependencies_of(&key));
-            open.extend(containers.iter().filter(|it| calls(definition, it)).map(Container::key));
+    let publishers =
+        containers.iter().filter(|it| it.ports.iter().any(|own| Some(own.number) == port));
+    let graph = graph(plan, containers);
+    let behind = closure(publishers.map(Container::key), |key| graph.targets(key, BEHIND));
+    if behind.is_disjoint(changed) { changed.clone() } else { &behind & changed }
+}
+
+/// The declared edges, and those to the `containers` that a compose service names.
+fn graph(plan: &Plan, containers: &[Container]) -> Graph {
+    let mut graph = plan.target.graph();
+    for stack in &plan.target.stacks.list {
+        for (name, definition) in stack.model().services() {
+            let named = containers.iter().filter(|it| calls(definition, it)).map(Container::key);
+            graph.add(&ServiceKey::new(stack.project(), name), Edge::Names, named);
         }
     }
-    if behind.is_disjoint(changed) { changed.clone() } else { &behind & changed }
+    graph
 }
 
 /// Names the dependents under which a replaced container got another address.
