@@ -12,12 +12,12 @@ use super::users::Users;
 use crate::decide::data::{DataTies, Member, Reach, Role, is_proxy};
 use crate::decide::needs::{Edge, Graph, Keys};
 use crate::decide::plan::{Desired, ServiceKey, ties};
-use crate::decide::rollback::mentions;
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Engine, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::model::data::{Data, is_anonymous, reaches, written_by};
-use crate::reconcile::model::{Model, hooks, hosts};
+use crate::reconcile::model::hosts::HostNames;
+use crate::reconcile::model::{Model, hooks};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
@@ -132,15 +132,17 @@ impl Members<'_> {
 
     /// Returns true if the definition or the `routes` of a compose service name an `other` as a host.
     fn names(&self, key: &ServiceKey, routes: &str, other: &ServiceKey) -> bool {
-        let given = self
-            .definitions(other)
-            .flat_map(|it| hosts::aliases(it).chain(it["container_name"].as_str()));
-        let containers = self.observation.containers_of(other).map(|it| it.name.as_str());
-        let mut all = given.chain(containers).chain([other.service.as_str()]);
-        all.any(|host| {
-            mentions(routes, host)
-                || self.definitions(key).any(|definition| hosts::names(definition, host))
-        })
+        let hosts = self.host_names(other);
+        hosts.are_in(routes) || self.definitions(key).any(|it| hosts.are_in_definition(it))
+    }
+
+    /// The names of a compose service in either version.
+    pub(super) fn host_names(&self, key: &ServiceKey) -> HostNames {
+        HostNames::declared(
+            &key.service,
+            self.definitions(key),
+            self.observation.containers_of(key),
+        )
     }
 
     /// The `places` that its present or its next containers can write.

@@ -15,7 +15,6 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::model::data::written_by;
-use crate::reconcile::model::hosts;
 use crate::sys::fs::real;
 
 /// The surroundings of one circle.
@@ -124,18 +123,13 @@ impl Outside<'_> {
     }
 
     fn is_called(&self, key: &ServiceKey, host: &str) -> bool {
-        let mut names = vec![key.service.clone()];
-        for definition in self.members.definitions(key) {
-            let given = hosts::aliases(definition).chain(definition["container_name"].as_str());
-            names.extend(given.map(str::to_owned));
-        }
+        let mut names = Vec::from_iter(self.members.host_names(key).iter().map(str::to_owned));
         let definitions = self.members.keys.iter().flat_map(|it| self.members.definitions(it));
         let links = definitions.filter_map(|it| it["links"].as_array()).flatten();
         let links = links.filter_map(|link| link.as_str()?.split_once(':'));
         names.extend(links.filter(|(to, _)| *to == key.service).map(|(_, alias)| alias.to_owned()));
         let mut domains = vec![String::new()];
         for container in self.members.observation.containers_of(key) {
-            names.push(container.name.clone());
             for network in &container.networks {
                 names.extend(
                     network.addresses.iter().chain(&network.chosen).map(ToString::to_string),

@@ -3,19 +3,61 @@
 use serde_json::Value;
 
 use crate::decide::rollback::mentions;
-use crate::docker::engine::Container;
+use crate::docker::engine::{Container, Inspected};
 
-/// Returns true if the `definition` of a compose service names a container as a host.
-pub fn calls(definition: &Value, container: &Container) -> bool {
-    names(definition, &container.name) || names(definition, &container.compose_service)
-}
+/// All names under which a compose service or a container can be called. Whoever has one of them in its
+/// settings *names* it.
+#[derive(Debug, Default)]
+pub struct HostNames(Vec<String>);
 
-/// Returns true if the environment or the command in a `definition` names a host.
-pub fn names(definition: &Value, host: &str) -> bool {
-    let variables = definition["environment"].as_object().into_iter().flat_map(|all| all.values());
-    let lines = ["command", "entrypoint"].map(|key| &definition[key]);
-    let words = lines.into_iter().flat_map(|line| line.as_array().into_iter().flatten());
-    variables.chain(lines).chain(words).filter_map(Value::as_str).any(|text| mentions(text, host))
+impl HostNames {
+    /// Those of a compose service with these `definitions` and `containers`.
+    pub fn declared<'a>(
+        service: &str,
+        definitions: impl IntoIterator<Item = &'a Value>,
+        containers: impl IntoIterator<Item = &'a Container>,
+    ) -> HostNames {
+        let mut names = vec![service.to_owned()];
+        for definition in definitions {
+            let given = aliases(definition).chain(definition["container_name"].as_str());
+            names.extend(given.map(str::to_owned));
+        }
+        names.extend(containers.into_iter().map(|container| container.name.clone()));
+        HostNames(names)
+    }
+
+    /// Those of any container, with its fixed addresses. Only an inspection shows its aliases.
+    pub fn of(container: &Inspected) -> HostNames {
+        let mut names = container.aliases.clone();
+        names.push(container.name.clone());
+        names.extend(container.labels.get("com.docker.compose.service").cloned());
+        names.extend(container.networks.iter().flat_map(|it| &it.chosen).map(ToString::to_string));
+        HostNames(names)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
+    }
+
+    /// Returns true if a `text` has one of them.
+    pub fn are_in(&self, text: &str) -> bool {
+        self.iter().any(|host| mentions(text, host))
+    }
+
+    /// Returns true if the environment or the command in a `definition` has one.
+    pub fn are_in_definition(&self, definition: &Value) -> bool {
+        let variables =
+            definition["environment"].as_object().into_iter().flat_map(|it| it.values());
+        let lines = ["command", "entrypoint"].map(|key| &definition[key]);
+        let words = lines.into_iter().flat_map(|line| line.as_array().into_iter().flatten());
+        variables.chain(lines).chain(words).filter_map(Value::as_str).any(|text| self.are_in(text))
+    }
+
+    /// The same for a container, which has the variables and the command of its image too.
+    pub fn are_in_container(&self, container: &Inspected) -> bool {
+        let values = container.env.0.iter().filter_map(|it| Some(it.split_once('=')?.1));
+        values.chain(container.arguments.0.iter().map(String::as_str)).any(|text| self.are_in(text))
+    }
 }
 
 /// The further names that a `definition` gives its containers.

@@ -8,13 +8,14 @@ use serde_json::Value;
 
 use super::scope::RunScope;
 use crate::config::value::choice::OnFailure;
-use crate::decide::needs::{Edge, Graph};
+use crate::decide::needs::{Edge, Graph, Keys};
 use crate::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
 use crate::decide::rollback::ChangedServices;
 use crate::decide::version::{VersionChange, name_and_tag};
 use crate::docker::engine::Container;
+use crate::problem::Problem;
 use crate::reconcile::model::data::{mounted_by, written_by};
-use crate::reconcile::model::hosts::{aliases, calls, names};
+use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::model::sharing;
 use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::observe::{Observation, mounts};
@@ -108,13 +109,11 @@ pub fn release_needs(observation: &Observation, key: &ServiceKey, other: &Servic
 /// Returns true if a `version` names another compose service or one of its `containers` as a host.
 fn addresses<'c>(
     version: &ServiceRecord,
-    (key, other): (&ServiceKey, &ServiceRecord),
-    mut containers: impl Iterator<Item = &'c Container>,
+    (key, other): (&ServiceKey, &'c ServiceRecord),
+    containers: impl Iterator<Item = &'c Container>,
 ) -> bool {
-    let definition = &version.definition["service"];
-    names(definition, &key.service)
-        || containers.any(|container| calls(definition, container))
-        || aliases(&other.definition["service"]).any(|name| names(definition, name))
+    let hosts = HostNames::declared(&key.service, [&other.definition["service"]], containers);
+    hosts.are_in_definition(&version.definition["service"])
 }
 
 /// Returns true if `on_failure` says `rollback` explicitly.
@@ -144,12 +143,30 @@ pub fn may_use_a_database(
         return true;
     };
     let needed = dependencies.needed_by(key, &[Edge::DependsOn]);
-    let is_used = |other: &&Container| {
-        !other.belongs_to(key) && (needed.contains(&other.key()) || calls(definition, other))
-    };
     let mut variables = definition["environment"].as_object().into_iter().flatten();
+    let others = neighbours.into_iter().filter(|other| !other.belongs_to(key));
     variables.any(|(name, _)| is_database_address(name))
-        || neighbours.iter().filter(is_used).any(|it| holds_data(scope, it, &BTreeMap::new()))
+        || databases(scope, definition, &needed, others).ok().is_none_or(|all| !all.is_empty())
+}
+
+/// Selects the `others` that hold data, and are `needed` or named in the `definition` of a compose service.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn databases(
+    scope: RunScope<'_>,
+    definition: &Value,
+    needed: &Keys,
+    others: impl IntoIterator<Item = Container>,
+) -> Result<Vec<Container>, Problem> {
+    let (engine, mut found) = (scope.cx.clients.engine()?, Vec::new());
+    let is_named = |seen| HostNames::of(&seen).are_in_definition(definition);
+    for other in others.into_iter().filter(|it| holds_data(scope, it, &BTreeMap::new())) {
+        if needed.contains(&other.key()) || engine.inspect(&other.id)?.is_some_and(is_named) {
+            found.push(other);
+        }
+    }
+    Ok(found)
 }
 
 impl Versions<'_> {

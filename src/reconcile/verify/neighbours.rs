@@ -9,7 +9,6 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::readiness::{self, Recollection};
 use crate::decide::needs::{Edge, Graph};
 use crate::decide::plan::ServiceKey;
-use crate::decide::rollback::mentions;
 use crate::decide::verdict::RESTARTS_MAX;
 use crate::decide::verdict::excuse::{
     ChangeTimes, Excuse, Neighbour, NeighbourState, Readiness, Relation, excuse,
@@ -20,6 +19,7 @@ use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, least_uptime};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::written_by;
+use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::crash_loop::{USUAL_SOAK, exits, is_loop};
@@ -108,7 +108,7 @@ impl Neighbours {
             let was_own_stop = clients.own_stops.borrow().contains(&container.id.0);
             let mut relation = setting.relation(&container.key());
             let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
-                && !names(failing, &inspected);
+                && !HostNames::of(&inspected).are_in_container(failing);
             let holds_data = !written_by(&container).is_empty();
             let mut readiness = Readiness::Unknown;
             match &mut state {
@@ -205,15 +205,6 @@ fn is_long_up(neighbour: &Container, listed: DateTime<Utc>, setting: &Setting) -
     neighbour.state == State::Running
         && !StatusText::Unhealthy.is_in(&neighbour.status)
         && (is_proven || changed - started_by > timeout)
-}
-
-/// Returns true if a variable or an argument of `container` has a name or an address of `other`.
-fn names(container: &Inspected, other: &Inspected) -> bool {
-    let values = container.env.0.iter().filter_map(|variable| Some(variable.split_once('=')?.1));
-    let texts: Vec<&str> = values.chain(container.arguments.0.iter().map(String::as_str)).collect();
-    let addresses = other.networks.iter().flat_map(|it| &it.chosen).map(ToString::to_string);
-    let mut hosts = other.aliases.iter().chain([&other.name]).cloned().chain(addresses);
-    hosts.any(|host| texts.iter().any(|text| mentions(text, &host)))
 }
 
 /// Returns true for a worker that exits by design. It has always just started, and nobody can call it.

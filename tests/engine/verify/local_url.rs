@@ -94,6 +94,21 @@ fn a_silent_url_counts_only_against_the_compose_services_behind_it() {
 }
 
 #[test]
+fn a_compose_service_that_is_called_by_its_alias_stands_behind_the_url() {
+    let Some((sandbox, ports)) = guarded(&json!({})) else { return };
+    let proxy = "exec busybox nc -ll -p 80 -e busybox nc -w 2 backend 80";
+    let proxy = service("proxy", proxy, &[&ports]);
+    let api = |script| service("api", script, &["networks: {default: {aliases: [backend]}}"]);
+    let wiki = |version| service("wiki", &format!(": {version}; {IDLE}"), &["volumes: [/data]"]);
+    let serving = format!("{SERVE}; {IDLE}");
+    push(&sandbox, &[&proxy, &api(&serving), &wiki(1)]);
+    sync(&sandbox, 0, "changed");
+    push(&sandbox, &[&proxy, &api(IDLE), &wiki(2)]);
+    sync(&sandbox, 2, "rolled_back");
+    assert!(script_of(&sandbox, "wiki").starts_with(": 2;"));
+}
+
+#[test]
 fn a_silent_url_does_not_interrupt_a_migration_or_its_database() {
     let Some((sandbox, ports)) = guarded(&json!({})) else { return };
     let of_db =

@@ -108,8 +108,18 @@ fn a_busy_container_is_kept_until_it_is_idle_and_then_rolled_back_with_its_chang
 
 #[test]
 fn an_application_is_kept_while_its_database_is_busy_and_its_dependents_follow_later() {
-    let db =
-        service("db", &format!("until [ -e /data/go ]; do sleep 1; done; {WORK}; {IDLE}"), &[DATA]);
+    is_kept_while_its_database_is_busy("db");
+}
+
+#[test]
+fn a_database_is_measured_under_its_alias_too() {
+    is_kept_while_its_database_is_busy("store");
+}
+
+/// The application calls its database by this `name`.
+fn is_kept_while_its_database_is_busy(name: &str) {
+    let script = format!("until [ -e /data/go ]; do sleep 1; done; {WORK}; {IDLE}");
+    let db = service("db", &script, &[DATA, "networks: {default: {aliases: [store]}}"]);
     let proxy = |version, condition| {
         let needs = format!("depends_on: {{web: {{condition: service_{condition}}}}}");
         service("proxy", &format!(": {version}; {IDLE}"), &[&needs])
@@ -119,7 +129,7 @@ fn an_application_is_kept_while_its_database_is_busy_and_its_dependents_follow_l
         return;
     };
     sandbox.write("data/go", "");
-    let web = service("web", IDLE, &[CHECK, "environment: {URL: \"sql://db:5432\"}"]);
+    let web = service("web", IDLE, &[CHECK, &format!("environment: [URL=sql://{name}:5432]")]);
     push(&sandbox, &[&db, &web, &proxy(2, "healthy")]);
     sync(&sandbox, 0, "unverified");
     sync(&sandbox, 0, "unverified");

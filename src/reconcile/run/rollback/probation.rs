@@ -18,7 +18,7 @@ use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::data::moves;
 use crate::reconcile::model::Model;
-use crate::reconcile::model::hosts::names;
+use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
 use crate::reconcile::observe::crash_loop::{exits, is_loop};
@@ -29,7 +29,9 @@ use crate::reconcile::run::ties::{self, Versions};
 use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
 use crate::state::conduct::Conduct;
-use crate::state::{Forward, Probation, Quarantine, Record, Release, releases, torn_files};
+use crate::state::{
+    Forward, Probation, Quarantine, Record, Release, ServiceRecord, releases, torn_files,
+};
 
 /// The compose services that have failed on probation.
 type Faults = BTreeMap<ServiceKey, (Cause, String)>;
@@ -250,13 +252,19 @@ impl Review<'_> {
         let RunScope { cx, .. } = self.scope;
         let changed: Vec<ServiceKey> = self.probation.keys().collect();
         let definition = self.record.service(key).map(|own| &own.definition["service"]);
+        let is_named = |other: &ServiceKey, known: Option<&ServiceRecord>| {
+            let theirs = known.map(|known| &known.definition["service"]);
+            let hosts = HostNames::declared(&other.service, theirs, []);
+            definition.is_some_and(|own| hosts.are_in_definition(own))
+        };
         let checks = self.record.pending.conduct.checks.clone();
         let mut setting =
             Setting::new(key, &self.dependencies(), changed.iter(), self.times, checks);
         // An application may exit only now because its database, which changed with it, was slow.
         for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
-            let is_named = definition.is_some_and(|own| names(own, &other.service));
-            if is_named || setting.relation(&other) == Relation::Dependency {
+            if is_named(&other, self.record.service(&other))
+                || setting.relation(&other) == Relation::Dependency
+            {
                 setting.unproven.insert(other);
             }
         }
@@ -266,10 +274,8 @@ impl Review<'_> {
             for (other, known) in
                 cx.state.record(service.name.as_str()).unwrap_or_default().services()
             {
-                let own_name = known.definition["service"]["container_name"].as_str();
-                let mut hosts = own_name.into_iter().chain([other.service.as_str()]);
                 let is_needed = setting.relation(&other) == Relation::Dependency
-                    || definition.is_some_and(|own| hosts.any(|host| names(own, host)));
+                    || is_named(&other, Some(known));
                 let is_gone = !existing.iter().any(|container| container.belongs_to(&other));
                 if is_needed && is_gone && !known.completed && known.replicas > 0 {
                     neighbours.add_missing(&other.service, self.scope.now());

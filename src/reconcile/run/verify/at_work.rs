@@ -6,20 +6,21 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use serde_json::Value;
 
 use super::failure::Failure;
 use crate::decide::answers::Phase;
+use crate::decide::needs::DECLARED;
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
 use crate::problem::{Cause, Problem, look_at_logs};
 use crate::reconcile::clients::tracker::Doing;
-use crate::reconcile::model::hosts::calls;
 use crate::reconcile::observe::checks::{name_of, overlook};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::ties::{demands_rollback, holds_data};
+use crate::reconcile::run::ties::{self, demands_rollback, holds_data};
 use crate::reconcile::stack::declared;
 use crate::reconcile::verify::meter::Meter;
 use crate::reconcile::verify::neighbours::around;
@@ -247,12 +248,8 @@ fn databases(
     key: &ServiceKey,
     container: &Inspected,
 ) -> Result<Vec<Container>, Problem> {
-    let needed = plan.target.dependencies_of(key);
+    let needed = plan.target.graph().needed_by(key, DECLARED);
     let definition = declared(&plan.target.effective_stacks().list, key).map(|(_, value)| value);
-    let mut found = around(scope.cx.clients, container, key)?;
-    found.retain(|other| {
-        (needed.contains(&other.key()) || definition.is_some_and(|own| calls(own, other)))
-            && holds_data(scope, other, &BTreeMap::new())
-    });
-    Ok(found)
+    let others = around(scope.cx.clients, container, key)?;
+    ties::databases(scope, definition.unwrap_or(&Value::Null), &needed, others)
 }

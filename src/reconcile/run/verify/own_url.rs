@@ -8,14 +8,14 @@ use chrono::{DateTime, Utc};
 
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::closure::closure;
-use crate::decide::needs::{Edge, Graph};
+use crate::decide::needs::{DECLARED, Edge, Graph};
 use crate::decide::plan::{Action, Changes, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::health::HealthUrl;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::restart;
-use crate::reconcile::model::hosts::calls;
+use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::run::applied::Applied;
@@ -182,13 +182,21 @@ fn behind_url(
 /// The declared edges, and those to the `containers` that a compose service names.
 fn graph(plan: &Plan, containers: &[Container]) -> Graph {
     let mut graph = plan.target.graph();
-    for stack in &plan.target.stacks.list {
-        for (name, definition) in stack.model().services() {
-            let named = containers.iter().filter(|it| calls(definition, it)).map(Container::key);
-            graph.add(&ServiceKey::new(stack.project(), name), Edge::Names, named);
+    for other in containers {
+        let hosts = host_names(plan, other);
+        for stack in &plan.target.stacks.list {
+            for (name, _) in stack.model().services().filter(|(_, it)| hosts.are_in_definition(it))
+            {
+                graph.add(&ServiceKey::new(stack.project(), name), Edge::Names, [other.key()]);
+            }
         }
     }
     graph
+}
+
+fn host_names(plan: &Plan, container: &Container) -> HostNames {
+    let definition = declared(&plan.target.stacks.list, &container.key()).map(|(_, it)| it);
+    HostNames::declared(&container.compose_service, definition, [container])
 }
 
 /// Names the dependents under which a replaced container got another address.
@@ -244,20 +252,23 @@ fn running_dependents<'c>(
     key: &'c ServiceKey,
     containers: &'c [Container],
 ) -> impl Iterator<Item = &'c Container> {
-    let replaced = containers.iter().find(|container| container.belongs_to(key));
     let is_new = applied.action(key).is_none_or(Action::makes);
+    let replaced = containers.iter().find(|container| is_new && container.belongs_to(key));
+    let hosts = replaced.map(|it| host_names(plan, it));
+    let needed = plan.target.graph().needed_by(key, DECLARED);
     containers.iter().filter(move |other| {
-        let Some(replaced) = replaced.filter(|_| is_new && !other.belongs_to(key)) else {
+        let Some((replaced, hosts)) = replaced.zip(hosts.as_ref()) else { return false };
+        let Some((_, definition)) = declared(&plan.target.stacks.list, &other.key()) else {
             return false;
         };
-        let definition = declared(&plan.target.stacks.list, &other.key());
+        let depends =
+            other.project == key.project && definition["depends_on"].get(&key.service).is_some();
+        // A database names its client as a user, not as a host.
+        let names = hosts.are_in_definition(definition) && !needed.contains(&other.key());
         other.state == State::Running
+            && !other.belongs_to(key)
             && applied.ran_before.contains(&other.id)
             && other.created <= replaced.created
-            && definition.is_some_and(|(_, definition)| {
-                other.project == key.project && definition["depends_on"].get(&key.service).is_some()
-                    // A database names its client as a user, not as a host.
-|| calls(definition, replaced) && !plan.target.dependencies_of(key).contains(&other.key())
-            })
+            && (depends || names)
     })
 }
