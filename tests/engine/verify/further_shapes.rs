@@ -1,5 +1,6 @@
 //! The other rows of the table of real programs.
 
+use super::real_programs::late::{Cause, Place};
 use super::real_programs::shapes;
 
 #[test]
@@ -65,4 +66,44 @@ fn redis_is_judged_rightly() {
 #[test]
 fn postgresql_is_judged_rightly() {
     shapes::POSTGRESQL.is_judged_rightly();
+}
+
+#[test]
+fn a_loading_database_of_another_stack_undoes_no_good_version() {
+    Cause::Loading(Place::OtherStack).undoes_no_good_version();
+}
+
+#[test]
+fn a_loading_database_behind_a_socket_undoes_no_good_version() {
+    Cause::LoadingBehindSocket.undoes_no_good_version();
+}
+
+#[test]
+fn a_database_without_its_socket_undoes_no_good_version() {
+    Cause::NoSocketYet.undoes_no_good_version();
+}
+
+#[test]
+fn a_database_without_its_port_undoes_no_good_version() {
+    Cause::NoPortYet(Place::SameStack).undoes_no_good_version();
+}
+
+#[test]
+fn a_database_of_another_stack_without_its_port_undoes_no_good_version() {
+    Cause::NoPortYet(Place::OtherStack).undoes_no_good_version();
+}
+
+#[test]
+fn a_migrating_job_undoes_no_good_version() {
+    Cause::Job.undoes_no_good_version();
+}
+
+#[test]
+fn a_migrating_worker_undoes_no_good_version() {
+    Cause::Worker(Place::SameStack).undoes_no_good_version();
+}
+
+#[test]
+fn a_worker_that_migrates_another_stack_undoes_no_good_version() {
+    Cause::Worker(Place::OtherStack).undoes_no_good_version();
 }

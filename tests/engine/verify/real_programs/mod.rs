@@ -1,6 +1,7 @@
 //! Tries the verdict on real programs. Each shape is started by hand, and taken over with the settings of
 //! `init`. It then gets a good update, which must stay, and a bad one, which must not be called well.
 
+pub mod late;
 pub mod shapes;
 
 use std::time::{Duration, Instant};
