@@ -4,6 +4,7 @@
 pub(crate) mod activity;
 pub(crate) mod excuse;
 pub(crate) mod exits;
+pub(crate) mod readiness;
 #[cfg(test)]
 mod tests;
 
@@ -78,7 +79,7 @@ pub(crate) enum Ruling {
     /// The same, and its restarts so far do not count.
     Forgive,
     /// Start it now: its dependency may have come up during the engine's delay.
-    LastTry,
+    StartNow,
     /// There is no evidence either way, and waiting brings none. It stays as it is.
     Leave,
     /// It speaks against the change.
@@ -90,8 +91,10 @@ impl Sign {
     pub(crate) fn may_be_excused(self, time: Time) -> bool {
         match self {
             Sign::Well | Sign::Unsettled | Sign::Starting | Sign::Stopped => false,
-            Sign::NotYetHealthy | Sign::NotListening(_) | Sign::BackingOff => time == Time::Up,
-            Sign::TurnedUnhealthy | Sign::Restarted { .. } | Sign::Exited => true,
+            Sign::NotYetHealthy | Sign::NotListening(_) => time == Time::Up,
+            Sign::BackingOff | Sign::TurnedUnhealthy | Sign::Restarted { .. } | Sign::Exited => {
+                true
+            }
         }
     }
 }
@@ -111,19 +114,15 @@ pub(crate) fn judge(period: Period, sign: Sign, excuse: Option<Excuse>, time: Ti
         (Sign::Exited, Some(Excuse::Unready), _) if period == Period::Probation => Ruling::Leave,
         (Sign::Exited, ..) => Ruling::Fail,
 
-        (
-            Sign::Starting | Sign::NotYetHealthy | Sign::NotListening(_) | Sign::BackingOff,
-            _,
-            Left,
-        ) => Ruling::Wait,
-        (Sign::TurnedUnhealthy, Some(_), Left) => Ruling::Wait,
+        (Sign::Starting | Sign::NotYetHealthy | Sign::NotListening(_), _, Left) => Ruling::Wait,
+        (Sign::TurnedUnhealthy | Sign::BackingOff, Some(_), Left) => Ruling::Wait,
         // These restarts count if it crashes again once the neighbour has proved ready.
         (Sign::Restarted { .. }, Some(Excuse::Doubtful), Left) => Ruling::Wait,
         (Sign::Restarted { .. }, Some(_), Left) => Ruling::Forgive,
 
         // A backup may take longer than any timeout, and the old version needs the database too.
         (_, Some(Excuse::NeededAndStopped), Up) | (Sign::Starting, _, Up) => Ruling::Leave,
-        (Sign::BackingOff, _, Up) => Ruling::LastTry,
+        (Sign::BackingOff, ..) => Ruling::StartNow,
         (Sign::NotYetHealthy | Sign::NotListening(_) | Sign::TurnedUnhealthy, ..) => Ruling::Fail,
         (Sign::Restarted { unexcused: RESTARTS_MAX.., .. }, ..) => Ruling::Fail,
         (Sign::Restarted { times: 2.., .. }, _, Up) => Ruling::Fail,

@@ -17,6 +17,7 @@ pub mod incidents;
 pub mod interrupted;
 pub mod listeners;
 pub mod local_image;
+pub mod mounted_text;
 pub mod mounts;
 pub mod networks;
 pub mod origin;

@@ -1,10 +1,13 @@
 //! Verifies changed containers by inspecting them. Never relies on compose's exit code.
 
 pub mod coverage;
+mod idleness;
+mod inquiry;
 pub mod meter;
 pub mod neighbours;
 pub mod ports;
 mod readiness;
+mod standing;
 pub mod subject;
 mod track;
 
@@ -61,7 +64,7 @@ pub struct Watch {
 #[derive(Default)]
 struct Inspector {
     tracks: BTreeMap<ContainerId, Track>,
-    /// The containers that are due for their last try.
+    /// The containers that are to be started at once.
     overdue: Vec<ContainerId>,
     /// True once a container with a health check was inspected.
     has_health_checks: bool,
@@ -133,9 +136,21 @@ impl Watch {
         self.subjects.iter_mut().for_each(|(subject, _)| subject.alone_since = Some(time));
     }
 
-    /// Takes the containers that have to be started at once, for their last try.
-    pub fn take_overdue(&mut self) -> Vec<ContainerId> {
-        std::mem::take(&mut self.inspector.overdue)
+    /// Takes the containers that have to be started at once, unless the engine has just done so.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn take_overdue(&mut self, clients: &Clients<'_>) -> Result<Vec<ContainerId>, Problem> {
+        let mut waiting = Vec::new();
+        for id in std::mem::take(&mut self.inspector.overdue) {
+            if clients.engine()?.inspect(&id)?.is_some_and(|it| it.state == State::Restarting)
+                && let Some(track) = self.inspector.tracks.get_mut(&id)
+            {
+                track.begin_try();
+                waiting.push(id);
+            }
+        }
+        Ok(waiting)
     }
 
     /// Each subject with its latest verdict, in their order.
@@ -224,13 +239,24 @@ impl Inspector {
         }
         let track = self.tracks.entry(seen.id.clone());
         let track = track.or_insert_with(|| Track::new(clients, subject, seen, period));
-        let run = track.start_of_judged_run(seen)..clients.clock.now();
+        let began = track.start_of_judged_run(seen);
+        let looked = clients.clock.now();
         let (sign, time) = track.look(clients, subject, seen)?;
-        let neighbours = sign.may_be_excused(time).then(|| {
+        // Between its crashes the neighbours are watched too, so that their readiness is known at once.
+        let is_due = track.inquiry.is_due(clients.clock.monotonic());
+        if sign == Sign::BackingOff && !is_due {
+            return Ok(None);
+        }
+        let awaits =
+            is_due && track.inquiry.is_open() && !matches!(sign, Sign::Well | Sign::Stopped);
+        let neighbours = (awaits || sign.may_be_excused(time)).then(|| {
             Neighbours::recalling(clients, seen, &subject.setting, Some(&mut self.readiness))
         });
         let neighbours = neighbours.transpose()?;
-        let (excuse, by) = neighbours.as_ref().and_then(|n| n.excuse(run)).unzip();
+        let (excuse, by) = match &neighbours {
+            Some(neighbours) => track.excuse(clients, neighbours, sign, began..looked),
+            None => (None, None),
+        };
         match sign {
             _ if neighbours.is_some() => track.awaited = by.map(str::to_owned),
             Sign::NotListening(port) => track.awaited = Some(format!("port {port}")),
@@ -248,8 +274,7 @@ impl Inspector {
                 track.forgive();
                 None
             }
-            (Ruling::LastTry, _) => {
-                track.begin_last_try();
+            (Ruling::StartNow, _) => {
                 self.overdue.push(seen.id.clone());
                 None
             }

@@ -22,12 +22,27 @@ pub(crate) struct Conduct {
     /// The compose services whose version before the last change worked, and restarted often.
     #[serde(skip_serializing_if = "is_zero")]
     pub habits: Vec<(ServiceKey, Habit)>,
+    /// The endpoints that compose services had right before their last change.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub endpoints: Vec<(ServiceKey, Endpoints)>,
     /// The containers that have failed their probation, each with the reason why it stays.
     #[serde(skip_serializing_if = "is_zero")]
     pub failed: BTreeMap<String, String>,
     /// The containers of an open change whose work no longer excuses them.
     #[serde(skip_serializing_if = "is_zero")]
     pub stalled: BTreeSet<String>,
+}
+
+/// The ways in which others could call a container. A worker has none.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Endpoints {
+    /// The TCP ports on which it listened.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub ports: BTreeSet<u16>,
+    /// The mounts in which it had a Unix socket, by their paths in the container.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub sockets: BTreeSet<String>,
 }
 
 /// What renew has seen of health checks.
@@ -87,7 +102,7 @@ impl Conduct {
 
     /// Forgets all but these compose `services` and `containers`.
     pub fn retain(&mut self, services: &BTreeSet<ServiceKey>, containers: &BTreeSet<String>) {
-        let Conduct { checks, exits, habits, failed, stalled } = self;
+        let Conduct { checks, exits, habits, endpoints, failed, stalled } = self;
         checks.passed.retain(|key| services.contains(key));
         checks.failing.retain(|check| match &check.debt {
             Debt::Owed { container, .. } => containers.contains(container),
@@ -95,6 +110,7 @@ impl Conduct {
         });
         checks.unchecked.retain(|id| containers.contains(id));
         habits.retain(|(key, _)| services.contains(key));
+        endpoints.retain(|(key, _)| services.contains(key));
         exits.retain(|id, _| containers.contains(id));
         failed.retain(|id, _| containers.contains(id));
         stalled.retain(|id| containers.contains(id));

@@ -218,6 +218,7 @@ mod verify {
     #[allow(dead_code, reason = "as above")]
     mod real_programs;
     mod shared_network;
+    mod worker;
 }
 
 #[allow(unused_imports, reason = "as above")]

@@ -1,11 +1,11 @@
-//! Decides if a neighbouring container explains the failure of a changed one.
+//! Decides if a neighbouring container explains the failure of a changed one. It does so only while it is
+//! down, stopped or not ready.
 
 use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-/// The time that a bystander without a health check or a port gets to come up.
-pub(crate) const PORTLESS_START: TimeDelta = TimeDelta::seconds(10);
+use super::readiness::Readiness;
 
 /// The time that docker gives a container to stop.
 const USUAL_STOP: TimeDelta = TimeDelta::seconds(10);
@@ -13,8 +13,7 @@ const USUAL_STOP: TimeDelta = TimeDelta::seconds(10);
 /// The ways in which a neighbour explains a failure, the weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Excuse {
-    /// It was most likely ready, but that is not known: renew has only stopped and started it, or has
-    /// never seen it down.
+    /// It was most likely ready, but that is not known yet.
     Doubtful,
     /// It has crashed, is unhealthy or has just started.
     Unready,
@@ -37,24 +36,6 @@ pub(crate) struct Neighbour {
     pub readiness: Readiness,
 }
 
-/// The evidence that a running neighbour has come up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Readiness {
-    /// There is none.
-    Unknown,
-    /// Its health check had passed by this time.
-    Healthy(DateTime<Utc>),
-    /// It has no health check, and listened by this time.
-    Listening(DateTime<Utc>),
-    /// The same for a bystander without data, if this was the first look at it.
-    NeverSeenDown(DateTime<Utc>),
-    /// It has no health check, and renew has only stopped and started it. Unless it is found at work, it
-    /// is ready at this time.
-    Resumed(DateTime<Utc>),
-    /// It has neither a health check nor a port.
-    Portless,
-}
-
 /// The relation of a neighbour to the failing container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Relation {
@@ -66,8 +47,7 @@ pub(crate) enum Relation {
     ChangedToo,
     /// No dependency is declared. Many stacks omit them, so there may be one all the same.
     Other,
-    /// The failing container neither needs nor names it. It belongs to another stack, or was only
-    /// restarted.
+    /// The failing container neither needs nor names it, and it belongs to another stack.
     Bystander,
 }
 
@@ -89,7 +69,7 @@ pub(crate) enum NeighbourState {
     Stopped(DateTime<Utc>),
     /// It is a one-shot that has done its work.
     Completed,
-    /// It restarts over and over.
+    /// It restarts over and over, so waiting for it is of no use.
     Looping,
 }
 
@@ -102,6 +82,14 @@ pub(crate) struct ChangeTimes {
     pub well_since: Option<DateTime<Utc>>,
     /// `verify.timeout`.
     pub timeout: TimeDelta,
+}
+
+impl ChangeTimes {
+    /// Returns true if the old version came up beside a neighbour that had `begun` by then, which shows
+    /// that this one is ready.
+    pub fn proves(&self, begun: DateTime<Utc>) -> bool {
+        self.well_since.is_some_and(|well| begun <= well)
+    }
 }
 
 /// Returns the excuse that a neighbour gives for a `run` of a container, from its start to its failure.
@@ -121,15 +109,14 @@ pub(crate) fn excuse(
         {
             None
         }
-        // A version that came up beside it has shown that it is ready.
         NeighbourState::Running { since, begun, .. }
-            if times.well_since.is_none_or(|well| begun > well)
+            if !times.proves(begun)
                 && at - since <= times.timeout
-                && ready_at(of, since).is_none_or(|ready| run.start < ready) =>
+                && !of.readiness.is_by(run.start) =>
         {
             match of.readiness {
-                Readiness::Resumed(_) | Readiness::NeverSeenDown(_) => Some(Excuse::Doubtful),
-                _ => Some(Excuse::Unready),
+                Readiness::Probable(_) => Some(Excuse::Doubtful),
+                Readiness::Unknown | Readiness::Proven(_) => Some(Excuse::Unready),
             }
         }
         NeighbourState::Running { sick_since: None, .. } => None,
@@ -148,17 +135,6 @@ pub(crate) fn excuse(
             Some(Excuse::NeededAndStopped)
         }
         NeighbourState::Stopped(since) => is_recent(since, times, at).then_some(Excuse::Stopped),
-    }
-}
-
-/// The time by which a neighbour that `started` then had come up. An open port proves that only for a
-/// bystander: a database may listen long before it answers.
-fn ready_at(of: &Neighbour, started: DateTime<Utc>) -> Option<DateTime<Utc>> {
-    match (of.readiness, of.relation) {
-        (Readiness::Healthy(at) | Readiness::Resumed(at) | Readiness::NeverSeenDown(at), _)
-        | (Readiness::Listening(at), Relation::Bystander) => Some(at),
-        (Readiness::Portless, Relation::Bystander) => Some(started + PORTLESS_START),
-        (Readiness::Unknown | Readiness::Listening(_) | Readiness::Portless, _) => None,
     }
 }
 

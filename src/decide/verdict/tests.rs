@@ -5,11 +5,12 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::Period::{Probation, Soak, Verification};
-use super::Ruling::{Fail, Forgive, Good, LastTry, Leave, Wait};
+use super::Ruling::{Fail, Forgive, Good, Leave, StartNow, Wait};
 use super::Time::{Left, Up};
 use super::activity::{WorkCounters, is_at_work};
 use super::excuse::Excuse::{Doubtful, NeededAndStopped, Stopped, Unready};
-use super::excuse::{ChangeTimes, Neighbour, NeighbourState, Readiness, Relation, excuse};
+use super::excuse::{ChangeTimes, Neighbour, NeighbourState, Relation, excuse};
+use super::readiness::{Check, Origin, Ports, Proof, Readiness, Signs, Standing, proof};
 use super::{Sign, judge};
 
 fn restarted(times: u64, unexcused: u64) -> Sign {
@@ -42,8 +43,9 @@ fn a_change_fails_only_on_evidence() {
         (Verification, restarted(9, 1), None, Left, Wait),
         (Verification, restarted(9, 1), Some(Unready), Up, Fail),
         (Verification, restarted(9, 1), Some(NeededAndStopped), Up, Leave),
-        (Verification, Sign::BackingOff, None, Left, Wait),
-        (Verification, Sign::BackingOff, Some(Unready), Up, LastTry),
+        (Verification, Sign::BackingOff, Some(Doubtful), Left, Wait),
+        (Verification, Sign::BackingOff, None, Left, StartNow),
+        (Verification, Sign::BackingOff, Some(Unready), Up, StartNow),
         (Soak, Sign::BackingOff, Some(NeededAndStopped), Up, Leave),
         (Probation, restarted(5, 5), Some(Unready), Left, Forgive),
         (Probation, restarted(5, 3), None, Left, Fail),
@@ -124,23 +126,15 @@ fn only_a_neighbour_that_the_old_version_needed_excuses_a_failure() {
 /// The neighbour started at 1,001, and the container fails at 1,050.
 #[test]
 fn a_neighbour_excuses_only_starts_from_before_it_came_up() {
-    use Readiness::{Healthy, Listening, NeverSeenDown, Portless, Resumed, Unknown};
+    use Readiness::{Probable, Proven, Unknown};
     use Relation::{Bystander, Dependency, Other};
     for (relation, readiness, started, expected) in [
-        (Dependency, Healthy(at(1005)), 1004, Some(Unready)),
-        (Dependency, Healthy(at(1005)), 1006, None),
-        (Bystander, Healthy(at(1005)), 1006, None),
+        (Dependency, Proven(at(1005)), 1004, Some(Unready)),
+        (Dependency, Proven(at(1005)), 1006, None),
+        (Other, Proven(at(1005)), 1006, None),
         (Bystander, Unknown, 1049, Some(Unready)),
-        (Bystander, Listening(at(1005)), 1004, Some(Unready)),
-        (Bystander, Listening(at(1005)), 1006, None),
-        (Bystander, NeverSeenDown(at(1005)), 1004, Some(Doubtful)),
-        (Bystander, NeverSeenDown(at(1005)), 1006, None),
-        (Other, Listening(at(1005)), 1006, Some(Unready)),
-        (Dependency, Resumed(at(1007)), 1006, Some(Doubtful)),
-        (Dependency, Resumed(at(1007)), 1008, None),
-        (Bystander, Portless, 1010, Some(Unready)),
-        (Bystander, Portless, 1012, None),
-        (Dependency, Portless, 1012, Some(Unready)),
+        (Bystander, Probable(at(1005)), 1004, Some(Doubtful)),
+        (Bystander, Probable(at(1005)), 1006, None),
     ] {
         let neighbour =
             Neighbour { relation, state: running(1001, 1001), holds_data: false, readiness };
@@ -151,6 +145,39 @@ fn a_neighbour_excuses_only_starts_from_before_it_came_up() {
             expected,
             "{neighbour:?} {started}"
         );
+    }
+}
+
+#[test]
+fn a_stranger_is_ready_once_it_is_healthy_listens_without_data_or_is_idle() {
+    use Origin::{Job, Other, Resumed};
+    use Proof::{Health, Idleness, Missing, Port};
+    use Standing::{Needed, Stranger};
+    let (passed, data, none) = (Check::Passed(at(5)), true, false);
+    for (standing, origin, check, ports, holds_data, expected) in [
+        (Stranger, Other, passed, Ports::Unknown, data, Health(at(5))),
+        (Stranger, Other, Check::None, Ports::Open, none, Port),
+        (Stranger, Other, Check::Failing, Ports::Open, none, Port),
+        (Stranger, Other, Check::None, Ports::Open, data, Idleness),
+        (Stranger, Other, Check::Pending, Ports::Open, data, Idleness),
+        (Stranger, Other, Check::Failing, Ports::Open, data, Missing),
+        // A worker, which may have the check of the application from its image.
+        (Stranger, Other, Check::None, Ports::None, data, Idleness),
+        (Stranger, Other, Check::Pending, Ports::None, none, Idleness),
+        (Stranger, Job, Check::None, Ports::None, none, Missing),
+        (Stranger, Other, Check::None, Ports::Lacking, none, Missing),
+        (Stranger, Other, passed, Ports::Lacking, data, Missing),
+        (Stranger, Other, Check::None, Ports::Unknown, none, Missing),
+        (Stranger, Resumed, Check::None, Ports::Unknown, none, Idleness),
+        (Needed, Other, passed, Ports::Lacking, data, Health(at(5))),
+        (Needed, Other, Check::None, Ports::Open, none, Missing),
+        (Needed, Other, Check::None, Ports::None, data, Missing),
+        (Needed, Resumed, Check::None, Ports::Open, data, Idleness),
+        (Needed, Resumed, Check::Pending, Ports::Open, data, Missing),
+        (Needed, Resumed, Check::None, Ports::None, data, Missing),
+    ] {
+        let signs = Signs { standing, origin, check, ports, holds_data };
+        assert_eq!(proof(&signs), expected, "{signs:?}");
     }
 }
 

@@ -12,8 +12,8 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::verify::Watch;
 use crate::reconcile::wait::Resumable;
 
-/// Takes one `look` of a watch. Then starts the containers whose time ran out while the engine
-/// delayed their restart: the cause of their crashes may be gone by now.
+/// Takes one `look` of a watch. Then starts the containers whose restart the engine delays, although
+/// their neighbours are ready or their time has run out: the cause of their crashes may be gone by now.
 ///
 /// # Errors
 /// As `look`.
@@ -23,9 +23,9 @@ pub fn watching(
     look: impl FnOnce(&mut Watch) -> Resumable<()>,
 ) -> Resumable<()> {
     let result = look(watch);
-    for id in watch.take_overdue() {
+    for id in watch.take_overdue(clients)? {
         if let Err(error) = clients.engine()?.restart(&id, Duration::ZERO) {
-            log::debug!("cannot give a container its last try: {error}");
+            log::debug!("cannot start a container ahead of its restart: {error}");
         }
     }
     result

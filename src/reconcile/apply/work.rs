@@ -202,7 +202,7 @@ pub(super) fn subject(
     let may_have_overlapped = origin == Watched::EarlierRun
         && work.apply.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
     Some(Subject {
-        setting: work.apply.outset.setting(&key, timeout),
+        setting: work.apply.outset.setting(&key, timeout, work.apply.state),
         origin,
         timeout,
         soak: work.apply.service.verify.soak,

@@ -19,15 +19,10 @@ use crate::reconcile::model::data::{Data, is_anonymous, reaches, written_by};
 use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::model::{Model, hooks};
 use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::mounted_text::mounted_text;
 use crate::reconcile::stack::{Stacks, declared};
 use crate::state::Record;
 use crate::state::data::Writers;
-use crate::sys::files::Files;
-use crate::sys::fs::text_or_empty;
-
-/// The limits within which the configuration of a proxy is read.
-const SETTINGS_FILES_MAX: usize = 200;
-const SETTINGS_BYTES_MAX: u64 = 1 << 18;
 
 /// The compose services of a service, as a run has them.
 pub struct Members<'a> {
@@ -116,18 +111,7 @@ impl Members<'_> {
     /// The text that a compose service mounts below an `etc`, where a proxy has its routes.
     fn settings_of(&self, key: &ServiceKey) -> String {
         let mounts = self.observation.containers_of(key).take(1).flat_map(|it| &it.mounts);
-        let mut paths: Vec<PathBuf> = mounts
-            .filter(|it| it.destination.contains("/etc/"))
-            .map(|it| (&it.source).into())
-            .collect();
-        let mut lines = Vec::new();
-        for index in 0..SETTINGS_FILES_MAX {
-            let Some(path) = paths.get(index) else { break };
-            let text = text_or_empty(path, SETTINGS_BYTES_MAX);
-            lines.extend(text.lines().filter_map(|line| line.split('#').next()).map(str::to_owned));
-            paths.extend(Files::OWN.list(path).unwrap_or_default());
-        }
-        lines.join("\n")
+        mounted_text(mounts.filter(|it| it.destination.contains("/etc/")))
     }
 
     /// Returns true if the definition or the `routes` of a compose service name an `other` as a host.

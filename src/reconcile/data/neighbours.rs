@@ -6,10 +6,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::IpAddr;
-use std::path::Path;
 
 use super::members::has_run;
-use super::outside::without_var;
 use super::traffic::{Traffic, keep_networks, may_listen};
 use crate::decide::data::writers::{Contact, Neighbour};
 use crate::decide::needs::Keys;
@@ -18,9 +16,9 @@ use crate::docker::engine::{Container, ContainerId, Engine, Inspected};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::{Data, mounted_by, written};
+use crate::reconcile::observe::listeners::socket_mounts;
 use crate::reconcile::observe::listeners::{provider_of, siblings};
 use crate::sys::ports::inside::listens_on_loopback;
-use crate::sys::ports::peers::socket_paths;
 
 /// The containers of the host, as far as a run knows of them.
 pub struct Neighbourhood<'a> {
@@ -161,11 +159,5 @@ fn addresses_beside(container: &Container, other: &Container) -> Option<Vec<IpAd
 
 /// The mounts in which a container has a Unix socket.
 fn folders_with_sockets(container: &Inspected) -> Vec<Data> {
-    let paths = socket_paths(container.id.as_str(), container.pid).unwrap_or_default();
-    let mounts = container.mounts.iter().filter(|mount| {
-        paths
-            .iter()
-            .any(|path| without_var(path).starts_with(without_var(Path::new(&mount.destination))))
-    });
-    mounts.filter_map(written).collect()
+    socket_mounts(container).into_iter().filter_map(written).collect()
 }

@@ -2,7 +2,7 @@
 //! another service that mounts the data. Changes nothing.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::members::Members;
 use super::survey::Listed;
@@ -15,6 +15,7 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::model::data::written_by;
+use crate::reconcile::observe::listeners::without_var;
 use crate::sys::fs::real;
 
 /// The surroundings of one circle.
@@ -156,9 +157,4 @@ impl Outside<'_> {
                 && servers.flat_map(mounts_of).all(|it| it.source != mount.source)
         })
     }
-}
-
-/// `/var/run` is a link to `/run` in nearly every image.
-pub(super) fn without_var(path: &Path) -> PathBuf {
-    Path::new("/").join(path.strip_prefix("/var").unwrap_or(path))
 }

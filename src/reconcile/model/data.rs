@@ -123,7 +123,8 @@ pub fn written(mount: &ContainerMount) -> Option<Data> {
     mount.writable.then(|| mounted(mount)).flatten()
 }
 
-fn mounted(mount: &ContainerMount) -> Option<Data> {
+/// The data that it can read or write.
+pub fn mounted(mount: &ContainerMount) -> Option<Data> {
     match mount.kind.as_str() {
         "volume" => Some(Data::Volume(mount.name.clone())),
         "bind" => of_host(&mount.source),

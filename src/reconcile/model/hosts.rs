@@ -35,6 +35,13 @@ impl HostNames {
         HostNames(names)
     }
 
+    /// Leaves out the names that an `other` has too.
+    #[must_use]
+    pub fn without(mut self, other: &HostNames) -> HostNames {
+        self.0.retain(|name| !other.0.contains(name));
+        self
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(String::as_str)
     }

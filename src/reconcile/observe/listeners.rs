@@ -1,11 +1,15 @@
 //! Finds the ports on which a container listens, also in a network that it shares. Makes no connection.
 
-use crate::docker::engine::{Container, Inspected, State};
+use std::path::{Path, PathBuf};
+
+use crate::docker::engine::{Container, ContainerMount, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::state::Listened;
+use crate::state::conduct::Endpoints;
 use crate::sys::ports::InnerPorts;
-use crate::sys::ports::inside::{Holds, OpenSockets, Socket, sockets};
+use crate::sys::ports::inside::{Holds, OpenSockets, Socket, sockets, tcp_ports};
+use crate::sys::ports::peers::socket_paths;
 
 /// One look at the ports of a container.
 #[derive(Default)]
@@ -66,4 +70,31 @@ pub fn siblings(clients: &Clients<'_>, of: &Inspected) -> Result<Vec<Container>,
 /// The id of the container whose network this one has joined.
 pub fn provider_of(container: &Inspected) -> Option<&str> {
     container.network_mode.strip_prefix("container:")
+}
+
+/// The mounts in which a container has a Unix socket.
+pub fn socket_mounts(container: &Inspected) -> Vec<&ContainerMount> {
+    let paths = socket_paths(container.id.as_str(), container.pid).unwrap_or_default();
+    let mounts = container.mounts.iter().filter(|mount| {
+        let folder = without_var(Path::new(&mount.destination));
+        paths.iter().any(|path| without_var(path).starts_with(&folder))
+    });
+    mounts.collect()
+}
+
+/// The ways in which others can call a container. `None` if renew cannot see it.
+pub(crate) fn endpoints(container: &Inspected) -> Option<Endpoints> {
+    /// The kernel chooses a port from here on, and another at each start (`ip_local_port_range`).
+    const CHOSEN_MIN: u16 = 32_768;
+    let mut ports = tcp_ports(container.id.as_str(), container.pid)?;
+    // The network of the host has the ports of everybody.
+    let is_alone = container.network_mode != "host";
+    ports.retain(|port| is_alone && *port < CHOSEN_MIN || container.exposed_ports.contains(port));
+    let sockets = socket_mounts(container).into_iter().map(|it| it.destination.clone());
+    Some(Endpoints { ports, sockets: sockets.collect() })
+}
+
+/// `/var/run` is a link to `/run` in nearly every image.
+pub fn without_var(path: &Path) -> PathBuf {
+    Path::new("/").join(path.strip_prefix("/var").unwrap_or(path))
 }

@@ -42,6 +42,11 @@ pub fn begin(
             let habits = &mut begun.pending.conduct.habits;
             habits.retain(|(key, _)| !action.belongs_to(key));
             habits.extend(outset.habits.get(&action.key()).map(|habit| (action.key(), *habit)));
+            if let Some(seen) = outset.endpoints.get(&action.key()) {
+                let endpoints = &mut begun.pending.conduct.endpoints;
+                endpoints.retain(|(key, _)| !action.belongs_to(key));
+                endpoints.push((action.key(), seen.clone()));
+            }
         }
         let attempts = begun.attempts.entry(action.project.clone()).or_default();
         let earlier = attempts.get(&action.compose_service);

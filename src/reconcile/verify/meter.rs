@@ -56,23 +56,25 @@ impl Meter {
         Ok(())
     }
 
-    /// Returns the work of the container since the start.
+    /// Returns the work of the container since the start, spread over at least this time.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn finish(mut self, clients: &Clients<'_>) -> Result<Work, Problem> {
+    pub fn work(&mut self, clients: &Clients<'_>, least: Duration) -> Result<Work, Problem> {
         let Some(inspected) = running(clients, &self.id)? else { return Ok(Work::Idle) };
         let last = Reading::take(clients, &inspected)?;
         self.look(clients)?;
-        let window = (last.at - self.first.at).to_std().unwrap_or_default();
+        let window = (last.at - self.first.at).to_std().unwrap_or_default().max(least);
         // One more may be under way.
         let probes = self.probes.values().chain(self.probes.values().max()).sum();
         let of_engine = last.of_engine.zip(self.first.of_engine);
         let of_engine = of_engine.map(|(last, first)| last.less(first)).unwrap_or_default();
-        let (before, after) = self.first.of_processes.zip(last.of_processes).unwrap_or_default();
+        let unseen = BTreeMap::new();
+        let trees = self.first.of_processes.as_ref().zip(last.of_processes.as_ref());
+        let (before, after) = trees.unwrap_or((&unseen, &unseen));
         let [all_before, all_after] =
-            [&before, &after].map(|tree| sum(tree.values().map(|it| it.with_ended)));
-        let [lasting_before, lasting_after] = [&before, &after].map(|tree| {
+            [before, after].map(|tree| sum(tree.values().map(|it| it.with_ended)));
+        let [lasting_before, lasting_after] = [before, after].map(|tree| {
             let lasting = before.keys().filter(|pid| after.contains_key(*pid));
             sum(lasting.map(|pid| tree[pid].own))
         });

@@ -6,23 +6,26 @@ use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use super::idleness::{Idleness, working_for};
 use super::readiness::{self, Recollection};
+use super::standing::Caller;
 use crate::decide::needs::{Edge, Graph};
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::RESTARTS_MAX;
 use crate::decide::verdict::excuse::{
-    ChangeTimes, Excuse, Neighbour, NeighbourState, Readiness, Relation, excuse,
+    ChangeTimes, Excuse, Neighbour, NeighbourState, Relation, excuse,
 };
 use crate::decide::verdict::exits::ExitLog;
-use crate::docker::engine::{Container, Inspected, State, signal_times};
+use crate::decide::verdict::readiness::{Origin, Readiness, Signs, Standing, proof};
+use crate::docker::engine::{Container, Inspected, RestartPolicy, State, signal_times};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, least_uptime};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::written_by;
-use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::crash_loop::{USUAL_SOAK, exits, is_loop};
+use crate::state::StateDir;
 use crate::state::conduct::Checks;
 use crate::sys::ports::inside::listens;
 
@@ -39,6 +42,8 @@ pub struct Setting {
     pub times: ChangeTimes,
     /// The health checks of its service.
     pub checks: Checks,
+    /// The records of all services, which know the ports of their compose services.
+    state: StateDir,
 }
 
 impl Setting {
@@ -49,6 +54,7 @@ impl Setting {
         changed: impl Iterator<Item = &'k ServiceKey>,
         times: ChangeTimes,
         checks: Checks,
+        state: &StateDir,
     ) -> Setting {
         let mut relations: BTreeMap<_, _> =
             changed.map(|other| (other.clone(), Relation::ChangedToo)).collect();
@@ -58,7 +64,8 @@ impl Setting {
         ] {
             relations.extend(others.into_iter().map(|other| (other, relation)));
         }
-        Setting { key: key.clone(), relations, unproven: BTreeSet::new(), times, checks }
+        let state = state.clone();
+        Setting { key: key.clone(), relations, unproven: BTreeSet::new(), times, checks, state }
     }
 
     /// The relation to another compose service.
@@ -95,54 +102,17 @@ impl Neighbours {
     ) -> Result<Neighbours, Problem> {
         let (engine, now) = (clients.engine()?, clients.clock.now());
         let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
-        let mut list = Vec::new();
-        let mut suspects = around(clients, failing, &setting.key)?;
+        let all = engine.lasting_containers()?;
         let listed = clients.clock.now();
+        let mut suspects = around(&all, failing, &setting.key);
         suspects.retain(|it| signalled.contains_key(&it.id) || !is_long_up(it, listed, setting));
+        let caller = Caller::new(failing, &setting.state);
+        let look = Look { clients, setting, caller, all: &all, now };
+        let mut list = Vec::new();
         for container in suspects {
-            let Some(mut inspected) = engine.inspect(&container.id)? else { continue };
-            overlook(&setting.checks, &container.key(), &mut inspected);
             let signal = signalled.get(&container.id).copied();
-            let log = exits(clients, &inspected, None)?;
-            let Some(mut state) = state_of(clients, &inspected, &log, signal)? else { continue };
-            let was_own_stop = clients.own_stops.borrow().contains(&container.id.0);
-            let mut relation = setting.relation(&container.key());
-            let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
-                && !HostNames::of(&inspected).are_in_container(failing);
-            let holds_data = !written_by(&container).is_empty();
-            let mut readiness = Readiness::Unknown;
-            match &mut state {
-                NeighbourState::Running { .. } | NeighbourState::Crashed(_)
-                    if is_recycled(&inspected, &log) && (is_stranger || log.restarts > 1)
-                        || is_stranger && shares_fault(&log, relation) =>
-                {
-                    continue;
-                }
-                NeighbourState::Running { since, begun, sick_since } => {
-                    let is_apart = was_own_stop || container.project != setting.key.project;
-                    if is_stranger && is_apart && sick_since.is_none() {
-                        relation = Relation::Bystander;
-                    }
-                    if setting.unproven.contains(&container.key()) {
-                        *begun = now;
-                    }
-                    let present = || readiness::of(&inspected, *since, now);
-                    readiness = match &mut earlier {
-                        Some(it) if was_own_stop => {
-                            it.of_resumed(clients, &inspected, *since, relation)?
-                        }
-                        Some(it) if relation == Relation::Bystander && !holds_data => {
-                            it.of_bystander((container.id.clone(), *since), present())
-                        }
-                        Some(it) => it.earliest((container.id.clone(), *since), present()),
-                        None => present(),
-                    };
-                }
-                // renew keeps it down for the sake of a snapshot, so waiting is of no use.
-                _ if was_own_stop && inspected.state == State::Exited => continue,
-                _ => {}
-            }
-            list.push((container.name, Neighbour { relation, state, holds_data, readiness }));
+            let neighbour = look.at(&container, signal, earlier.as_deref_mut())?;
+            list.extend(neighbour.map(|it| (container.name, it)));
         }
         Ok(Neighbours { list, times: setting.times })
     }
@@ -171,37 +141,132 @@ impl Neighbours {
     }
 }
 
-/// Lists the containers of other compose services in the project of `key`, and all others on a
+/// One look at the neighbours of a failing container.
+struct Look<'a> {
+    clients: &'a Clients<'a>,
+    setting: &'a Setting,
+    caller: Caller<'a>,
+    /// The containers of the host.
+    all: &'a [Container],
+    now: DateTime<Utc>,
+}
+
+impl Look<'_> {
+    /// Inspects a container that was last `signalled` at that time; `None` if it tells nothing.
+    fn at(
+        &self,
+        container: &Container,
+        signalled: Option<DateTime<Utc>>,
+        earlier: Option<&mut Recollection>,
+    ) -> Result<Option<Neighbour>, Problem> {
+        let Look { clients, setting, .. } = *self;
+        let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { return Ok(None) };
+        // renew keeps it down for the sake of a snapshot, so waiting is of no use.
+        if seen.state == State::Exited && self.was_own_stop(container) {
+            return Ok(None);
+        }
+        overlook(&setting.checks, &container.key(), &mut seen);
+        let log = exits(clients, &seen, None)?;
+        let Some(mut state) = state_of(clients, &seen, &log, signalled)? else { return Ok(None) };
+        let mut relation = setting.relation(&container.key());
+        let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
+            && !self.caller.calls(container, &seen);
+        let keeps_restarting = is_recycled(&seen, &log) && (is_stranger || log.restarts > 1)
+            || is_stranger && shares_fault(&log, relation);
+        let mut readiness = Readiness::Unknown;
+        match &mut state {
+            NeighbourState::Running { .. } | NeighbourState::Crashed(_) if keeps_restarting => {
+                state = NeighbourState::Looping;
+            }
+            NeighbourState::Running { since, begun, sick_since } => {
+                if setting.unproven.contains(&container.key()) {
+                    *begun = self.now;
+                }
+                if is_stranger && container.project != setting.key.project && sick_since.is_none() {
+                    relation = Relation::Bystander;
+                }
+                if relation != Relation::Dependent && !setting.times.proves(*begun) {
+                    let standing = if is_stranger { Standing::Stranger } else { Standing::Needed };
+                    readiness = self.readiness((container, &seen), standing, *since, earlier)?;
+                }
+            }
+            _ => {}
+        }
+        let holds_data = !written_by(container).is_empty();
+        Ok(Some(Neighbour { relation, state, holds_data, readiness }))
+    }
+
+    /// The evidence that a container which runs `since` that time has come up. Only a watch can measure it.
+    fn readiness(
+        &self,
+        (container, seen): (&Container, &Inspected),
+        standing: Standing,
+        since: DateTime<Utc>,
+        earlier: Option<&mut Recollection>,
+    ) -> Result<Readiness, Problem> {
+        let Look { clients, setting, .. } = *self;
+        let origin = self.origin(container, seen);
+        let proof = proof(&Signs {
+            standing,
+            origin,
+            check: readiness::check(seen, since),
+            ports: readiness::ports(clients, seen, self.caller.known(container))?,
+            holds_data: !written_by(container).is_empty(),
+        });
+        let Some(earlier) = earlier else { return Ok(proof.at_once(self.now)) };
+        earlier.readiness((container.id.clone(), since), proof, self.now, |so_far| {
+            let group = match origin {
+                // The same version has nothing to migrate.
+                Origin::Resumed => Some([container.id.clone()].into()),
+                Origin::Job | Origin::Other => {
+                    working_for(clients, container, self.all, &setting.key)?
+                }
+            };
+            Idleness::advance(clients, so_far, group)
+        })
+    }
+
+    fn origin(&self, container: &Container, seen: &Inspected) -> Origin {
+        let may_end =
+            matches!(seen.restart_policy, RestartPolicy::No | RestartPolicy::OnFailure(_));
+        let has_changed = self.setting.relation(&container.key()) == Relation::ChangedToo;
+        if self.was_own_stop(container) {
+            Origin::Resumed
+        } else if may_end && has_changed && self.caller.known(container).is_none() {
+            Origin::Job
+        } else {
+            Origin::Other
+        }
+    }
+
+    fn was_own_stop(&self, container: &Container) -> bool {
+        self.clients.own_stops.borrow().contains(&container.id.0)
+    }
+}
+
+/// Selects the containers of other compose services in the project of `key`, and all others on a
 /// network of its container.
-///
-/// # Errors
-/// Fails if the engine does not answer.
-pub fn around(
-    clients: &Clients<'_>,
-    container: &Inspected,
-    key: &ServiceKey,
-) -> Result<Vec<Container>, Problem> {
-    let mut all = clients.engine()?.lasting_containers()?;
+pub fn around(all: &[Container], container: &Inspected, key: &ServiceKey) -> Vec<Container> {
     let parent = container.network_mode.strip_prefix("container:");
     let parent =
         all.iter().find(|one| parent == Some(one.id.as_str()) || parent == Some(&one.name));
     let joined = container.networks.iter().chain(parent.iter().flat_map(|one| &one.networks));
     let mut networks: BTreeSet<String> = joined.map(|network| network.name.clone()).collect();
     networks.remove("none");
-    all.retain(|other| {
+    let others = all.iter().filter(|other| {
         let is_on_network = other.networks.iter().any(|network| networks.contains(&network.name));
         !other.belongs_to(key) && (other.project == key.project || is_on_network)
     });
-    Ok(all)
+    others.cloned().collect()
 }
 
 /// Returns true if the list from that time shows that a neighbour has run for too long to excuse anything. On a
 /// crowded network the inspections of all would take seconds, while the site is down.
 fn is_long_up(neighbour: &Container, listed: DateTime<Utc>, setting: &Setting) -> bool {
-    let ChangeTimes { changed, well_since, timeout } = setting.times;
+    let ChangeTimes { changed, timeout, .. } = setting.times;
     let started_by = listed - least_uptime(&neighbour.status);
-    let is_proven = well_since.is_some_and(|well| started_by <= well)
-        && !setting.unproven.contains(&neighbour.key());
+    let is_proven =
+        setting.times.proves(started_by) && !setting.unproven.contains(&neighbour.key());
     neighbour.state == State::Running
         && !StatusText::Unhealthy.is_in(&neighbour.status)
         && (is_proven || changed - started_by > timeout)

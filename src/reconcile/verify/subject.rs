@@ -14,10 +14,11 @@ use crate::decide::verdict::exits::{DELAY_RESET, Habit};
 use crate::docker::engine::{ContainerId, HealthStatus, State};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
-use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::crash_loop::{exits, is_loop};
-use crate::state::conduct::Checks;
+use crate::reconcile::observe::{Observation, listeners};
+use crate::state::StateDir;
+use crate::state::conduct::{Checks, Endpoints};
 
 /// A compose service to verify.
 pub struct Subject {
@@ -77,6 +78,8 @@ pub struct Outset {
     pub checks: Checks,
     /// The compose services that worked although they restarted often.
     pub habits: BTreeMap<ServiceKey, Habit>,
+    /// The endpoints of the steady ones.
+    pub(crate) endpoints: BTreeMap<ServiceKey, Endpoints>,
 }
 
 impl Outset {
@@ -96,6 +99,7 @@ impl Outset {
         let at = clients.clock.now();
         let (mut steady, mut well_since) = (BTreeSet::new(), BTreeMap::new());
         let (conduct, mut habits) = (&observation.record.pending.conduct, BTreeMap::new());
+        let mut endpoints = BTreeMap::new();
         for key in &changing {
             let find = |state| observation.containers_of(key).find(move |c| c.state == state);
             let Some(container) = find(State::Running).or(find(State::Restarting)) else {
@@ -115,6 +119,7 @@ impl Outset {
             let has_settled = seen.restart_count == 0 || at - started > DELAY_RESET;
             if seen.state == State::Running && has_settled || log.rests(soak) {
                 steady.insert(key.clone());
+                endpoints.extend(listeners::endpoints(&seen).map(|it| (key.clone(), it)));
                 if seen.health.is_none_or(|health| health == HealthStatus::Healthy) {
                     well_since.insert(key.clone(), started);
                 }
@@ -136,6 +141,7 @@ impl Outset {
             ports: BTreeMap::new(),
             checks,
             habits,
+            endpoints,
         })
     }
 
@@ -155,7 +161,7 @@ impl Outset {
     }
 
     /// The setting of a compose service.
-    pub fn setting(&self, key: &ServiceKey, timeout: Duration) -> Setting {
+    pub fn setting(&self, key: &ServiceKey, timeout: Duration, state: &StateDir) -> Setting {
         let timeout = TimeDelta::from_std(timeout).unwrap_or(TimeDelta::MAX);
         let (changed, well_since) = self.times(key);
         let times = ChangeTimes { changed, well_since, timeout };
@@ -165,6 +171,7 @@ impl Outset {
             self.changing.iter().chain(self.earlier.keys()),
             times,
             self.checks.clone(),
+            state,
         )
     }
 }

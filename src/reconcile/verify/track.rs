@@ -1,12 +1,16 @@
 //! Follows one container over the looks of a watch, and turns each into a sign. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use super::inquiry::Inquiry;
+use super::neighbours::Neighbours;
 use super::subject::{Subject, Watched};
 use crate::decide::plan::Lifetime;
+use crate::decide::verdict::excuse::Excuse;
 use crate::decide::verdict::exits::ExitLog;
 use crate::decide::verdict::{Period, RESTARTS_MAX, STEADY, Sign, Time};
 use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
@@ -39,8 +43,12 @@ pub(super) struct Track {
     restarts: u64,
     /// The part of that count which is no evidence.
     forgiven: u64,
-    /// The restarts before its last try, which resets the engine's count.
-    before_last_try: u64,
+    /// The restarts before renew last started it, which resets the engine's count.
+    before_try: u64,
+    /// The part of those that nothing has excused.
+    unexcused_before_try: u64,
+    /// The looks at its neighbours.
+    pub inquiry: Inquiry,
     /// The exit by design that its present run follows, if it does.
     planned_exit: Option<PlannedExit>,
     /// The sockets of its owed ports when it was first good.
@@ -87,7 +95,9 @@ impl Track {
             gone_since: None,
             restarts: forgiven,
             forgiven,
-            before_last_try: 0,
+            before_try: 0,
+            unexcused_before_try: 0,
+            inquiry: Inquiry::default(),
             planned_exit: None,
             sockets: None,
             has_reopened: false,
@@ -167,6 +177,27 @@ impl Track {
         })
     }
 
+    /// The best excuse that the `neighbours` give for the `sign` of a `run`, and the one that gives it.
+    pub fn excuse<'n>(
+        &mut self,
+        clients: &Clients<'_>,
+        neighbours: &'n Neighbours,
+        sign: Sign,
+        run: Range<DateTime<Utc>>,
+    ) -> (Option<Excuse>, Option<&'n str>) {
+        let now = clients.clock.now();
+        let present = neighbours.excuse(now..now).unzip();
+        self.inquiry.note((clients.clock.monotonic(), now), present.0);
+        match sign {
+            Sign::Restarted { .. } => {
+                let (excuse, by) = neighbours.excuse(run.clone()).unzip();
+                (excuse.or(self.inquiry.lingering(run.start)), by)
+            }
+            Sign::BackingOff => present,
+            _ => neighbours.excuse(run).unzip(),
+        }
+    }
+
     /// Takes a restart after an exit by design as none. A signal is not meant to cause even that.
     fn pass_planned_exit(
         &mut self,
@@ -189,9 +220,9 @@ impl Track {
         Ok(())
     }
 
-    /// Its restarts, with those before a last try.
+    /// Its restarts, with those before renew started it.
     pub fn all_restarts(&self) -> u64 {
-        self.before_last_try + self.restarts
+        self.before_try + self.restarts
     }
 
     /// Says how it fares, as in "9 restarts, waiting for redis".
@@ -207,13 +238,18 @@ impl Track {
 
     /// Takes the restarts so far as no evidence.
     pub fn forgive(&mut self) {
-        self.forgiven = self.restarts;
+        (self.forgiven, self.unexcused_before_try) = (self.restarts, 0);
     }
 
-    /// Notes that the container is started by hand. Its next crash is evidence.
-    pub fn begin_last_try(&mut self) {
-        self.before_last_try += self.restarts;
+    /// Notes that renew starts the container. Its next crash is evidence.
+    pub fn begin_try(&mut self) {
+        self.before_try += self.restarts;
+        self.unexcused_before_try = self.unexcused();
         (self.restarts, self.forgiven) = (0, 0);
+    }
+
+    fn unexcused(&self) -> u64 {
+        self.unexcused_before_try + self.restarts - self.forgiven
     }
 
     fn sign(
@@ -241,7 +277,7 @@ impl Track {
                 // A signal is not meant to end a container even once.
                 unexcused: match subject.origin {
                     Watched::Signal => RESTARTS_MAX,
-                    Watched::ThisRun | Watched::EarlierRun => self.restarts - self.forgiven,
+                    Watched::ThisRun | Watched::EarlierRun => self.unexcused(),
                 },
             },
             (State::Restarting, _) if self.planned_exit.is_some() => Sign::Unsettled,

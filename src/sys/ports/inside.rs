@@ -43,9 +43,15 @@ pub(crate) fn listening(container: &str, pid: i32) -> Option<InnerPorts> {
     Some(sockets(container, pid)?.iter().map(Socket::port).collect())
 }
 
+/// The numbers of those that are TCP ports.
+pub(crate) fn tcp_ports(container: &str, pid: i32) -> Option<BTreeSet<u16>> {
+    let open = listening(container, pid)?.into_iter().filter(|(_, it)| *it == Protocol::Tcp);
+    Some(open.map(|(number, _)| number).collect())
+}
+
 /// Returns true if a container is seen to listen on any TCP port.
 pub(crate) fn listens(container: &str, pid: i32) -> bool {
-    listening(container, pid).is_some_and(|open| open.iter().any(|(_, it)| *it == Protocol::Tcp))
+    tcp_ports(container, pid).is_some_and(|open| !open.is_empty())
 }
 
 /// Returns true if anything but the engine's name server listens on a loopback address of a container.

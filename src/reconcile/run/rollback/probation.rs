@@ -259,7 +259,7 @@ impl Review<'_> {
         };
         let checks = self.record.pending.conduct.checks.clone();
         let mut setting =
-            Setting::new(key, &self.dependencies(), changed.iter(), self.times, checks);
+            Setting::new(key, &self.dependencies(), changed.iter(), self.times, checks, &cx.state);
         // An application may exit only now because its database, which changed with it, was slow.
         for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
             if is_named(&other, self.record.service(&other))

@@ -166,8 +166,8 @@ impl WorkCheck {
         scope: RunScope<'_>,
     ) -> Result<BTreeMap<ServiceKey, (Work, String)>, Problem> {
         let mut busiest: BTreeMap<ServiceKey, (Work, String)> = BTreeMap::new();
-        for (key, name, meter) in self.meters.drain(..) {
-            let work = meter.finish(scope.cx.clients)?;
+        for (key, name, mut meter) in self.meters.drain(..) {
+            let work = meter.work(scope.cx.clients, Duration::ZERO)?;
             if busiest.get(&key).is_none_or(|(most, _)| work > *most) {
                 busiest.insert(key, (work, name));
             }
@@ -250,6 +250,6 @@ fn databases(
 ) -> Result<Vec<Container>, Problem> {
     let needed = plan.target.graph().needed_by(key, DECLARED);
     let definition = declared(&plan.target.effective_stacks().list, key).map(|(_, value)| value);
-    let others = around(scope.cx.clients, container, key)?;
+    let others = around(&scope.cx.clients.engine()?.lasting_containers()?, container, key);
     ties::databases(scope, definition.unwrap_or(&Value::Null), &needed, others)
 }

@@ -117,11 +117,10 @@ impl UrlCheck {
     ) -> Result<Verdict, Problem> {
         let clients = scope.cx.clients;
         for key in &self.changed {
+            let setting = applied.outset.setting(key, self.patience, &scope.cx.state);
             if let Some(container) = plan.observation.containers_of(key).next()
                 && let Some(seen) = clients.engine()?.inspect(&container.id)?
-                && let Some(name) =
-                    Neighbours::of(clients, &seen, &applied.outset.setting(key, self.patience))?
-                        .stopped()
+                && let Some(name) = Neighbours::of(clients, &seen, &setting)?.stopped()
             {
                 return Ok(Verdict::Undecided(format!("{name} was stopped on purpose")));
             }

@@ -123,7 +123,7 @@ fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey
     let declared = plan.target.effective().service(key);
     let timeout = scope.service.verify.timeout;
     Subject {
-        setting: applied.outset.setting(key, timeout),
+        setting: applied.outset.setting(key, timeout, &scope.cx.state),
         origin: if applied.action(key).is_some() { Watched::ThisRun } else { Watched::EarlierRun },
         timeout,
         soak: scope.service.verify.soak,

@@ -1,0 +1,28 @@
+//! Reads the settings that a container has in mounted files, to find the hosts that they name.
+
+use std::path::PathBuf;
+
+use crate::docker::engine::ContainerMount;
+use crate::sys::files::Files;
+use crate::sys::fs::text_or_empty;
+
+/// The limits within which they are read.
+const FILES_MAX: usize = 200;
+const BYTES_MAX: u64 = 1 << 18;
+
+/// The lines of the first small files in these `mounts`, without comments. Reading a file of the kernel can
+/// have an effect, so those are left out.
+pub fn mounted_text<'m>(mounts: impl Iterator<Item = &'m ContainerMount>) -> String {
+    let mut paths = Vec::from_iter(mounts.map(|it| PathBuf::from(&it.source)));
+    let mut lines = Vec::new();
+    for index in 0..FILES_MAX {
+        let Some(path) = paths.get(index) else { break };
+        if ["/dev", "/proc", "/sys"].iter().any(|kernel| path.starts_with(kernel)) {
+            continue;
+        }
+        let text = text_or_empty(path, BYTES_MAX);
+        lines.extend(text.lines().filter_map(|line| line.split('#').next()).map(str::to_owned));
+        paths.extend(Files::OWN.list(path).unwrap_or_default());
+    }
+    lines.join("\n")
+}

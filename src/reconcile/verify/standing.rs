@@ -1,0 +1,75 @@
+//! Finds out if a failing container needs a neighbour that it does not depend on. Changes nothing.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, Inspected};
+use crate::reconcile::model::data::{mounted, written_by};
+use crate::reconcile::model::hosts::HostNames;
+use crate::reconcile::observe::listeners::{provider_of, socket_mounts, without_var};
+use crate::reconcile::observe::mounted_text::mounted_text;
+use crate::state::StateDir;
+use crate::state::conduct::Endpoints;
+
+/// One look from a failing container at the others.
+pub(super) struct Caller<'a> {
+    failing: &'a Inspected,
+    state: &'a StateDir,
+    /// The endpoints that the records of all services have.
+    known: OnceCell<BTreeMap<ServiceKey, Endpoints>>,
+    /// The text of its mounted files.
+    settings: OnceCell<String>,
+}
+
+impl<'a> Caller<'a> {
+    pub fn new(failing: &'a Inspected, state: &'a StateDir) -> Caller<'a> {
+        Caller { failing, state, known: OnceCell::new(), settings: OnceCell::new() }
+    }
+
+    /// The endpoints that the compose service of an `other` container had before its last change.
+    pub fn known(&self, other: &Container) -> Option<&Endpoints> {
+        let read = || {
+            let mut known = BTreeMap::new();
+            for name in self.state.recorded() {
+                known
+                    .extend(self.state.record(&name).unwrap_or_default().pending.conduct.endpoints);
+            }
+            known
+        };
+        self.known.get_or_init(read).get(&other.key())
+    }
+
+    /// Returns true if the failing container names an `other`, is in its network namespace, or can reach a
+    /// socket of it.
+    pub fn calls(&self, other: &Container, seen: &Inspected) -> bool {
+        // Many stacks on one network have an `app`, and each means its own.
+        let hosts = HostNames::of(seen).without(&HostNames::of(self.failing));
+        // The name of a worker is a common word, and files are long.
+        let never_listened = || self.known(other).is_some_and(|it| it.ports.is_empty());
+        let may_be_database = || !written_by(other).is_empty() && !never_listened();
+        hosts.are_in_container(self.failing)
+            || provider_of(self.failing) == Some(seen.id.as_str())
+            || self.reaches_socket(other, seen)
+            || may_be_database() && hosts.are_in(self.settings())
+    }
+
+    /// Returns true if both mount a folder in which the `other` has or had a socket, or that is meant for one.
+    fn reaches_socket(&self, other: &Container, seen: &Inspected) -> bool {
+        let own = Vec::from_iter(self.failing.mounts.iter().filter_map(mounted));
+        let shared = seen.mounts.iter().filter(|mount| {
+            mounted(mount).is_some_and(|data| own.iter().any(|it| it.overlaps(&data)))
+        });
+        shared.into_iter().any(|mount| {
+            mount.writable && without_var(Path::new(&mount.destination)).starts_with("/run")
+                || socket_mounts(seen).contains(&mount)
+                || self.known(other).is_some_and(|it| it.sockets.contains(&mount.destination))
+        })
+    }
+
+    fn settings(&self) -> &str {
+        let binds = self.failing.mounts.iter().filter(|mount| mount.kind == "bind");
+        self.settings.get_or_init(|| mounted_text(binds))
+    }
+}
