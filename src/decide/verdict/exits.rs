@@ -65,6 +65,11 @@ impl Exit {
     }
 }
 
+/// The uptime after which a container has recovered from a crash that came after this `life`.
+pub(crate) fn recovery(life: TimeDelta) -> TimeDelta {
+    RECOVERED_AFTER.min(life * 2 + TimeDelta::seconds(1))
+}
+
 fn outlives(life: TimeDelta, soak: Duration) -> bool {
     life.to_std().is_ok_and(|life| life > soak.max(STEADY))
 }
@@ -201,9 +206,7 @@ impl ExitLog {
         match phase {
             Phase::Down => is_frequent || self.exits.len() == recent && life < DELAY_RESET,
             Phase::Up { uptime, .. } if last.ending.is_clean() && outlives(uptime, soak) => false,
-            Phase::Up { uptime, .. } => {
-                is_frequent && uptime <= RECOVERED_AFTER.min(life * 2 + TimeDelta::seconds(1))
-            }
+            Phase::Up { uptime, .. } => is_frequent && uptime <= recovery(life),
         }
     }
 

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 
 use super::inquiry::Inquiry;
 use super::neighbours::Neighbours;
 use super::subject::{Subject, Watched};
 use crate::decide::plan::Lifetime;
 use crate::decide::verdict::excuse::Excuse;
-use crate::decide::verdict::exits::ExitLog;
+use crate::decide::verdict::exits::{DELAY_RESET, ExitLog, recovery};
 use crate::decide::verdict::{Period, RESTARTS_MAX, STEADY, Sign, Time};
 use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
 use crate::problem::Problem;
@@ -47,6 +47,8 @@ pub(super) struct Track {
     before_try: u64,
     /// The part of those that nothing has excused.
     unexcused_before_try: u64,
+    /// The length of its last run that has crashed.
+    crashed_after: Option<TimeDelta>,
     /// The looks at its neighbours.
     pub inquiry: Inquiry,
     /// The exit by design that its present run follows, if it does.
@@ -97,6 +99,7 @@ impl Track {
             forgiven,
             before_try: 0,
             unexcused_before_try: 0,
+            crashed_after: None,
             inquiry: Inquiry::default(),
             planned_exit: None,
             sockets: None,
@@ -131,6 +134,10 @@ impl Track {
     ) -> Result<(Sign, Time), Problem> {
         let now = clients.clock.monotonic();
         self.pass_planned_exit(clients, subject, seen)?;
+        if seen.restart_count > self.restarts {
+            self.crashed_after =
+                seen.finished_at.map(|ended| ended - self.start_of_judged_run(seen));
+        }
         if std::mem::replace(&mut self.started_at, seen.started_at) != seen.started_at {
             (self.steady_from, self.was_well) = (now + STEADY, false);
             self.gone_since = None;
@@ -166,7 +173,7 @@ impl Track {
             subject.timeout.saturating_sub(self.head_start)
         };
         self.time_left = Some(limit.saturating_sub(waited));
-        let is_up = waited >= limit;
+        let is_up = waited >= limit && !self.may_crash_again(sign, seen, clients.clock.now());
         // Each start resets the health check, which then never fails. That of the old version has passed.
         let evades_check =
             self.planned_exit.is_some() && subject.setting.times.well_since.is_some();
@@ -196,6 +203,14 @@ impl Track {
             Sign::BackingOff => present,
             _ => neighbours.excuse(run).unzip(),
         }
+    }
+
+    /// Returns true if a container that has crashed is coming up, and has not outlived its last run by far.
+    /// A look between two crashes shows a start like any other, so only the end of that run tells.
+    fn may_crash_again(&self, sign: Sign, seen: &Inspected, now: DateTime<Utc>) -> bool {
+        let Some((life, started)) = self.crashed_after.zip(seen.started_at) else { return false };
+        matches!(sign, Sign::Starting | Sign::NotYetHealthy | Sign::NotListening(_))
+            && now - started <= recovery(life).max(DELAY_RESET)
     }
 
     /// Takes a restart after an exit by design as none. A signal is not meant to cause even that.

@@ -257,6 +257,20 @@ fn a_new_neighbour_excuses_crashes_only_until_the_timeout() {
 }
 
 #[test]
+fn at_the_timeout_a_check_without_a_result_spares_only_a_container_that_has_stayed_up() {
+    let check = "healthcheck: {test: [CMD, \"true\"], interval: 14s, timeout: 1s, retries: 1}";
+    let recovers = format!("echo >>/runs; [ $(busybox wc -l </runs) -gt 4 ] || exit 1; {IDLE}");
+    for (script, code) in [("sleep 6; exit 1", 2), (recovers.as_str(), 0)] {
+        let [db, web] = late_database(1, 0);
+        let Some(sandbox) = running(&verify("15s", "0s"), &[&db, &web]) else { return };
+        let [db, _] = late_database(2, 0);
+        push(&sandbox, &[&db, &service("web", script, &[DATA, check, "depends_on: [db]"])]);
+        sandbox.renew(["sync"]).expect(code);
+        assert_eq!(script_of(&sandbox, "web") == script, code == 0);
+    }
+}
+
+#[test]
 fn a_manual_stop_during_the_soak_does_not_fail_the_change() {
     let mut settings = verify("60s", "0s");
     settings["heal"] = "crashed".into();
