@@ -11,10 +11,14 @@
     reason = "a bench drives processes and clocks, and reports"
 )]
 
+#[path = "renew_bench/busy.rs"]
+mod busy;
 #[path = "renew_bench/change.rs"]
 mod change;
 #[path = "renew_bench/commit.rs"]
 mod commit;
+#[path = "renew_bench/company.rs"]
+mod company;
 #[path = "renew_bench/control.rs"]
 mod control;
 #[path = "renew_bench/cpu.rs"]
@@ -57,7 +61,7 @@ use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 17] = [
+const SECTIONS: [Section; 19] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("control", control::measure),
@@ -70,7 +74,9 @@ const SECTIONS: [Section; 17] = [
     ("start", start::measure),
     ("heal", heal::measure),
     ("hook", hook::measure),
+    ("busy", busy::measure),
     ("outage", outage::measure),
+    ("outage-company", company::measure),
     ("hook-growth", hook::growth),
     ("growth", round::growth),
     ("push", push::measure),

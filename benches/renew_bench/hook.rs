@@ -7,6 +7,8 @@ use std::net::{SocketAddr, SocketAddrV4};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
+use serde_json::json;
+
 use crate::change::{STACK, until_answered};
 use crate::host::{Host, by_hand, path};
 use crate::support::http::{ask, signature};
@@ -20,7 +22,7 @@ const ANSWERING: usize = 10;
 /// Longer than the time for which renew trusts no timestamp of a file.
 const REST: Duration = Duration::from_secs(3);
 
-const MORE: &str = "    network_mode: bridge\n    volumes: ['./conf:/conf:ro']\n";
+pub const MORE: &str = "    network_mode: bridge\n    volumes: ['./conf:/conf:ro']\n";
 
 pub fn measure(table: &mut Table) {
     let Some(served) = Served::open(40) else { return };
@@ -35,6 +37,18 @@ pub fn measure(table: &mut Table) {
     served.host.sandbox.amend_config(|config| config["heal_on_events"] = true.into());
     served.host.sandbox.control("POST /reload", "");
     compare(table, "a removed container answers again", [served.removals(&|_| ()), theirs], 1.5);
+}
+
+/// The bumps on a settled `host` that has other containers too.
+pub fn beside_others(table: &mut Table, host: Host, stacks: usize) {
+    let served = Served::on(host, stacks);
+    for (count, rounds, what, budget) in
+        [(1, ROUNDS, "one bump until it answers", 1.4), (ANSWERING, 3, "ten bumps", 1.0)]
+    {
+        let [ours, theirs] =
+            in_turn(rounds, &|| served.bump_by_hook(count), &|| served.bump_by_hand(count));
+        compare(table, what, [ours.wall, theirs.wall], budget);
+    }
 }
 
 /// 400 stacks against 40.
@@ -86,9 +100,13 @@ struct Served {
 
 impl Served {
     fn open(stacks: usize) -> Option<Served> {
-        let host = commit::running(stacks)?;
+        Some(Served::on(commit::running(stacks)?, stacks))
+    }
+
+    fn on(host: Host, stacks: usize) -> Served {
         host.sandbox.amend_config(|config| {
             config["run_on_start"] = false.into();
+            config["defaults"]["verify"] = json!({ "soak": "0s", "probation": "0s" });
             // The answering stacks give their compose service another name.
             config["defaults"]["remove_orphans"] = true.into();
         });
@@ -97,7 +115,7 @@ impl Served {
             (0..stacks).rev().take(ANSWERING).map(|n| (n, free_address().into())).collect();
         let served = Served { daemon, listener, answering, version: Cell::new(1), host };
         served.bump_by_hook(ANSWERING);
-        Some(served)
+        served
     }
 
     fn bump_by_hook(&self, count: usize) -> Cost {

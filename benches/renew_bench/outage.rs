@@ -3,6 +3,7 @@
 
 use std::cell::Cell;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
@@ -146,33 +147,38 @@ impl Site {
         (0..ROUNDS).map(once).collect()
     }
 
-    /// The time from the last answer before the first missing one, to the first after the last missing one.
     fn silence_during(&self, work: &dyn Fn()) -> Duration {
-        /// A shorter gap is a slow answer.
-        const GAP_MIN: Duration = Duration::from_millis(300);
-        let (address, is_done) = (self.address, AtomicBool::new(false));
-        let next_answer = || {
-            let began = Instant::now();
-            sleep(POLL_INTERVAL);
-            while ask(address).is_none() {
-                assert!(began.elapsed().as_secs() < 300, "the site stays down");
-                sleep(POLL_INTERVAL);
-            }
-            Instant::now()
-        };
-        let mut answers = vec![next_answer()];
-        thread::scope(|scope| {
-            scope.spawn(|| {
-                while !is_done.load(Ordering::SeqCst) && answers[0].elapsed().as_secs() < 300 {
-                    answers.push(next_answer());
-                }
-            });
-            work();
-            is_done.store(true, Ordering::SeqCst);
-        });
-        let gaps = Vec::from_iter(answers.windows(2).filter(|two| two[1] - two[0] > GAP_MIN));
-        gaps.last().expect("an outage")[1] - gaps[0][0]
+        let outage = silence_during(self.address, work);
+        outage.end - outage.start
     }
+}
+
+/// The time from the last answer before the first missing one, to the first after the last missing one.
+pub fn silence_during(address: SocketAddr, work: &dyn Fn()) -> Range<Instant> {
+    /// A shorter gap is a slow answer.
+    const GAP_MIN: Duration = Duration::from_millis(300);
+    let is_done = AtomicBool::new(false);
+    let next_answer = || {
+        let began = Instant::now();
+        sleep(POLL_INTERVAL);
+        while ask(address).is_none() {
+            assert!(began.elapsed().as_secs() < 300, "the site stays down");
+            sleep(POLL_INTERVAL);
+        }
+        Instant::now()
+    };
+    let mut answers = vec![next_answer()];
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_done.load(Ordering::SeqCst) && answers[0].elapsed().as_secs() < 300 {
+                answers.push(next_answer());
+            }
+        });
+        work();
+        is_done.store(true, Ordering::SeqCst);
+    });
+    let gaps = Vec::from_iter(answers.windows(2).filter(|two| two[1] - two[0] > GAP_MIN));
+    gaps.first().expect("an outage")[0]..gaps[gaps.len() - 1][1]
 }
 
 fn stack(version: usize, script: &str, address: SocketAddr) -> Value {

@@ -268,10 +268,25 @@ impl Sandbox {
         }
     }
 
+    /// Moves a tag to an image with a program, in which `is-bad` succeeds.
+    pub fn publish_bad_program(&self, program: Program, name_and_tag: &str) {
+        let version = format!("{name_and_tag} :bad");
+        self.push_as(name_and_tag, &version, |image| image.insert(1, program.layer()));
+    }
+
     fn push(&self, name_and_tag: &str, change: impl FnOnce(&mut image::Image)) -> String {
+        self.push_as(name_and_tag, name_and_tag, change)
+    }
+
+    fn push_as(
+        &self,
+        name_and_tag: &str,
+        version: &str,
+        change: impl FnOnce(&mut image::Image),
+    ) -> String {
         let (name, tag) = name_and_tag.split_once(':').expect("name:tag");
         self.pushes.set(self.pushes.get() + 1);
-        let version = format!("{name_and_tag} push {}", self.pushes.get());
+        let version = format!("{version} push {}", self.pushes.get());
         let mut image = image::build(&self.id, &self.base, &version, Machine::Here);
         change(&mut image);
         let repository = format!("{}/{name}", self.id);

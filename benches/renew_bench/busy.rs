@@ -1,0 +1,83 @@
+//! A first start of 40 stacks and their bumps, on a host that has 80 other containers. Each stack has a
+//! published port and a mounted folder, and its image is on the host already.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::thread;
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::change::{STACK, until_answered};
+use crate::hook::{self, MORE};
+use crate::host::{Host, by_hand, path};
+use crate::support::{free_address, wait_for};
+use crate::table::Table;
+
+const STACKS: usize = 40;
+const UNRELATED: usize = 80;
+/// In first starts by hand.
+const BUDGET: f64 = 1.3;
+
+pub fn measure(table: &mut Table) {
+    let Some(host) = Host::open(STACKS, 1) else { return };
+    let sandbox = &host.sandbox;
+    let idle = json!({ "image": "IMAGES/web:1", "network_mode": "bridge", "scale": UNRELATED });
+    let crowd = json!({ "name": "SANDBOX-crowd", "services": { "idle": idle } });
+    sandbox.write("crowd.yaml", &sandbox.fill(&crowd.to_string()));
+    by_hand(sandbox.root(), "docker compose -f crowd.yaml up -d");
+    let addresses = push(&host);
+
+    let typed = first_start(&host, &addresses, &|| {
+        (0..STACKS).for_each(|n| by_hand(&host.folder(n), "docker compose up -d"));
+    });
+    table.time("first start of 40 stacks beside 80 containers: by hand", typed);
+    let by_daemon = || {
+        let daemon = sandbox.start_renew(["run"]);
+        let has_run = |n| sandbox.state().join(format!("history/s{n}.json")).exists();
+        wait_for("a run of every service", 280, || (0..STACKS).all(has_run).then_some(()));
+        daemon.terminate();
+        daemon.finish().expect(0);
+    };
+    let by_sync = || drop(sandbox.renew(["sync"]).expect(0));
+    for (name, schedule, start) in [
+        ("renew sync", "@yearly", &by_sync as &dyn Fn()),
+        ("the daemon", "@yearly", &by_daemon),
+        ("the daemon, with a schedule of ten seconds", "@every 10s", &by_daemon),
+    ] {
+        host.configure(STACKS, &json!({ "schedule": schedule }));
+        let time = first_start(&host, &addresses, start);
+        table.time(format!("  {name}"), time);
+        table.ratio("    times by hand", time, typed, Some(BUDGET));
+    }
+    hook::beside_others(table, host, STACKS);
+}
+
+/// Pushes the stacks, and returns their addresses.
+fn push(host: &Host) -> Vec<SocketAddr> {
+    let addresses = Vec::from_iter((0..STACKS).map(|_| SocketAddr::from(free_address())));
+    let mut files = Vec::new();
+    for (n, address) in addresses.iter().enumerate() {
+        let text = STACK.replace("VERSION", "1").replace("ADDRESS", &address.to_string());
+        files.push((path(n), text + MORE));
+        let mounted = |file| path(n).replace("compose.yaml", &format!("conf/{file}.txt"));
+        files.extend((0..25).map(|file| (mounted(file), format!("{n} {file}\n"))));
+    }
+    let files = Vec::from_iter(files.iter().map(|(path, text)| (&**path, &**text)));
+    host.sandbox.commit(&files, "Their ports and files");
+    host.sandbox.host_pull();
+    addresses
+}
+
+/// The time until all stacks answer, on a host that has lost their containers and renew's state.
+fn first_start(host: &Host, addresses: &[SocketAddr], start: &dyn Fn()) -> Duration {
+    let sandbox = &host.sandbox;
+    let names = (0..STACKS).map(|n| sandbox.fill(&format!("SANDBOX-{n}-web-1")));
+    sandbox.try_docker(["rm".to_owned(), "-f".to_owned()].into_iter().chain(names));
+    let _ = fs::remove_dir_all(sandbox.state());
+    thread::scope(|scope| {
+        let client = scope.spawn(|| addresses.iter().map(|at| until_answered(*at, 1).0).sum());
+        start();
+        client.join().expect("an answer")
+    })
+}
