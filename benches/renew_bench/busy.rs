@@ -1,5 +1,5 @@
 //! A first start of 40 stacks and their bumps, on a host that has 80 other containers. Each stack has a
-//! published port and a mounted folder, and its image is on the host already.
+//! published port and a writable folder, and its image is on the host already.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -59,7 +59,7 @@ fn push(host: &Host) -> Vec<SocketAddr> {
     let mut files = Vec::new();
     for (n, address) in addresses.iter().enumerate() {
         let text = STACK.replace("VERSION", "1").replace("ADDRESS", &address.to_string());
-        files.push((path(n), text + MORE));
+        files.push((path(n), text + &MORE.replace(":ro", "")));
         let mounted = |file| path(n).replace("compose.yaml", &format!("conf/{file}.txt"));
         files.extend((0..25).map(|file| (mounted(file), format!("{n} {file}\n"))));
     }

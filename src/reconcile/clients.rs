@@ -267,11 +267,15 @@ impl<'a> Clients<'a> {
     /// # Errors
     /// Fails if the engine does not answer.
     pub(crate) fn known_image(&self, id_or_name: &str) -> Result<Option<Image>, Problem> {
-        let known = self.inspected.borrow().get(id_or_name).cloned();
-        match (known, Reference::parse(id_or_name)) {
+        match (self.inspected_image(id_or_name), Reference::parse(id_or_name)) {
             (None, Ok(reference)) => self.observed_image(&reference),
             (known, _) => Ok(known),
         }
+    }
+
+    /// The same without a request.
+    pub(crate) fn inspected_image(&self, id: &str) -> Option<Image> {
+        self.inspected.borrow().get(id).cloned()
     }
 
     /// Opens a new connection to the engine. An engine that is shutting down accepts none.

@@ -18,6 +18,7 @@ mod addresses;
 mod claims;
 mod drivers;
 mod duplicate_project;
+mod holders;
 mod images;
 mod lookup;
 mod names;
@@ -32,6 +33,7 @@ use crate::problem::{Cause, Problem};
 use lookup::Candidate;
 
 pub use claims::{Claim, claimed, claims_of, keeps, may_get, needed};
+pub use holders::may_be_held;
 pub use lookup::{Blocked, Preflight};
 pub use networks::{belongs_to, is_own};
 pub(crate) use networks::{create_by_hand, named_in_mode};

@@ -2,6 +2,7 @@
 //! never removes its volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::json;
@@ -51,6 +52,12 @@ impl Engine {
     /// The containers of a compose project that look like those of `pre_start` hooks.
     pub(crate) fn hooks(&self, project: &str) -> Result<Vec<Container>, EngineError> {
         self.list(&format!("{PROJECT}={project}"), is_hook)
+    }
+
+    /// The containers whose project directory is this `folder`.
+    pub(crate) fn made_in(&self, folder: &Path) -> Result<Vec<Container>, EngineError> {
+        let folder = PathBuf::from_iter(folder.components());
+        self.list(&format!("{PROJECT}.working_dir={}", folder.display()), is_of_a_service)
     }
 
     /// The containers of all compose projects of the host in one request, sorted by project. Includes
@@ -112,6 +119,21 @@ impl Engine {
             }
         }
         self.with_ports(found)
+    }
+
+    /// The containers of any kind, running or not, that mount one of these volumes or paths of the host.
+    pub(crate) fn mounting(
+        &self,
+        sources: &BTreeSet<String>,
+    ) -> Result<Vec<Container>, EngineError> {
+        if sources.is_empty() {
+            return Ok(Vec::new());
+        }
+        let filters = escape(&json!({ "volume": sources }).to_string());
+        match self.read::<Vec<wire::Listed>>(&format!("/containers/json?all=1&filters={filters}")) {
+            Err(EngineError::Refused { .. }) => self.every_container(),
+            listed => Ok(listed?.into_iter().map(Container::from).collect()),
+        }
     }
 
     /// Fills in the ports of restarting containers. A listing omits them, but they will be bound

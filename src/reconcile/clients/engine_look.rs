@@ -67,10 +67,18 @@ impl EngineLook {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn containers(&self, engine: &Engine, project: &str) -> Result<Vec<Container>, Problem> {
-        let listed = self.containers.get_or_init(|| Ok(engine.all_compose_containers()?));
-        let sorted = self.checked(listed)?;
+        let sorted = self.all_containers(engine)?;
         let first = sorted.partition_point(|container| container.project.as_str() < project);
         Ok(sorted[first..].iter().take_while(|next| next.project == project).cloned().collect())
+    }
+
+    /// Returns that list, sorted by project.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn all_containers(&self, engine: &Engine) -> Result<&[Container], Problem> {
+        let listed = self.containers.get_or_init(|| Ok(engine.all_compose_containers()?));
+        self.checked(listed).map(Vec::as_slice)
     }
 
     /// Returns the local image that a reference names.

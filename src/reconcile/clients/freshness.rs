@@ -1,6 +1,6 @@
 //! The facts that a pass takes from other runs, and its demand for fresher ones. Asks nobody.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +18,9 @@ const IN_PASS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The age beyond which a requested run takes no fact from another, however long it was queued.
 const REQUESTED_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The age up to which a look tells facts that never change.
+const EARLIER_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The time by which a file may be newer than its timestamp says.
 const FILE_TIME_LAG: TimeDelta = TimeDelta::seconds(1);
@@ -55,6 +58,8 @@ pub struct Sharing {
     needed: Cell<Option<Freshness>>,
     latest: RefCell<Option<Arc<LatestEngineLook>>>,
     current: RefCell<Option<Arc<EngineLook>>>,
+    /// The looks that were shared when the pass began. Unlike `latest`, they outlast a change.
+    earlier: OnceCell<Arc<LatestEngineLook>>,
     is_in_pass: Cell<bool>,
 }
 
@@ -79,6 +84,12 @@ impl Sharing {
     pub fn join(&self, latest: &Arc<LatestEngineLook>, age_max: Duration) {
         self.latest.replace(Some(Arc::clone(latest)));
         self.age_max.set(age_max);
+        self.recall(latest);
+    }
+
+    /// Shares them only for [`Sharing::earlier_look`].
+    pub(crate) fn recall(&self, latest: &Arc<LatestEngineLook>) {
+        self.earlier.get_or_init(|| Arc::clone(latest));
     }
 
     /// Shares looks at the engine among the services of this pass.
@@ -100,6 +111,11 @@ impl Sharing {
     /// The shared look at the engine, while the present run uses one.
     pub fn engine_look(&self) -> Option<Arc<EngineLook>> {
         self.current.borrow().clone()
+    }
+
+    /// A shared look that may be from before a change. It is good only for facts that never change.
+    pub(crate) fn earlier_look(&self, clock: &dyn Clock) -> Option<Arc<EngineLook>> {
+        Some(self.earlier.get()?.since(clock.monotonic().saturating_sub(EARLIER_AGE_MAX), clock))
     }
 
     /// Has the present run ask the engine itself from now on.

@@ -39,10 +39,20 @@ impl PredictedRun {
             .is_some_and(|(s, value)| needed(s.model(), value).contains(claim))
     }
 
+    /// Returns true if the run releases a claim of one of its `containers`.
+    pub fn releases_any(&self, containers: &[Container]) -> bool {
+        containers.iter().any(|old| claims_of(old).iter().any(|claim| self.gives_up(old, claim)))
+    }
+
+    /// Lists the claims of the containers that the run creates.
+    pub fn needed(&self) -> Vec<Claim> {
+        let made = self.actions.iter().filter(|action| action.makes());
+        let definitions = made.filter_map(|action| declared(&self.made, &action.key()));
+        definitions.flat_map(|(stack, value)| needed(stack.model(), value)).collect()
+    }
+
     /// Returns true if the run releases nothing that its `containers` have, and needs nothing else.
     pub fn keeps_its_claims(&self, containers: &[Container]) -> bool {
-        let releases =
-            |old: &Container| claims_of(old).iter().any(|claim| self.gives_up(old, claim));
         let needs_more = |key: ServiceKey| {
             let running =
                 containers.iter().filter(|it| it.belongs_to(&key) && it.state == State::Running);
@@ -51,7 +61,7 @@ impl PredictedRun {
                 .is_none_or(|(s, value)| needed(s.model(), value).iter().any(is_new))
         };
         let changing = self.actions.iter().filter(|action| action.step != Step::Nothing);
-        !containers.iter().any(releases) && !changing.map(Action::key).any(needs_more)
+        !self.releases_any(containers) && !changing.map(Action::key).any(needs_more)
     }
 
     /// Returns true if a compose service is still to be created, now or later. False if it is

@@ -141,8 +141,13 @@ fn able_sides(
 /// Fails if the engine does not answer.
 pub fn containers_of_others(cx: &Context<'_>, own: &str) -> Result<Vec<ContainerId>, Problem> {
     let mut all = cx.clients.engine()?.all_compose_containers()?;
-    all.retain(|container| owner(cx, own, container).is_some_and(|owner| owner != own));
+    all.retain(|container| is_of_another(cx, own, container));
     Ok(all.into_iter().map(|container| container.id).collect())
+}
+
+/// Returns true if a container belongs to a service other than `own`.
+pub fn is_of_another(cx: &Context<'_>, own: &str, container: &Container) -> bool {
+    owner(cx, own, container).is_some_and(|owner| owner != own)
 }
 
 /// Returns true if this host has services besides `own`.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::plan::{Action, Step};
-use crate::docker::engine::{ContainerId, Engine, EngineError, ImageId};
+use crate::docker::engine::{ContainerId, Engine, EngineError, Image, ImageId};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
@@ -44,11 +44,11 @@ pub fn outgoing<'a>(
 }
 
 /// Creates the retainers, and returns the ids of the images for which that failed. The change
-/// goes on regardless; its rollback may then need the registry.
-pub fn create(engine: &Engine, retainers: &Retainers) -> Vec<String> {
+/// goes on regardless; its rollback may then need the registry. The `known` images are not inspected again.
+pub fn create(engine: &Engine, retainers: &Retainers, known: &[Image]) -> Vec<String> {
     let mut unretained = Vec::new();
     for (id, name) in retainers {
-        match try_create(engine, id, name) {
+        match try_create(engine, id, name, known) {
             Ok(true) => continue,
             Ok(false) => {}
             Err(error) => log::debug!("cannot keep image {id} from being pruned: {error}"),
@@ -59,9 +59,13 @@ pub fn create(engine: &Engine, retainers: &Retainers) -> Vec<String> {
 }
 
 /// Creates one retainer. Returns false if the image does not exist.
-fn try_create(engine: &Engine, id: &str, name: &str) -> Result<bool, EngineError> {
+fn try_create(engine: &Engine, id: &str, name: &str, known: &[Image]) -> Result<bool, EngineError> {
     let Ok(reference) = Reference::parse(id) else { return Ok(false) };
-    let Some(image) = engine.image(&reference)? else { return Ok(false) };
+    let image = match known.iter().find(|image| image.id.as_str() == id) {
+        Some(image) => Some(image.clone()),
+        None => engine.image(&reference)?,
+    };
+    let Some(image) = image else { return Ok(false) };
     match engine.retain_image(&image, name) {
         // A conflict means that an interrupted run created it.
         Ok(()) | Err(EngineError::Refused { status: 409, .. }) => Ok(true),

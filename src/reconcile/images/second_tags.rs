@@ -11,7 +11,7 @@ use crate::docker::engine::{ImageId, SECOND_TAGS};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::local_image::parse;
+use crate::reconcile::observe::local_image::{is_here, parse};
 use crate::reconcile::observe::origin::looks_made_here;
 use crate::state::{Record, StateDir};
 use crate::sys::sha256::sha256;
@@ -91,8 +91,10 @@ impl<'c> SecondTags<'c> {
 
     /// Tags an image unless it is gone, and notes its origin while that can be seen.
     fn add(&self, id: &str, record: &mut Record) -> Result<(), Problem> {
-        let Some(image) = self.clients.engine()?.image(&parse(id)?)? else { return Ok(()) };
-        tag(self.clients, id, &self.name(id))?;
+        let Some(image) = self.clients.known_image(id)? else { return Ok(()) };
+        if let Err(problem) = tag(self.clients, id, &self.name(id)) {
+            return if is_here(self.clients, id)? { Err(problem) } else { Ok(()) };
+        }
         // A later time of tagging would pass for a build by hand that gave the same image.
         for built in record.images.built.values_mut().flatten().filter(|built| built.id == id) {
             built.at = self.clients.clock.now();

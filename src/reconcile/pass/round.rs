@@ -149,6 +149,16 @@ impl Round {
         }
     }
 
+    /// Has a requested pass ask the engine itself if the last fetch has touched its service. It most likely
+    /// has work, and need not wait for a list of all containers to find that.
+    pub(super) fn skip_look_if_touched(&self, clients: &Clients<'_>, service: &Service) {
+        let look = locked(&self.repository).look.clone();
+        let look = look.filter(|_| clients.round.requested_at().is_some());
+        if look.is_some_and(|look| look.touches(service.name.as_str())) {
+            clients.round.expect_change();
+        }
+    }
+
     /// The look at the repository on which a service may run.
     fn look_for(
         &self,
@@ -159,6 +169,7 @@ impl Round {
         let (name, state) = (service.name.as_str(), StateDir::at(&config.state_dir));
         let is_routine =
             [Trigger::Schedule, Trigger::Start].map(Trigger::name).contains(&clients.trigger);
+        clients.round.recall(&self.engine);
         if service.is_leaving() || state.check().is_err() || !state.has_record(name) {
             return None;
         }
@@ -174,9 +185,7 @@ impl Round {
         let look =
             self.recent_look(clients).filter(|look| look.stored_head == commits::head(&state))?;
         if sharing.requested_at().is_some() && look.touches(name) {
-            // It most likely has work, and need not wait for a list of all containers to find that.
             sharing.is_touched.set(true);
-            sharing.expect_change();
             return None;
         }
         Some(look)

@@ -308,11 +308,12 @@ impl Pass {
         // The list of all files can be large, and is rarely needed after the first turn.
         running.choice.listing = None;
         clients.remember_silence(running.silent.clone());
-        if let (Some(round), [service]) = (&request.round, &request.services[..])
-            && let Err(halt) = round.give_way(clients, service)
-        {
-            self.waiting = Some(Waiting::ForRuns(running, Box::new(cx.into_memory())));
-            return Err(halt);
+        if let (Some(round), [service]) = (&request.round, &request.services[..]) {
+            round.skip_look_if_touched(clients, service);
+            if let Err(halt) = round.give_way(clients, service) {
+                self.waiting = Some(Waiting::ForRuns(running, Box::new(cx.into_memory())));
+                return Err(halt);
+            }
         }
         self.run(cx, request, running)
     }

@@ -1,8 +1,10 @@
 //! Detects a stack that already runs under another project name, or in a swarm. A second copy would
 //! write the same data.
 
+use super::holders::mounting;
 use super::lookup::{Candidate, Preflight};
 use crate::decide::plan::ServiceKey;
+use crate::docker::engine::State;
 use crate::docker::swarm;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::data::{writes, written_by};
@@ -24,9 +26,11 @@ pub(super) fn check(
     if is_known || data.is_empty() {
         return Ok(None);
     }
-    let twin = preflight.running()?.iter().find(|other| {
+    let mounting = mounting(preflight.clients, &data)?;
+    let twin = mounting.iter().find(|other| {
         let theirs = written_by(other);
         other.compose_service == *name
+            && matches!(other.state, State::Running | State::Paused | State::Restarting)
             && !other.project.is_empty()
             && other.project != *project
             && !preflight.is_leaving(&other.id)

@@ -4,6 +4,7 @@
 use std::cell::LazyCell;
 
 use super::claims::Claim;
+use super::holders::FILTERED_MAX;
 use super::lookup::{Candidate, Preflight, describe_container};
 use crate::decide::plan::Step;
 use crate::docker::engine::{Container, State};
@@ -11,9 +12,6 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::model::ports::wanted;
 use crate::sys;
 use crate::sys::ports::{Holder, Port};
-
-/// The most ports that a request to the engine names.
-const FILTERED_MAX: usize = 64;
 
 /// Reports the first port that is not available.
 pub(super) fn check(

@@ -213,8 +213,10 @@ fn while_retaining<T>(
     work: impl FnOnce(&mut LockedRecord<'_>) -> Resumable<T>,
 ) -> Resumable<T> {
     let engine = scope.cx.clients.engine()?;
+    let known =
+        Vec::from_iter(outgoing.keys().filter_map(|id| scope.cx.clients.inspected_image(id)));
     thread::scope(|threads| {
-        let retain = || retain::create(engine, outgoing);
+        let retain = || retain::create(engine, outgoing, &known);
         let thread = thread::Builder::new().spawn_scoped(threads, retain).map_err(|_| retain());
         let result = work(record);
         let not_retained = match thread {

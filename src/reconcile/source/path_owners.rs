@@ -1,7 +1,6 @@
 //! Maps paths and compose services to the services that own them. A path that a service uses moves
 //! with that service's run; any other path follows the branch.
 
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,7 +8,6 @@ use std::sync::Arc;
 use super::target::config_path;
 use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::Container;
 use crate::git::{Git, Move};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::sharing::named_parents;
@@ -95,8 +93,6 @@ impl Ownership {
             let record = state.record(name).unwrap_or_default();
             all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
         }
-        // An engine that does not answer fails the runs.
-        let containers = LazyCell::new(|| clients.engine().ok()?.lasting_containers().ok());
         for service in config.here() {
             let name = service.name.as_str();
             let record = state.record(name).unwrap_or_default();
@@ -110,11 +106,7 @@ impl Ownership {
             let Record { mut paths, projects, attempts, .. } = record;
             if paths.is_empty() {
                 paths = folders(service, git.base());
-                paths.extend(mounted_from(
-                    &paths,
-                    containers.as_deref().unwrap_or_default(),
-                    git.top(),
-                ));
+                paths.extend(mounted_from(clients, &paths, git.top()));
             }
             all.add(name, paths);
             for (project, past) in projects {
@@ -251,13 +243,12 @@ fn folders(service: &Service, base: &Path) -> BTreeSet<String> {
     folders
 }
 
-/// The paths of the tree at `top` that are mounted by those `containers` which compose has made in `folders`.
-fn mounted_from(folders: &BTreeSet<String>, containers: &[Container], top: &Path) -> Vec<String> {
+/// The paths of the tree at `top` that are mounted by the containers which compose has made in `folders`.
+fn mounted_from(clients: &Clients<'_>, folders: &BTreeSet<String>, top: &Path) -> Vec<String> {
     let in_tree =
         |path: &String| Some(Path::new(path).strip_prefix(top).ok()?.to_str()?.to_owned());
-    let is_own = |it: &&Container| {
-        it.working_dir.as_ref().and_then(in_tree).is_some_and(|dir| folders.contains(&dir))
-    };
-    let mounts = containers.iter().filter(is_own).flat_map(|container| &container.mounts);
+    // An engine that does not answer fails the runs.
+    let made_in = |folder| clients.engine().ok()?.made_in(&top.join(folder)).ok();
+    let mounts = folders.iter().filter_map(made_in).flatten().flat_map(|it| it.mounts);
     mounts.filter_map(|mount| in_tree(&mount.source)).filter(|path| !path.is_empty()).collect()
 }

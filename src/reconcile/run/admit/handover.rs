@@ -11,7 +11,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::{Exchange, PredictedRun};
 use crate::reconcile::handover::partners;
 use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::{Blocked, Preflight};
+use crate::reconcile::preflight::{Blocked, Preflight, may_be_held};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -191,7 +191,11 @@ fn exchange(
         actions: actions.to_vec(),
         made: plan.target.effective_stacks().list.clone(),
     };
-    if own.keeps_its_claims(&plan.observation.containers) {
+    let containers = &plan.observation.containers;
+    let is_theirs = |container: &_| partners::is_of_another(cx, name, container);
+    if own.keeps_its_claims(containers)
+        || !own.releases_any(containers) && !may_be_held(cx.clients, &own.needed(), is_theirs)?
+    {
         return Ok(Exchange::default());
     }
     partners::exchange(

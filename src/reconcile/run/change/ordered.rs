@@ -81,7 +81,7 @@ pub fn begin(
     }
     begun.images.retained.extend(outgoing.clone());
     record.replace(begun)?;
-    let not_retained = retain::create(scope.cx.clients.engine()?, &outgoing);
+    let not_retained = retain::create(scope.cx.clients.engine()?, &outgoing, &[]);
     record.images.retained.retain(|id, _| !not_retained.contains(id));
     Ok(())
 }
