@@ -88,8 +88,8 @@ impl Sensitive {
     /// Collects the state directory of `config` and the given git directories.
     pub fn new(config: &Config, git_dirs: impl IntoIterator<Item = PathBuf>) -> Sensitive {
         let mut directories = BTreeSet::from([("state", real(&config.state_dir))]);
-        directories.extend(git_dirs.into_iter().map(|dir| ("git", real(&dir))));
-        Sensitive { directories, socket: real(&config.control_socket) }
+        directories.extend(BTreeSet::from_iter(git_dirs).iter().map(|dir| ("git", real(dir))));
+        Sensitive { directories, socket: config.control_socket.clone() }
     }
 
     /// Names the directories that a mount of the real path `place` reaches in whole or in part.
@@ -97,7 +97,7 @@ impl Sensitive {
         let place = normal(place);
         let mut reached = Vec::new();
         for (kind, dir) in &self.directories {
-            if place != self.socket && (dir.starts_with(&place) || place.starts_with(dir)) {
+            if (dir.starts_with(&place) || place.starts_with(dir)) && place != real(&self.socket) {
                 reached.push(format!("the {kind} directory {}", dir.display()));
             }
         }

@@ -338,6 +338,7 @@ pub fn difference(before: &Value, after: &Value) -> String {
 
 fn differing(before: &Value, after: &Value, path: &mut Vec<String>, keys: &mut BTreeSet<String>) {
     match (before, after) {
+        _ if before == after => {}
         (Value::Object(old), Value::Object(new)) if path.len() < 3 => {
             let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
             for name in names {
@@ -347,7 +348,6 @@ fn differing(before: &Value, after: &Value, path: &mut Vec<String>, keys: &mut B
                 path.pop();
             }
         }
-        _ if before == after => {}
         _ => {
             let shown = path.iter().skip_while(|part| *part == "service");
             keys.insert(shown.cloned().collect::<Vec<_>>().join("."));

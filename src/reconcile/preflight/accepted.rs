@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::decide::plan::{
-    Action, Desired, Reason, ServiceKey, dangers, moves_mount_of, withholds,
+    Action, Desired, Reason, ServiceKey, Step, dangers, moves_mount_of, withholds,
 };
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::topology::follow_volume_names;
@@ -19,9 +19,10 @@ pub fn refuses(
     desired: &Desired,
     observation: &Observation,
 ) -> bool {
-    let memory = stacks.memory(&observation.record);
+    let memory = || stacks.memory(&observation.record);
     actions.iter().any(|action| action.reason == Reason::Refused)
-        || withholds(actions, desired, &memory, &observation.observed)
+        || actions.iter().any(|action| action.step == Step::Start)
+            && withholds(actions, desired, &memory(), &observation.observed)
 }
 
 /// Returns the acceptances whose danger still exists after a run. The others were used up, or no

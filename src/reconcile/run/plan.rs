@@ -244,7 +244,7 @@ impl Plan {
                 refuse_with(&mut all, &old, &new);
             }
             stay_as_one(&mut all, &target.desired);
-            if target.fallback.is_none() {
+            if target.fallback.is_none() && !observation.record.memory().accepted.is_empty() {
                 let memory = target.stacks.memory(&observation.record);
                 all = keep_whole(all, &target.desired, &memory, &observation.observed);
             }
