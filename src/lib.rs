@@ -28,6 +28,7 @@ pub mod health;
 pub mod init;
 mod key_text;
 pub mod lease;
+mod maps;
 #[cfg(test)]
 #[path = "../tests/support/needs.rs"]
 mod needs;

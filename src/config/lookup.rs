@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::discover::name_of;
 use super::value::warning;
 use super::{Config, Lease, SELF_LEASE, Service};
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::sys::env;
 use crate::text::suggest::nearest;
@@ -62,7 +63,7 @@ impl Config {
             let earlier = service.discovered.as_ref()?.continues()?;
             Some((service.name.to_string(), name_of(&earlier.folder)))
         });
-        heirs.collect()
+        heirs.into_map()
     }
 
     fn files_by_service(

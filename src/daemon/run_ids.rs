@@ -6,6 +6,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::decide::outcome::Outcome;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
@@ -34,7 +35,7 @@ impl RunTracker {
     pub fn keep<'s>(&mut self, services: impl Iterator<Item = &'s str>) {
         let mut before = std::mem::take(&mut self.services);
         let kept = services.map(|name| (name.to_owned(), before.remove(name).unwrap_or_default()));
-        self.services = kept.collect();
+        self.services = kept.into_map();
         // A removed service is tracked until its run ends.
         self.services.extend(before.into_iter().filter(|(_, entry)| entry.running.is_some()));
     }

@@ -11,6 +11,7 @@ use chrono::{DateTime, Utc};
 
 use super::in_force::{Waiter, Why};
 use super::plan::{Desired, DesiredService, EnvRestart, ImageFact, Registry, ServiceKey, Wait};
+use crate::maps::IntoMap;
 
 /// The target of one compose service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -262,7 +263,7 @@ pub fn waits(
     now: DateTime<Utc>,
 ) -> BTreeMap<ServiceKey, Wait> {
     let failures = Failures { failed, desired, images, released: &BTreeMap::new(), now };
-    failures.quarantined().into_iter().map(|(key, (_, why))| (key, why.for_planner())).collect()
+    failures.quarantined().into_iter().map(|(key, (_, why))| (key, why.for_planner())).into_map()
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use chrono::{DateTime, TimeDelta, TimeZone, Utc};
 
 use super::schedule::agenda::Agenda;
 use super::schedule::{Moment, Schedule};
+use crate::maps::IntoMap;
 
 /// A wall clock that falls behind the monotonic one by more than this was set back. Less is normal
 /// slewing, at most half a millisecond a second (adjtimex(2)).
@@ -392,7 +393,7 @@ impl<Z: TimeZone> Scheduler<Z> {
     /// Replaces the services. A service with an unchanged schedule keeps its next tick.
     fn configure(&mut self, now: Now, tasks: Vec<Task>, first: First) {
         let order: Vec<String> = tasks.iter().map(|task| task.service.clone()).collect();
-        let tasks = tasks.into_iter().map(|task| (task.service.clone(), task)).collect();
+        let tasks = tasks.into_iter().map(|task| (task.service.clone(), task)).into_map();
         let before = std::mem::replace(&mut self.tasks, tasks);
         for gone in before.keys().filter(|service| !self.tasks.contains_key(*service)) {
             self.agenda.remove(gone);

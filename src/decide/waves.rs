@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::closure::closure;
+use crate::maps::IntoMap;
 
 /// The state that a compose service awaits in a dependency: compose's `condition`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +33,7 @@ pub fn waves(changing: &BTreeSet<String>, depends_on: &Dependencies) -> Vec<BTre
             let below = reachable(name, depends_on);
             (name, below.intersection(changing).filter(|other| *other != name).cloned().collect())
         })
-        .collect();
+        .into_map();
     let mut result = Vec::new();
     while !waiting.is_empty() {
         let ready: BTreeSet<String> = waiting

@@ -23,6 +23,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::key_text::KeyText;
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, foreign};
 use crate::sys;
 use crate::sys::exec::{Done, Exec, ExecError, Exit, Job};
@@ -206,7 +207,7 @@ impl<'a> Compose<'a> {
         let job = self.scoped(scope, deadline).args(["config", "--hash", "*"]);
         let text = self.run_config(&job, scope)?.text();
         let pairs = text.lines().filter_map(|line| line.split_once(' '));
-        Ok(pairs.map(|(name, hash)| (name.to_owned(), hash.trim().to_owned())).collect())
+        Ok(pairs.map(|(name, hash)| (name.to_owned(), hash.trim().to_owned())).into_map())
     }
 
     /// The ids of the containers that a command of compose would act on.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::finding::output_of;
+use crate::maps::IntoMap;
 use crate::reconcile::Clients;
 use crate::sys::shell_text::{calls, code};
 use crate::sys::timers::{self, TimedCommand};
@@ -60,7 +61,7 @@ pub fn list(clients: &Clients<'_>) -> Vec<HostJob> {
 /// Reads the output of `systemctl show`: a block of `NAME=value` lines for each unit.
 fn of_systemd(text: &str) -> Vec<HostJob> {
     let units: BTreeMap<_, _> =
-        text.split("\n\n").map(|unit| (property(unit, "Id"), unit)).collect();
+        text.split("\n\n").map(|unit| (property(unit, "Id"), unit)).into_map();
     let is_active =
         |name: &str| units.get(name).is_some_and(|unit| property(unit, "ActiveState") == "active");
     let mut jobs = Vec::new();

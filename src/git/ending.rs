@@ -6,6 +6,7 @@
 use super::handle::Git;
 use super::listing::TreeEntry;
 use super::worktree_hash;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 
 const BYTES: u64 = 64 << 10;
@@ -23,7 +24,7 @@ fn in_working_tree(git: &Git<'_>, entry: TreeEntry<'_>) -> Option<Vec<u8>> {
     path.symlink_metadata().ok().filter(|file| file.len() == entry.size)?;
     // The index lacks the files of submodules.
     let is_same = is_unchanged_in_index(git, entry)
-        || worktree_hash::matches(git, &[(entry.path, entry.oid)].into()) == Ok(true);
+        || worktree_hash::matches(git, &[(entry.path, entry.oid)].into_map()) == Ok(true);
     is_same.then(|| git.files().read_end(&path, BYTES).ok())?
 }
 

@@ -9,6 +9,7 @@ use super::handle::Git;
 use super::listing::TreeEntry;
 use super::moves::Move;
 use super::objects::{Blob, Commit, SUBMODULE};
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::sys::fs::Stamp;
 
@@ -61,7 +62,7 @@ pub fn contents(
     let found = attributes.look_up(ATTRIBUTES)?;
     let words: Vec<&str> = found.split('\0').collect();
     let filters = words.chunks_exact(3).filter(|record| record[1] == "filter");
-    let filters: BTreeMap<&str, &str> = filters.map(|record| (record[0], record[2])).collect();
+    let filters: BTreeMap<&str, &str> = filters.map(|record| (record[0], record[2])).into_map();
     let (mut contents, mut hanging) = (BTreeMap::new(), Vec::new());
     for path in changed(&found) {
         let Some(entry) = files.get(path) else { continue };

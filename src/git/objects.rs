@@ -9,6 +9,7 @@ use chrono::{DateTime, Utc};
 
 use super::handle::Git;
 use super::listing::{EntryKind, Listing, TreeEntry};
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::sys::fs::PATH_BYTES_MAX;
 
@@ -193,7 +194,7 @@ impl Git<'_> {
             ["diff-tree", "-r", "-z", "-M", "--diff-filter=R", "--name-status", first, second];
         let text = self.check(&args)?.text();
         let fields: Vec<&str> = text.split('\0').collect();
-        Ok(fields.chunks_exact(3).map(|record| (record[1].into(), record[2].into())).collect())
+        Ok(fields.chunks_exact(3).map(|record| (record[1].into(), record[2].into())).into_map())
     }
 
     /// Returns the symbolic links of a listing, each with its target.

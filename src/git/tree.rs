@@ -11,6 +11,7 @@ use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree, malformed};
 use super::submodules::fetch::{ParentRepository, ensure_commit};
 use super::submodules::gitmodules;
 use super::{promisor, sparse};
+use crate::maps::IntoMap;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Problem, Trouble};
 use crate::sys::mutex::locked;
@@ -88,7 +89,7 @@ fn list_in_part(git: &Git<'_>, tree: &str) -> Result<Listing, Problem> {
     let feed = wanted.iter().flat_map(|oid| [oid, "\n"]).collect::<String>().into_bytes();
     let args = ["cat-file", "--batch-check=%(objectname) %(objectsize)"];
     let answers = git.check_with_input(&args, Some(feed))?.text();
-    let sizes: BTreeMap<&str, &str> = answers.lines().filter_map(|l| l.split_once(' ')).collect();
+    let sizes: BTreeMap<&str, &str> = answers.lines().filter_map(|l| l.split_once(' ')).into_map();
     let mut text = String::new();
     for mut entry in entries {
         if entry.kind != EntryKind::LeftOut {
@@ -123,7 +124,7 @@ fn list_checked(git: &Git<'_>, tree: &str, options: &[&str]) -> Result<Listing, 
 /// a folder.
 fn check_names(git: &Git<'_>, tree: &str, listing: &Listing) -> Result<(), Problem> {
     let folders = listing.entries().filter(|entry| entry.kind == EntryKind::Folder);
-    let mut above: BTreeMap<&str, &str> = folders.map(|entry| (entry.oid, entry.path)).collect();
+    let mut above: BTreeMap<&str, &str> = folders.map(|entry| (entry.oid, entry.path)).into_map();
     above.insert(tree, "");
     let mut flaw = None;
     git.read_objects(above.keys().copied(), |oid, content| {

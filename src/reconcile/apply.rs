@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step, Ties, needs, stack_order, ties};
 use crate::docker::compose::Scope;
+use crate::maps::IntoMap;
 use crate::reconcile::preflight::handover_sequence::in_turn;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::verify::{Verdict, Verdicts};
@@ -95,7 +96,7 @@ impl Apply<'_> {
         remove::remove_all(self, &go, verdicts);
         let removed = actions.iter().filter(|action| action.step == Step::Remove);
         let removed = removed.map(|action| (action.key(), Verdict::Good));
-        launch::clear_hooks(self.clients, &removed.chain(verdicts.clone()).collect());
+        launch::clear_hooks(self.clients, &removed.chain(verdicts.clone()).into_map());
         networks::remove_renamed(self, actions);
         Ok(stay.into_iter().map(Action::key).collect())
     }

@@ -36,6 +36,7 @@ use serde_json::{Map, Value, json};
 
 use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
 use crate::decide::waves::{Condition, Dependencies};
+use crate::maps::IntoMap;
 use crate::state::ServiceRecord;
 use crate::sys::path::normal;
 use crate::sys::sha256::sha256;
@@ -191,7 +192,7 @@ impl<'m> Model<'m> {
             files: mounted
                 .into_iter()
                 .filter_map(|path| sources.get(&path).map(|oid| (path.clone(), oid.clone())))
-                .collect(),
+                .into_map(),
             env: None,
             mounts: self.mounts(service),
             networks: referred(&service["networks"])

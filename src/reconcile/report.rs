@@ -8,6 +8,7 @@ use chrono::{DateTime, Utc};
 use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
 use crate::events::{Aside, EventName, Findings, Lasting};
 use crate::lease::SlotOutlook;
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
@@ -297,7 +298,7 @@ impl ServiceReport {
             left_by_order,
         } = self.baseline;
         let [images, left_by_order] = [images, left_by_order]
-            .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).collect());
+            .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).into_map());
         let remarks = self.remarks.map(|remarks| {
             let Remarks { unasked, inactive, exposures, approval_id, failures, questions } =
                 remarks;
@@ -341,7 +342,7 @@ impl ServiceReport {
             undecided: hide_values(self.undecided),
             unbuilt: hide_values(self.unbuilt),
             still_deferred: hide_values(self.still_deferred),
-            orders: self.orders.into_iter().map(|(key, it)| (key, it.without_secrets())).collect(),
+            orders: self.orders.into_iter().map(|(key, it)| (key, it.without_secrets())).into_map(),
             set_aside: self.set_aside.iter().map(|line| hide(line)).collect(),
             evidence: self.evidence,
             outages: self.outages,
@@ -367,7 +368,7 @@ impl ServiceReport {
 }
 
 fn hide_values(texts: BTreeMap<ServiceKey, String>) -> BTreeMap<ServiceKey, String> {
-    texts.into_iter().map(|(key, text)| (key, hide(&text))).collect()
+    texts.into_iter().map(|(key, text)| (key, hide(&text))).into_map()
 }
 
 /// Hides the secrets in an action. Names stay: anybody with access to docker can see them.

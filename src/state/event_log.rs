@@ -11,6 +11,7 @@ use serde::Deserialize;
 
 use super::dir::StateDir;
 use super::file;
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::sys::cancel::Cancel;
 use crate::sys::clock::SystemClock;
@@ -182,7 +183,7 @@ fn rotated_name(last_seq: u64) -> String {
 /// The rotated files by their last number. Retention removes nothing else.
 fn rotated(dir: &Path) -> BTreeMap<u64, PathBuf> {
     let paths = Files::OWN.list(dir).unwrap_or_default();
-    paths.into_iter().filter_map(|path| Some((last_seq_of(&path)?, path))).collect()
+    paths.into_iter().filter_map(|path| Some((last_seq_of(&path)?, path))).into_map()
 }
 
 /// Recognises a rotated file by its exact name, its type and its first bytes.

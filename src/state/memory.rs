@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use super::projects::{ProjectRecord, ServiceRecord};
 use super::record::Record;
 use crate::decide::plan::{Memory, ProjectMemory, ServiceMemory, once_used};
+use crate::maps::IntoMap;
 
 impl Record {
     /// Returns the part of the record that the planner needs.
     pub fn memory(&self) -> Memory {
         let used = self.pending.consent.used.iter().map(|fingerprint| once_used(fingerprint));
         Memory {
-            projects: self.projects.iter().map(|(n, p)| (n.clone(), project(p))).collect(),
+            projects: self.projects.iter().map(|(n, p)| (n.clone(), project(p))).into_map(),
             accepted: self.accepted.iter().cloned().chain(used).collect(),
         }
     }
@@ -20,7 +21,7 @@ impl Record {
 fn project(record: &ProjectRecord) -> ProjectMemory {
     ProjectMemory {
         topology: record.topology.clone(),
-        services: record.services.iter().map(|(n, s)| (n.clone(), service(s))).collect(),
+        services: record.services.iter().map(|(n, s)| (n.clone(), service(s))).into_map(),
     }
 }
 
@@ -34,7 +35,7 @@ fn service(record: &ServiceRecord) -> ServiceMemory {
         unlike: record.unlike.as_ref().map(|unlike| unlike.how.clone()).unwrap_or_default(),
         elsewhere: record.elsewhere.clone(),
         binds_elsewhere: record.binds_elsewhere.clone(),
-        mounted_otherwise: record.other_mounts().collect(),
+        mounted_otherwise: record.other_mounts().into_map(),
         data_mounts: BTreeMap::new(),
         rotated_files: Vec::new(),
         first_seen: record.first_seen.clone(),

@@ -1,7 +1,7 @@
 //! Parses env files as compose does (compose-go `dotenv/parser.go`). Expands only `COMPOSE_FILE`,
 //! and stops where compose would refuse the file.
 
-use std::collections::BTreeMap;
+use crate::maps::IntoMap;
 
 /// The length at which expansion stops, so that values cannot multiply each other.
 const EXPANDED_BYTES_MAX: usize = 1_000;
@@ -35,7 +35,7 @@ pub(crate) fn compose_files(text: &str) -> Vec<String> {
     if !text.contains("COMPOSE_FILE") {
         return Vec::new();
     }
-    let mut values = BTreeMap::from([("PWD".to_owned(), ".".to_owned())]);
+    let mut values = [("PWD".to_owned(), ".".to_owned())].into_map();
     for Assignment { key, value, .. } in assignments(text) {
         let known =
             |name: &str| values.get(name).filter(|it| it.len() <= EXPANDED_BYTES_MAX).cloned();

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::reasons::{Flaw, Unused};
 use crate::config::default_files::{self, ENV, OVERRIDE, compose_files_among};
+use crate::maps::IntoMap;
 use crate::problem::foreign::decrypt::is_encrypted;
 use crate::sys::fs::{Stamp, real, text_or_empty};
 use crate::sys::path::normal;
@@ -225,7 +226,7 @@ impl Choice {
     /// The choice for a folder that had these `files`, whatever its `compose_file` said.
     pub fn regardless_of(compose_file: Vec<String>, files: Vec<String>) -> Choice {
         let in_git = InGit { compose_file, ..InGit::default() };
-        let unused = [(ENV.to_owned(), Unused::Dormant)].into();
+        let unused = [(ENV.to_owned(), Unused::Dormant)].into_map();
         Choice { in_git, files, unused, ..Choice::default() }
     }
 }

@@ -11,6 +11,7 @@ use super::policy::Heal;
 use super::sharing::{Join, Joined, Shared};
 use super::ties::{Ties, ties};
 use super::types::{ContainerFact, ContainerState, Desired, Observed};
+use crate::maps::IntoMap;
 
 /// Adjusts the actions of dependents to those of their parents. A running parent is not replaced if
 /// a dependent would lose a namespace and cannot be recreated.
@@ -255,7 +256,7 @@ fn is_stale(join: &Join, all: &BTreeMap<ServiceKey, &Action>) -> bool {
 }
 
 fn by_key(actions: &[Action]) -> BTreeMap<ServiceKey, &Action> {
-    actions.iter().filter(|a| a.reason != Reason::Orphan).map(|a| (a.key(), a)).collect()
+    actions.iter().filter(|a| a.reason != Reason::Orphan).map(|a| (a.key(), a)).into_map()
 }
 
 /// The name of a parent in the detail of its dependent's action.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::Compose;
 use super::options::{DependencyScales, Existing, Launch, Scope, Up};
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::problem::foreign::compose::{recreated, touches_only};
 use crate::sys::exec::{Done, Job};
@@ -108,8 +109,8 @@ impl Compose<'_> {
             Existing::Keep => job.arg("--no-recreate"),
         };
         if up.scope.one_replica_host.is_some() {
-            job =
-                job.args(scales(&up.services.iter().map(|name| ((*name).to_owned(), 1)).collect()));
+            job = job
+                .args(scales(&up.services.iter().map(|name| ((*name).to_owned(), 1)).into_map()));
         }
         job = job.args(up.services);
         job.record = Some(up.record.to_path_buf());

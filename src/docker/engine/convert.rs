@@ -14,6 +14,7 @@ use super::wire::{
 };
 use crate::decide::version::PG_MAJOR;
 use crate::docker::digest::Digest;
+use crate::maps::IntoMap;
 use crate::sys::container::{
     self, Access, ComposeOrigin, Grant, Lifetime, Namespace, OwnContainer, OwnMount,
 };
@@ -34,7 +35,7 @@ impl From<Info> for types::Info {
                 false => types::ImageStore::Classic,
             },
             insecure_registries: types::InsecureRegistries {
-                named: named.map(|(name, config)| (name, config.secure)).collect(),
+                named: named.map(|(name, config)| (name, config.secure)).into_map(),
                 blocks: blocks.filter_map(|text| text.parse().ok()).collect(),
             },
             platform: Platform::from_machine(&raw.os_type, &raw.architecture),
@@ -313,7 +314,7 @@ impl From<Network> for types::NetworkInspected {
                 && matches!(raw.ipam.driver.as_str(), "" | "default"),
             labels: raw.labels,
             pools: raw.ipam.config.iter().map(pool).collect(),
-            containers: containers.map(|(id, end)| (ContainerId(id), end.name)).collect(),
+            containers: containers.map(|(id, end)| (ContainerId(id), end.name)).into_map(),
         }
     }
 }

@@ -10,6 +10,7 @@ use super::containers::PROJECT;
 use super::error::EngineError;
 use super::types::ContainerId;
 use super::wire;
+use crate::maps::IntoMap;
 use crate::sys::http::escape;
 
 /// The label with the name of a compose service.
@@ -199,7 +200,7 @@ pub(crate) fn signal_times(
     let events = parse_events(&body);
     Ok(events
         .map(|it| (ContainerId(it.actor.id), DateTime::from_timestamp_nanos(it.time_nano)))
-        .collect())
+        .into_map())
 }
 
 pub(super) fn filtered_path(

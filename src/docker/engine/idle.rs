@@ -9,6 +9,7 @@ use super::client::Engine;
 use super::error::EngineError;
 use super::types::{Container, ContainerMount, Image};
 use crate::docker::reference::Reference;
+use crate::maps::IntoMap;
 use crate::sys::http::escape;
 
 /// Set on a container that only keeps its image from being pruned.
@@ -23,7 +24,7 @@ pub(super) fn create_holder(engine: &Engine, image: &Image, name: &str) -> Resul
     // An image built by compose has project labels, which its containers would inherit.
     let foreign = image.labels.keys().filter(|label| label.starts_with(COMPOSE));
     let labels = foreign.map(|label| (label.as_str(), "")).chain([(HOLDER, "true")]);
-    create_idle(engine, image, name, &labels.collect(), &[])
+    create_idle(engine, image, name, &labels.into_map(), &[])
 }
 
 /// Creates a container that compose takes for the replica `of`, and that has only these `volumes`.
@@ -38,7 +39,7 @@ pub(crate) fn create_stand_in(
         image.transpose()?.flatten().ok_or_else(|| EngineError::unexpected(name, "no image"))?;
     let own = of.labels.iter().filter(|(label, _)| label.starts_with(COMPOSE));
     let labels = own.map(|(label, value)| (label.as_str(), value.as_str())).chain([STAND_IN]);
-    create_idle(engine, &image, name, &labels.collect(), volumes)
+    create_idle(engine, &image, name, &labels.into_map(), volumes)
 }
 
 /// Returns true for a container of [`create_stand_in`].

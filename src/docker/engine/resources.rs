@@ -16,6 +16,7 @@ use super::types::{BoundVolume, Image, ImageId, NetworkInspected, Platform};
 use super::wire;
 use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
+use crate::maps::IntoMap;
 use crate::sys::http::{Method, escape, escape_path};
 
 /// The way by which an image came to this host.
@@ -342,9 +343,9 @@ impl Engine {
         let volumes = self.read::<wire::Volumes>("/volumes")?.volumes.into_iter().map(|volume| {
             let options = volume.options.into_iter();
             let options = options.map(|(key, value)| (format!("driver_opts.{key}"), value));
-            (volume.name, options.chain([("driver".to_owned(), volume.driver)]).collect())
+            (volume.name, options.chain([("driver".to_owned(), volume.driver)]).into_map())
         });
-        Ok(volumes.collect())
+        Ok(volumes.into_map())
     }
 
     /// The `device` of each volume that has one, read as a path of the host.

@@ -11,6 +11,7 @@ use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
 use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
+use crate::maps::IntoMap;
 use crate::problem::foreign::hints::{VANISHED, diagnose};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::handover_sequence::rounds;
@@ -123,7 +124,7 @@ fn blame(names: &[&str], result: Result<String, Problem>) -> Result<Complaints, 
         Err(problem) => problem.into_parts().message,
         Ok(complaint) => complaint,
     };
-    Ok(names.iter().map(|name| ((*name).to_owned(), complaint.clone())).collect())
+    Ok(names.iter().map(|name| ((*name).to_owned(), complaint.clone())).into_map())
 }
 
 /// Selects the containers of a compose service, without unfinished replacements and those that

@@ -12,6 +12,7 @@ use super::work::{Apply, StackWork, Tree};
 use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
 use crate::docker::engine::State;
 use crate::git;
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::complete::complete;
@@ -212,7 +213,7 @@ fn is_untouched(apply: &Apply<'_>, stack: &Stack) -> bool {
     let Some(named) = &stack.resolved.named else { return false };
     let read = named.iter().chain(&stack.resolved.tracked);
     let read: BTreeMap<&str, &str> =
-        read.map(|(path, oid)| (path.as_str(), oid.as_str())).collect();
+        read.map(|(path, oid)| (path.as_str(), oid.as_str())).into_map();
     let tracked = read.keys().map(|path| apply.top.join(path));
     let untracked = stack.resolved.untracked.iter().map(|(path, _)| path.clone());
     let inputs: Vec<PathBuf> = tracked.chain(untracked).map(|path| real(&path)).collect();
@@ -285,7 +286,7 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     }
     let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     let (mut own, mut others) = (Vec::new(), Vec::new());
-    let mut scales: DependencyScales = dependencies.into_iter().map(|name| (name, 0)).collect();
+    let mut scales: DependencyScales = dependencies.into_iter().map(|name| (name, 0)).into_map();
     for container in &containers {
         if up.services.contains(&container.compose_service.as_str()) {
             own.push(container.name.as_str());

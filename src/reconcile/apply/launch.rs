@@ -14,6 +14,7 @@ use crate::docker::compose::{Launch, Scope};
 use crate::docker::engine::{
     Aliases, Container, ContainerId, EngineView, Inspected, NewHook, State, ViewRules,
 };
+use crate::maps::IntoMap;
 use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::hints::{VANISHED, diagnose};
 use crate::problem::{Cause, Problem};
@@ -83,7 +84,7 @@ impl Launcher<'_> {
                 Err(Halt::Wait(_) | Halt::Repeat(_)) => self.clients.clock.sleep(POLL_INTERVAL),
             }
         }
-        clear_hooks(self.clients, &[(container.key(), Verdict::Good)].into());
+        clear_hooks(self.clients, &[(container.key(), Verdict::Good)].into_map());
         Ok(())
     }
 

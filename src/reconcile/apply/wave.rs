@@ -14,6 +14,7 @@ use crate::decide::plan::{Action, Reason, Sequence, Step};
 use crate::decide::waves::Condition;
 use crate::docker::compose::Existing;
 use crate::docker::engine::Container;
+use crate::maps::IntoMap;
 use crate::problem::{Blame, Problem, Trouble};
 use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::model::addresses::fixes_an_address;
@@ -62,7 +63,7 @@ impl StartedWave {
             Err(problem) => {
                 let bad =
                     wave.keys().map(|name| ((*name).to_owned(), Verdict::Bad(problem.clone())));
-                Ok(StartedWave { judged: bad.collect(), ..StartedWave::new(work) })
+                Ok(StartedWave { judged: bad.into_map(), ..StartedWave::new(work) })
             }
         }
     }
@@ -240,7 +241,7 @@ impl StartedWave {
 
     fn verdicts(&self) -> BTreeMap<String, Verdict> {
         let watched = self.watch.verdicts().map(|(key, verdict)| (key.service, verdict));
-        watched.chain(self.judged.clone()).collect()
+        watched.chain(self.judged.clone()).into_map()
     }
 
     /// Leaves the remaining replicas without a verdict once the change has failed: the rollback

@@ -12,6 +12,7 @@ use super::{candidates, impossible, places, why_impossible};
 use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, ServiceKey};
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::model::data::Data;
@@ -126,7 +127,7 @@ impl Surveyor<'_> {
         }
         by_folder.sort_by(|(one, _), (other, _)| one.cmp(other));
         by_folder.dedup_by(|(inner, _), (outer, _)| inner.starts_with(outer));
-        Ok(by_folder.into_iter().collect())
+        Ok(by_folder.into_map())
     }
 
     /// Names the data that some compose services can write outside these `parts`.

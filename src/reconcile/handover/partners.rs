@@ -12,6 +12,7 @@ use crate::config::Service;
 use crate::config::value::choice::Mode;
 use crate::decide::handover::{HandOver, Side, agree};
 use crate::docker::engine::{Container, ContainerId};
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::context::{Context, DeclaredStacks};
 use crate::reconcile::preflight::{Blocked, Claim, claims_of};
@@ -206,7 +207,7 @@ fn partner_predictions(
     let names: BTreeSet<&str> = sides.map(|side| side.service.as_str()).collect();
     let partners = others(cx, own).filter(|other| names.contains(other.name.as_str()));
     cx.previews_partner.set(true);
-    let all = partners.map(|other| (other.name.to_string(), predict_run(other))).collect();
+    let all = partners.map(|other| (other.name.to_string(), predict_run(other))).into_map();
     cx.previews_partner.set(false);
     all
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::variables::plain;
+use crate::maps::IntoMap;
 use crate::sys::path::normal;
 
 /// The name of the part that is the main context.
@@ -76,7 +77,7 @@ impl<'m> Section<'m> {
     /// The arguments that have a value.
     pub fn arguments(self) -> BTreeMap<String, String> {
         let all = self.0["args"].as_object().into_iter().flatten();
-        all.filter_map(|(name, value)| Some((name.clone(), plain(value.as_str()?)))).collect()
+        all.filter_map(|(name, value)| Some((name.clone(), plain(value.as_str()?)))).into_map()
     }
 
     /// The further names of the image.

@@ -11,6 +11,7 @@ use super::mounts::clean;
 use super::values::below;
 use super::{Model, referred};
 use crate::docker::engine::ContainerMount;
+use crate::maps::IntoMap;
 
 /// The key with the path of the plain text, in a bind and in a top-level secret or config.
 const OPENED: &str = "x-opened";
@@ -70,7 +71,7 @@ pub fn of_definition(definition: &Value) -> BTreeMap<String, String> {
     let entries = sections.flat_map(|all| all.values()).chain(volumes);
     entries
         .filter_map(|it| Some((plain(it[path_key(it)].as_str()?), plain(it[OPENED].as_str()?))))
-        .collect()
+        .into_map()
 }
 
 /// Takes the paths of all plain texts out of a definition.

@@ -6,6 +6,7 @@ use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{BuildFact, Builder, Changes, Desired, ImageFact, Registry};
 use crate::docker::reference::Reference;
 use crate::key_text::KeyText;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::stack::builds::{Source, Sources};
@@ -37,7 +38,7 @@ pub(super) fn compare(
     record: &Record,
     images: &mut BTreeMap<String, ImageFact>,
 ) -> Result<(), Problem> {
-    let by_reference: BTreeMap<_, _> = sources.all().collect();
+    let by_reference: BTreeMap<_, _> = sources.all().into_map();
     for reference in sources.in_order(by_reference.keys().copied()) {
         let (Some(source), Some(image)) = (by_reference.get(reference), images.get(reference))
         else {

@@ -16,6 +16,7 @@ use crate::decide::answers::Health;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, Inspected, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, shows_health, shows_success};
 use crate::reconcile::clients::Clients;
@@ -61,7 +62,7 @@ pub(crate) fn of_service<'c>(
     record: &Record,
     containers: impl Iterator<Item = &'c Container>,
 ) -> Result<BTreeMap<ServiceKey, Health>, Problem> {
-    let mut all = BTreeMap::from_iter(record.services().map(|(key, _)| (key, Vec::new())));
+    let mut all = record.services().map(|(key, _)| (key, Vec::new())).into_map();
     let is_spare = |it: &Container| is_temporary(&it.name) || Outgoing::of(it).is_some();
     for container in containers.filter(|it| !is_spare(it) || it.state == State::Running) {
         all.entry(container.key()).or_default().extend(of_container(clients, record, container)?);
@@ -74,7 +75,7 @@ pub(crate) fn of_service<'c>(
         };
         (key, health)
     });
-    Ok(summed.collect())
+    Ok(summed.into_map())
 }
 
 /// Returns `None` for a container that is gone by now.
@@ -151,13 +152,13 @@ fn is_crashing(
 fn own_volumes(record: &Record) -> BTreeMap<&str, &Value> {
     let all = record.services().filter_map(|(_, past)| past.definition["volumes"].as_object());
     let own = all.flatten().map(|(_, volume)| volume).filter(|volume| volume["external"] != true);
-    own.filter_map(|volume| Some((volume["name"].as_str()?, volume))).collect()
+    own.filter_map(|volume| Some((volume["name"].as_str()?, volume))).into_map()
 }
 
 /// Names the keys in which a volume was `made` otherwise than it is `declared`. Values may be passwords.
 fn differences(declared: &Value, made: &BTreeMap<String, String>) -> Vec<String> {
     let driver = declared["driver"].as_str().unwrap_or("local");
-    let mut wanted = BTreeMap::from([("driver".to_owned(), driver)]);
+    let mut wanted = [("driver".to_owned(), driver)].into_map();
     for (key, value) in declared["driver_opts"].as_object().into_iter().flatten() {
         wanted.insert(format!("driver_opts.{key}"), value.as_str().unwrap_or_default());
     }

@@ -13,6 +13,7 @@ use crate::decide::version::VersionChange;
 use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, Image, ImageId};
 use crate::docker::reference::{Named, Reference};
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::state::Record;
@@ -50,7 +51,7 @@ impl ImageSurvey<'_> {
         }
         // An invalid reference counts as a missing image. The action that needs it reports it.
         let parsed = wanted.keys().filter_map(|name| Some((*name, Reference::parse(name).ok()?)));
-        let parsed: BTreeMap<&str, Reference> = parsed.collect();
+        let parsed: BTreeMap<&str, Reference> = parsed.into_map();
         let local = local_images(clients, parsed.values().cloned().collect())?;
         let mut facts = BTreeMap::new();
         for (name, is_due) in wanted {
@@ -136,7 +137,7 @@ fn versions<'c>(
         .filter(|id| *id != new && !fact.aliases.contains(*id))
         .collect();
     let claims = |id| claims_of(clients, reference, id);
-    old.into_iter().filter_map(|id| Some((id.clone(), claims(new).after(claims(id))?))).collect()
+    old.into_iter().filter_map(|id| Some((id.clone(), claims(new).after(claims(id))?))).into_map()
 }
 
 /// The registry digests of an image. The classic store leaves the digest of an index with the

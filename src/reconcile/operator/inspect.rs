@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use crate::config::{Config, Service};
 use crate::decide::plan::Changes;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
@@ -105,7 +106,7 @@ pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Pro
                 unresolved.iter().find(|it| cx.seems_to_declare(it, resource))?.name.to_string(),
             ))
         };
-        let providers = taken.into_iter().filter_map(provider).collect();
+        let providers = taken.into_iter().filter_map(provider).into_map();
         Inspection {
             commits: cx.commits(),
             fetch_error,

@@ -1,12 +1,12 @@
 //! Notes the newest commit for the status and the forge. A pass that finds it noted starts no git for this.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use crate::answers;
 use crate::config::{self, Service};
 use crate::git::{self, Commit};
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::resolve::reuse;
@@ -19,7 +19,7 @@ use crate::sys::sha256::sha256;
 /// Returns the head of a pass, and stores it if it is new. Nothing here may keep the runs from their work.
 pub(super) fn note(cx: &Context<'_>, repository: &Lock) -> Arc<Head> {
     let (newest, refusal) = newest(cx.worktree.choice);
-    let duties = BTreeMap::from_iter(cx.config.here().map(|it| (it.name.as_str(), duty(it))));
+    let duties = cx.config.here().map(|it| (it.name.as_str(), duty(it))).into_map();
     if let Some(known) = Head::load(&cx.state, &cx.config.path)
         && (&known.commit, &known.refusal) == (&newest.id, &refusal)
         && known.services.iter().map(|(name, it)| (name.as_str(), it.duty)).eq(duties)
@@ -82,7 +82,7 @@ fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head 
         commit_pages: remote.and_then(|remote| git::web::commit_pages(&remote)),
         config_error: config_error
             .map(|_| "the configuration in this commit does not load".to_owned()),
-        services: services.collect(),
+        services: services.into_map(),
         unchanged: Arc::unwrap_or_clone(reuse::unchanged(&cx.resolver, None)),
         refusal,
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Blocked;
 use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
 
@@ -240,7 +241,7 @@ impl Vetoes {
     /// All images that are not available.
     pub fn images(&self) -> UnavailableImages {
         let all = &self.images_of(Source::Image) | &self.images_of(Source::Update);
-        all.iter().filter_map(|it| Some((it.clone(), self.image(it)?.clone()))).collect()
+        all.iter().filter_map(|it| Some((it.clone(), self.image(it)?.clone()))).into_map()
     }
 
     /// The images that a source has vetoed.
@@ -260,7 +261,7 @@ impl Vetoes {
             }
             _ => None,
         });
-        services.collect()
+        services.into_map()
     }
 
     fn keep(&self, what: &Keeps) -> bool {

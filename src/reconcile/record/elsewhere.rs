@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::decide::plan::{ContainerState, Definition, DesiredService, MountSource, ServiceKey};
+use crate::maps::IntoMap;
 use crate::reconcile::model::data::is_anonymous;
 use crate::reconcile::model::mounts::clean;
 use crate::reconcile::model::{Model, opened};
@@ -25,7 +26,7 @@ pub fn note(
     let mounts = container.filter(|_| record.elsewhere.is_some()).into_iter();
     let binds = mounts.flat_map(|container| &container.mounts).filter(|it| it.kind == "bind");
     record.binds_elsewhere =
-        binds.map(|bind| (clean(&bind.destination), without_links(&bind.source))).collect();
+        binds.map(|bind| (clean(&bind.destination), without_links(&bind.source))).into_map();
 }
 
 /// Records the binds and named volumes that a new container of the release would not get, as when a path came

@@ -11,6 +11,7 @@ use crate::decide::version::{Claims, VersionChange};
 use crate::docker::engine::Container;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
 use crate::git::outgoing::WORKING_TREE_AUTHOR;
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::local_image::claims_of;
@@ -164,7 +165,7 @@ fn versions(cx: &Context<'_>, record: &Record) -> BTreeMap<String, VersionChange
     record
         .image_pairs()
         .filter_map(|(reference, id)| Some((id.to_owned(), own(reference, id)?)))
-        .collect()
+        .into_map()
 }
 
 /// The history's entry for an action whose change is pending.

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use super::env_file::BYTES_MAX;
 use super::spec::StackSpec;
 use crate::git::{self, Commit, EntryKind, Git, Listing, Tracked, TreeEntry};
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::text_or_empty;
@@ -182,7 +183,7 @@ impl Export {
         paths
             .iter()
             .filter_map(|path| Some((path.clone(), self.entry(path)?.oid.to_owned())))
-            .collect()
+            .into_map()
     }
 
     /// Like [`Export::object_ids`], for mounted paths: the id of an executable ends in [`PROGRAM`].

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use crate::maps::IntoMap;
 use crate::problem::foreign::compose::unset_variable;
 
 /// Maps the variables that compose left blank to the words for them: their name, or a file and
 /// line. `texts` are the files that compose may have read.
 pub fn unset_variables(warnings: &str, texts: &[(PathBuf, String)]) -> BTreeMap<String, String> {
     let named = warnings.lines().filter_map(unset_variable).map(|name| (name, None));
-    let mut labels: BTreeMap<&str, Option<String>> = named.collect();
+    let mut labels: BTreeMap<&str, Option<String>> = named.into_map();
     let (compose_files, env_files): (Vec<_>, Vec<_>) =
         texts.iter().partition(|(_, text)| is_compose_file(text));
     for name in compose_files.iter().flat_map(|(_, text)| references(text)) {
@@ -30,7 +31,7 @@ pub fn unset_variables(warnings: &str, texts: &[(PathBuf, String)]) -> BTreeMap<
     let labels = labels.into_iter();
     labels
         .map(|(name, label)| (name.to_owned(), label.unwrap_or_else(|| name.to_owned())))
-        .collect()
+        .into_map()
 }
 
 /// Judges by a section that compose files have, since either kind of file may have any name.

@@ -9,6 +9,7 @@ use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::decide::settings::Block;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::lease::SlotOutlook;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::OutageWatch;
@@ -134,7 +135,7 @@ impl Applied {
 
     /// The compose services that need a human, and their problems.
     pub fn troubled(&self) -> BTreeMap<ServiceKey, Problem> {
-        self.failed().into_iter().chain(self.stalled.clone()).collect()
+        self.failed().into_iter().chain(self.stalled.clone()).into_map()
     }
 
     /// The compose services with a bad verdict, and their problems.

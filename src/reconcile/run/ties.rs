@@ -13,6 +13,7 @@ use crate::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
 use crate::decide::rollback::ChangedServices;
 use crate::decide::version::{VersionChange, name_and_tag};
 use crate::docker::engine::Container;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::model::data::{mounted_by, written_by};
 use crate::reconcile::model::hosts::HostNames;
@@ -76,9 +77,7 @@ pub fn for_waiting(
     observation: &Observation,
 ) -> ChangedServices {
     let mut change = describe(scope, versions, dependencies, &BTreeSet::new());
-    let steps = BTreeMap::from_iter(
-        versions.iter().map(|it| (&it.key, [it.step(scope), it.step_of_tags()])),
-    );
+    let steps = versions.iter().map(|it| (&it.key, [it.step(scope), it.step_of_tags()])).into_map();
     for (&key, own) in &steps {
         for (&other, theirs) in steps.iter().filter(|(other, _)| **other != key) {
             if release_needs(observation, key, other) {

@@ -9,6 +9,7 @@ use super::target::config_path;
 use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
 use crate::git::{Git, Move};
+use crate::maps::IntoMap;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::sharing::named_parents;
 use crate::state::{Record, StateDir, known_services, left_running};
@@ -128,7 +129,7 @@ impl Ownership {
     /// Returns a copy without the paths of other services, for a run that moves nothing.
     #[must_use]
     pub fn narrowed_to(&self, service: &str) -> Ownership {
-        let used = [(service.to_owned(), self.paths(service))].into();
+        let used = [(service.to_owned(), self.paths(service))].into_map();
         let (recorded, failed) = (Arc::clone(&self.recorded), Arc::clone(&self.failed));
         let (begun, config) = (Arc::clone(&self.begun), self.config.clone());
         let parents = Arc::clone(&self.parents);

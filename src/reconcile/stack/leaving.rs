@@ -11,6 +11,7 @@ use crate::config::Service;
 use crate::decide::plan::{Leaving, ServiceKey};
 use crate::decide::waves::waves;
 use crate::key_text::KeyText;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::model::Model;
 use crate::reconcile::resolve::spec::StackSpec;
@@ -44,7 +45,7 @@ pub(super) fn stacks(
         let resolved = Resolved {
             model: json!({ "name": project, "services": {} }),
             compose_version: last.as_ref().map(|it| it.compose_version.clone()).unwrap_or_default(),
-            sources: recorded.flat_map(|(_, past)| past.files.clone()).collect(),
+            sources: recorded.flat_map(|(_, past)| past.files.clone()).into_map(),
             ..Resolved::default()
         };
         let spec = StackSpec { project: Some(project.clone()), ..spec.clone() };

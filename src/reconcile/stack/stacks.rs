@@ -15,6 +15,7 @@ use crate::decide::needs::Graph;
 use crate::decide::plan::{Leaving, Memory, MountSource, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;
 use crate::key_text::KeyText;
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::{Data, written_at};
@@ -289,7 +290,7 @@ impl Stacks {
             .iter()
             .filter(|stack| !stack.resolved.warnings.is_empty())
             .map(|stack| (stack.project(), stack.resolved.warnings.as_slice()))
-            .collect()
+            .into_map()
     }
 }
 

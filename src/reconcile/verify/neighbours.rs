@@ -18,6 +18,7 @@ use crate::decide::verdict::excuse::{
 use crate::decide::verdict::exits::ExitLog;
 use crate::decide::verdict::readiness::{Origin, Readiness, Signs, Standing, proof};
 use crate::docker::engine::{Container, Inspected, RestartPolicy, State, signal_times};
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, least_uptime};
 use crate::reconcile::clients::Clients;
@@ -57,7 +58,7 @@ impl Setting {
         state: &StateDir,
     ) -> Setting {
         let mut relations: BTreeMap<_, _> =
-            changed.map(|other| (other.clone(), Relation::ChangedToo)).collect();
+            changed.map(|other| (other.clone(), Relation::ChangedToo)).into_map();
         for (others, relation) in [
             (dependencies.needing(key, &[Edge::DependsOn]), Relation::Dependent),
             (dependencies.needed_by(key, &[Edge::DependsOn]), Relation::Dependency),

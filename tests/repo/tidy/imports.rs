@@ -111,10 +111,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("secrets", &[]),
     ("text", &[]),
     ("key_text", &[]),
+    ("maps", &[]),
 ];
 
 /// Modules that know nothing of renew. Every layer may import them.
-const TOOLS: &[&str] = &["key_text", "secrets", "text"];
+const TOOLS: &[&str] = &["key_text", "maps", "secrets", "text"];
 
 /// The modules of `reconcile` from the top down. A module imports only from later rows.
 const RECONCILE_ROWS: &[&[&str]] = &[

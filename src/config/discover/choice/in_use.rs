@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use super::{Choice, Chooser, Folder};
 use crate::config::default_files::ENV;
 use crate::config::discover::reasons::{Flaw, Unused};
+use crate::maps::IntoMap;
 use crate::sys::fs::Stamp;
 
 impl Chooser<'_> {
@@ -62,7 +63,10 @@ impl Chooser<'_> {
             names.push(ENV.to_owned());
         }
         names.retain(|name| self.is_of_host(name));
-        names.into_iter().map(|name| (name.clone(), Stamp::of(&self.folder.place(&name)))).collect()
+        names
+            .into_iter()
+            .map(|name| (name.clone(), Stamp::of(&self.folder.place(&name))))
+            .into_map()
     }
 
     /// Returns true for an `.env` that git has left to the host while its `COMPOSE_FILE` counted.

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::sides::{Sides, Words, entries, items, text, words};
 use crate::decide::duration::parse_ns;
+use crate::maps::IntoMap;
 use crate::reconcile::model::mounts::{clean, seccomp_profile};
 
 const UNMASKED: &str = "systempaths=unconfined";
@@ -50,7 +51,7 @@ pub(super) fn working_dir(it: &Sides<'_>) -> bool {
 pub(super) fn environment(it: &Sides<'_>) -> bool {
     let variables = |list: &Value| -> BTreeMap<String, String> {
         let pairs = items(list).filter_map(|entry| entry.as_str()?.split_once('='));
-        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).into_map()
     };
     let (mut meant, mut had) = (variables(&it.image["Env"]), variables(it.config("Env")));
     for (name, value) in entries(&it.service["environment"]) {
@@ -66,7 +67,7 @@ pub(super) fn labels(it: &Sides<'_>) -> bool {
     let own = |maps: &[&Value]| -> BTreeMap<String, String> {
         let all = maps.iter().flat_map(|map| entries(map));
         let all = all.filter(|(name, _)| !name.starts_with("com.docker.compose."));
-        all.map(|(name, value)| (name.clone(), text(value))).collect()
+        all.map(|(name, value)| (name.clone(), text(value))).into_map()
     };
     own(&[&it.image["Labels"], &it.service["labels"]]) == own(&[it.config("Labels")])
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::selection::{FILE_BYTES_MAX, file_name, is_exportable, is_yaml_or_env};
 use crate::git::{self, Git, Listing, TreeEntry};
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::fs::read_bounded;
@@ -98,7 +99,7 @@ impl Filters {
         }
         let below = self.listing.within(folder).filter(is_exportable);
         for files in below.collect::<Vec<_>>().chunks(FILES_AT_ONCE) {
-            let files = files.iter().map(|entry| (entry.path, *entry)).collect();
+            let files = files.iter().map(|entry| (entry.path, *entry)).into_map();
             for (path, content) in git::filtered::contents(git, &self.tree, &files)? {
                 if content.is_none() {
                     self.failed.borrow_mut().insert(path);

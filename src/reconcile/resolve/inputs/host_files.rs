@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::referenced_files;
+use crate::maps::IntoMap;
 use crate::reconcile::resolve::env_file::{BYTES_MAX, Env};
 use crate::reconcile::resolve::export::{Export, Opened};
 use crate::reconcile::resolve::spec::StackSpec;
@@ -91,7 +92,7 @@ impl Resolver<'_> {
         let project = self.git.top().join(spec.folder());
         let dotenv = text_or_empty(&export.root().join(spec.folder()).join(".env"), BYTES_MAX);
         let set = assignments(&dotenv).into_iter().chain(assignments(&env.text()));
-        let variables = set.map(|assignment| (assignment.key, assignment.value)).collect();
+        let variables = set.map(|assignment| (assignment.key, assignment.value)).into_map();
         let mut paths = surveyed.all.clone();
         paths.extend(spec.variables_in(self.git.top()));
         for tracked in opened.tracked.iter().filter(|path| is_yaml(path)) {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::decide::plan::Action;
 use crate::git::tracked;
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::opened::path_of;
 use crate::reconcile::preflight::Blocked;
@@ -45,7 +46,7 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
         }
     }
     let Some(first) = problems.first() else { return Ok(Blocked::new()) };
-    Ok(arriving.into_iter().map(|key| (key, first.clone())).collect())
+    Ok(arriving.into_iter().map(|key| (key, first.clone())).into_map())
 }
 
 /// The files below its folder that a `service` would read, and that neither git nor the host has there. The

@@ -3,6 +3,7 @@
 use crate::config::Service;
 use crate::decide::plan::{Action, Step};
 use crate::docker::own_container::require_namespace;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::preflight::Blocked;
 use crate::sys::container::Namespace;
@@ -10,7 +11,7 @@ use crate::sys::container::Namespace;
 /// The `actions` that could not be carried out or verified as configured. Healing is never among them.
 pub fn blocked(service: &Service, actions: &[&Action]) -> Blocked {
     let changes = actions.iter().filter(|action| action.follows() || action.step == Step::Signal);
-    changes.filter_map(|action| Some((action.key(), check(service, action.step).err()?))).collect()
+    changes.filter_map(|action| Some((action.key(), check(service, action.step).err()?))).into_map()
 }
 
 fn check(service: &Service, step: Step) -> Result<(), Problem> {

@@ -3,6 +3,7 @@
 
 use crate::config::Service;
 use crate::decide::plan::{Action, Step};
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::PredictedRun;
@@ -91,7 +92,7 @@ pub fn await_renamed(scope: RunScope<'_>, plan: &mut Plan, predict_run: PredictR
         let removed = plan.actions.iter().filter(|it| it.step == Step::Remove);
         return plan.vetoes.add_services(
             Source::Preflight,
-            removed.map(|it| (it.key(), problem.clone())).collect(),
+            removed.map(|it| (it.key(), problem.clone())).into_map(),
         );
     }
     for key in actions.iter().filter(|it| it.makes()).map(Action::key) {

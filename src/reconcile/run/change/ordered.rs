@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::config::value::choice::FilesAction;
 use crate::decide::plan::ServiceKey;
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, ask_for_output};
 use crate::reconcile::data::moves;
 use crate::reconcile::data::unattended::UNATTENDED_MAX;
@@ -102,7 +103,7 @@ pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Pro
     // After a kill, people may have written to the restored data for long.
     let is_recent =
         |copy: &&DataCopy| copy.set_aside_at().is_some_and(|at| scope.now() - at < UNATTENDED_MAX);
-    undone.data.due = replaced.filter(is_recent).filter_map(DataCopy::choice).collect();
+    undone.data.due = replaced.filter(is_recent).filter_map(DataCopy::choice).into_map();
     undone.probation = None;
     // A change that `on_failure: "keep"` had left running comes back too. The containers of the ordered
     // release must not pass for its own.

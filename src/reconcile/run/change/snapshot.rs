@@ -8,6 +8,7 @@ use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Container, State};
+use crate::maps::IntoMap;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::apply::vacate;
 use crate::reconcile::clients::tracker::Doing;
@@ -68,7 +69,7 @@ impl Snapshotting {
         }
         let source = plan.vetoes.on_stops().map_or(Source::Snapshot, |(source, _)| source);
         let changes = self.changes.iter().map(|key| (key.clone(), problem.clone()));
-        plan.vetoes.add_services(source, changes.collect());
+        plan.vetoes.add_services(source, changes.into_map());
         Ok(())
     }
 

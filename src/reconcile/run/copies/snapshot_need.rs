@@ -13,6 +13,7 @@ use crate::decide::in_force::{Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::docker::engine::Container;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::data::impossible;
 use crate::reconcile::data::obstacles::Trial;
@@ -267,7 +268,10 @@ pub fn names<'k>(keys: impl IntoIterator<Item = &'k ServiceKey>) -> String {
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
     let obstacle =
         SnapshotPlan::of(scope, plan, actions).err().filter(|_| !plan.snapshot.is_first_start);
-    due(scope, plan, actions).into_iter().filter_map(|key| Some((key, obstacle.clone()?))).collect()
+    due(scope, plan, actions)
+        .into_iter()
+        .filter_map(|key| Some((key, obstacle.clone()?)))
+        .into_map()
 }
 
 /// Finds a job that runs on the data which `actions` need copied. A stop would make it begin anew.

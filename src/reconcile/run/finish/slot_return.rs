@@ -1,10 +1,11 @@
 //! Gives the lease slot back once the change is good. A slot that is kept after a failure stops the
 //! other hosts. Changes no container.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::decide::in_force::{Decision, Why};
 use crate::decide::plan::{Action, Reason, ServiceKey};
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::report::Outcome;
 use crate::reconcile::run::admit::lease::{journal_key, refusal, slot};
@@ -69,7 +70,7 @@ fn progress(
     let images = Some(&observation.observed.images);
     let waits = target.waits_in(scope, record, Some(observation));
     let decision = Decision::before_plan(&waits, &observation.observed);
-    let failures = BTreeMap::from_iter(decision.failures());
+    let failures = decision.failures().into_map();
     let failed = waits::of_failed(scope, record, &target.stacks, &target.desired, images);
     let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
     keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));

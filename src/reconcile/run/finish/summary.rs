@@ -5,6 +5,7 @@ use chrono::{DateTime, Utc};
 
 use super::{dependents, failures, questions, slot_return};
 use crate::decide::plan::{self, Registry, ServiceKey};
+use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::preflight::exposure::Exposure;
 use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
@@ -232,7 +233,7 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     if record.order.is_some() {
         let before = record.before_order(OrderStage::Open);
         baseline.left_by_order =
-            before.services().map(|(key, it)| (key, it.image.clone())).collect();
+            before.services().map(|(key, it)| (key, it.image.clone())).into_map();
     }
     let untracked = target.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked);
     let env_file = scope.service.env_file.as_ref();

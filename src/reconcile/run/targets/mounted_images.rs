@@ -9,6 +9,7 @@ use super::Target;
 use crate::decide::plan::{ImageFact, ServiceKey};
 use crate::docker::engine::ImageId;
 use crate::docker::reference::Reference;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::run::scope::RunScope;
@@ -50,7 +51,7 @@ pub fn enter(
             }
             let sources = Sources::of(stacks, scope.service);
             let had: BTreeMap<&str, &str> =
-                record.service(&key).into_iter().flat_map(ServiceRecord::mounted_images).collect();
+                record.service(&key).into_iter().flat_map(ServiceRecord::mounted_images).into_map();
             let mut ids = Map::new();
             for (source, reference) in mounted {
                 let built =

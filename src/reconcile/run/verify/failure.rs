@@ -9,6 +9,7 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::rollback::{ChangedServices, tied_to};
 use crate::docker::engine::State;
+use crate::maps::IntoMap;
 use crate::problem::{Blame, Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_sequence::bound_to;
@@ -112,7 +113,7 @@ fn served(
 /// replaced, as compose by hand may: the next run judges those.
 fn undecided(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Withheld {
     let mut all: Withheld =
-        applied.undecided().map(|(key, why)| (key.clone(), why.clone())).collect();
+        applied.undecided().map(|(key, why)| (key.clone(), why.clone())).into_map();
     for (key, problem) in applied.failed().into_iter().filter(|_| !scope.is_rollback()) {
         if problem.cause.blame() == Blame::Disturbed
             && Comparison::new(plan, record).changed(applied).contains_key(&key)
@@ -179,7 +180,7 @@ fn verdicts(
                 && is_one_shot(key)
                 && observation.is_completed(key)
         }),
-        hindered: all.iter().filter_map(|key| Some((key.clone(), hindrance(key)?))).collect(),
+        hindered: all.iter().filter_map(|key| Some((key.clone(), hindrance(key)?))).into_map(),
         insistent: select(&|key| ties::demands_rollback(scope, key)),
         still_served: select(&|key| observation.is_still_served(key)),
         as_a_whole: select(&|key| {

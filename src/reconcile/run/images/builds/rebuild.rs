@@ -9,6 +9,7 @@ use crate::decide::plan::Action;
 use crate::docker::engine::ImageId;
 use crate::docker::reference::listed;
 use crate::git::Commit;
+use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::images::build::{Build, OwnBases, built_id, take_builder};
 use crate::reconcile::images::tags::private_name;
@@ -156,7 +157,7 @@ impl Rebuild {
         all.filter_map(|(name, own)| {
             Some((name.clone(), own.map(|own| name_of(scope, own)).or_else(|| by_digest(name))?))
         })
-        .collect()
+        .into_map()
     }
 
     fn record_result(
