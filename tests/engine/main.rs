@@ -153,6 +153,7 @@ mod parity {
     pub mod two_composes;
 }
 mod preflight {
+    mod holders;
     mod main_cases;
     mod obstacle;
 }

@@ -12,7 +12,7 @@ use crate::rollback::extent::push_a_migration_with_a_bad_dependent;
 use crate::support::{Sandbox, free_address, text};
 use crate::verify::broken_check::{start_unhealthy, web};
 use crate::verify::local_url::push_a_new_address_behind_a_proxy;
-use crate::verify::slow_start::{host, late_database, push, script_of, sync};
+use crate::verify::slow_start::{IDLE, host, late_database, push, script_of, service, sync};
 
 /// The points of one source that run side by side.
 const LANES: usize = 3;
@@ -131,6 +131,21 @@ fn a_container_that_waited_for_its_database_stays_after_any_kill() {
     Scenario { prepare, code: 0, versions, examine }.survives_each_kill();
     let is_left_out = host(&json!({})).is_none();
     assert!(n_last_tries.into_inner() > 0 || is_left_out, "no run came to the last try");
+}
+
+#[test]
+fn a_crash_beside_a_worker_is_undone_after_any_kill() {
+    let prepare = |sandbox: &Sandbox| {
+        // A run that has forgotten that the worker never listens would outlast the test.
+        set_timeout(sandbox, "1h");
+        let worker =
+            |version| service("worker", &format!(": {version}; {IDLE}"), &["expose: [80]"]);
+        push(sandbox, &[&service("web", &format!(": 1; {IDLE}"), &[]), &worker(1)]);
+        sync(sandbox, 0, "changed");
+        push(sandbox, &[&service("web", ": 2; exit 1", &[]), &worker(2)]);
+    };
+    let versions = &[("web", 1), ("worker", 1)];
+    Scenario { prepare, code: 2, versions, examine: &|_, _| () }.survives_each_kill();
 }
 
 #[test]
