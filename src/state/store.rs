@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 
 use super::cache::Resolved;
 use super::dir::{STACKS_MAX, StateDir};
-use super::locks::ServiceLock;
+use super::locks::{Loaded, ServiceLock};
 use super::record::Record;
 use super::succession::Successor;
 use super::{OrderStage, checksum, file};
@@ -22,6 +22,16 @@ impl StateDir {
             Some(text) => Record::parse(&text, &path),
             None => Ok(Record::default()),
         }
+    }
+
+    /// The same for the holder of its `lock`. That keeps a copy, so that storing an unchanged record does
+    /// not parse the file again.
+    pub(crate) fn locked_record(&self, lock: &ServiceLock) -> Result<Record, Problem> {
+        let path = self.record_path(lock.service());
+        let Some(text) = file::read_cached(&path)? else { return Ok(Record::default()) };
+        let record = Record::parse(&text, &path)?;
+        lock.loaded.get_or_init(|| Box::new(Loaded { text, record: record.clone() }));
+        Ok(record)
     }
 
     /// The record of a service as escaped text, to search one of any format.
@@ -65,7 +75,9 @@ impl StateDir {
         let path = self.record_path(lock.service());
         debug_assert!(lock.path().starts_with(self.root()), "a lock of another state");
         if let Ok(Some(text)) = file::read_cached(&path) {
-            if Record::parse(&text, &path)? == *record {
+            let is_as_loaded =
+                lock.loaded.get().is_some_and(|it| it.text == text && it.record == *record);
+            if is_as_loaded || Record::parse(&text, &path)? == *record {
                 return Ok(());
             }
             if Record::is_broken(&text) {

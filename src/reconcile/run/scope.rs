@@ -143,7 +143,10 @@ impl<'a> RunScope<'a> {
     /// Fails if the record is unusable, or if the engine does not answer: no step works without it.
     pub fn load_record(self) -> Result<Record, Problem> {
         self.cx.clients.engine()?;
-        let record = self.cx.state.record(self.name())?;
+        let record = match self.lock {
+            Some(lock) => self.cx.state.locked_record(lock)?,
+            None => self.cx.state.record(self.name())?,
+        };
         record.keep_secret();
         Ok(record)
     }

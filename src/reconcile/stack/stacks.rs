@@ -1,6 +1,7 @@
 //! All stacks of one service, from the cache or resolved again. If the target does not resolve, the
 //! last resolved model replaces it. That model may never have run, so it is not deployed.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -181,8 +182,9 @@ impl Stacks {
                 let Some(old) = recorded.services.get(name) else { continue };
                 let Some(remembered) = past.services.get_mut(name) else { continue };
                 let definition = model.definition(value);
-                let hash = sha256(&definition.to_string());
-                if old.runs_as_declared(&hash) {
+                // A settled compose service needs none.
+                let hash = LazyCell::new(|| sha256(&definition.to_string()));
+                if old.unlike.is_some() && old.runs_as_declared(&hash) {
                     // Git now declares the definition that the container already had.
                     remembered.definition.clone_from(&old.definition_sha256);
                     remembered.unlike.clear();
@@ -190,12 +192,12 @@ impl Stacks {
                 let env = &stack.resolved.env_sha256;
                 let waits = self.env.is_lost() && remembered.env != *env;
                 if stack.only_compose_changed(old) || waits {
-                    remembered.definition = hash;
+                    remembered.definition.clone_from(&hash);
                     if waits {
                         remembered.env.clone_from(env);
                     }
-                } else {
-                    if remembered.definition != hash {
+                } else if old.definition != definition {
+                    if remembered.definition != *hash {
                         remembered.data_mounts = data_mounts(old);
                     }
                     remembered.difference = difference(&old.definition, &definition);
