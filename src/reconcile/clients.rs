@@ -26,7 +26,7 @@ use crate::decide::scheduler::Trigger;
 use crate::docker::compose::Compose;
 use crate::docker::context::DockerContext;
 use crate::docker::digest::Digest;
-use crate::docker::engine::{Container, DEFAULT_HOST, Engine, Image, Info};
+use crate::docker::engine::{Container, ContainerId, DEFAULT_HOST, Engine, Image, Info};
 use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{RegistryClient, RegistryError};
 use crate::lease::Slot;
@@ -164,6 +164,8 @@ pub struct Clients<'a> {
     just_pulled: RefCell<Vec<Named>>,
     /// The ids of the containers that renew itself stops, in order to replace them.
     pub(crate) own_stops: RefCell<BTreeSet<String>>,
+    /// The ids of the containers that this pass has measured idle since their start.
+    pub(crate) found_idle: RefCell<BTreeSet<ContainerId>>,
     /// The hashes of the files that were read back, by container id and path; `None` if unknown.
     pub(crate) copied_files: RefCell<BTreeMap<(String, String), Option<String>>>,
     /// True once a container's process was found under the id that the engine gives it.
@@ -211,6 +213,7 @@ impl<'a> Clients<'a> {
             fallback: Fallback::default(),
             just_pulled: RefCell::default(),
             own_stops: RefCell::default(),
+            found_idle: RefCell::default(),
             copied_files: RefCell::default(),
             sees_processes: Cell::new(false),
             sizes: RefCell::default(),

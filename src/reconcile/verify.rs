@@ -28,7 +28,6 @@ use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
 use neighbours::Neighbours;
-use readiness::Recollection;
 use subject::Subject;
 use track::Track;
 
@@ -68,7 +67,6 @@ struct Inspector {
     overdue: Vec<ContainerId>,
     /// True once a container with a health check was inspected.
     has_health_checks: bool,
-    readiness: Recollection,
 }
 
 impl Watch {
@@ -243,18 +241,26 @@ impl Inspector {
         let looked = clients.clock.now();
         let (sign, time) = track.look(clients, subject, seen)?;
         // Between its crashes the neighbours are watched too, so that their readiness is known at once.
-        let is_due = track.inquiry.is_due(clients.clock.monotonic());
+        let asked = clients.clock.monotonic();
+        let is_due = track.inquiry.is_due(asked);
         if sign == Sign::BackingOff && !is_due {
             return Ok(None);
         }
         let awaits =
             is_due && track.inquiry.is_open() && !matches!(sign, Sign::Well | Sign::Stopped);
         let neighbours = (awaits || sign.may_be_excused(time)).then(|| {
-            Neighbours::recalling(clients, seen, &subject.setting, Some(&mut self.readiness))
+            Neighbours::recalling(
+                clients,
+                seen,
+                &subject.setting,
+                Some(&mut track.inquiry.recollection),
+            )
         });
         let neighbours = neighbours.transpose()?;
         let (excuse, by) = match &neighbours {
-            Some(neighbours) => track.excuse(clients, neighbours, sign, began..looked),
+            Some(neighbours) => {
+                track.excuse(neighbours, sign, began..looked, (asked, clients.clock.now()))
+            }
             None => (None, None),
         };
         match sign {

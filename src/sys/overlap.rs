@@ -11,3 +11,18 @@ pub fn overlap<A, B: Send>(here: impl FnOnce() -> A, beside: impl Fn() -> B + Sy
         (first, thread.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(&beside))
     })
 }
+
+/// Does the same `work` for all `items`, several at a time. Without a thread it does it itself.
+pub(crate) fn side_by_side<I: Sync, T: Send>(items: &[I], work: impl Fn(&I) -> T + Sync) -> Vec<T> {
+    const THREADS_MAX: usize = 16;
+    let (work, mut done) = (&work, Vec::new());
+    for some in items.chunks(THREADS_MAX) {
+        thread::scope(|scope| {
+            let spawn = |item| thread::Builder::new().spawn_scoped(scope, move || work(item)).ok();
+            for (item, thread) in some.iter().zip(Vec::from_iter(some.iter().map(spawn))) {
+                done.push(thread.and_then(|it| it.join().ok()).unwrap_or_else(|| work(item)));
+            }
+        });
+    }
+    done
+}

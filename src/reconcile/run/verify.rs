@@ -46,7 +46,7 @@ impl Verifying {
         loop {
             *self = match self {
                 Verifying::Soak(soak) => {
-                    soak.advance(scope, plan, applied)?;
+                    soak.advance(scope, plan, record, applied)?;
                     Verifying::Url(UrlCheck::new(scope, plan, record, applied))
                 }
                 Verifying::Url(url) => {

@@ -4,12 +4,13 @@
 //! together with the containers that may work for it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use super::meter::Meter;
+use super::meter::{Meter, Reading};
 use crate::decide::closure::closure;
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
@@ -22,46 +23,68 @@ use crate::sys::ports::peers::called;
 /// The time for which a neighbour must be idle.
 const WINDOW: Duration = Duration::from_secs(5);
 
-/// A measurement that goes on from one look to the next.
-pub(super) enum Idleness {
-    /// renew cannot see all that may work for it.
-    Unseen,
-    /// None of these containers has been at work since that time.
-    Since(DateTime<Utc>, BTreeMap<ContainerId, Meter>),
-    /// They had been idle for long enough by this time.
-    Shown(DateTime<Utc>),
+/// The measurements that go on from one look at the neighbours to the next.
+#[derive(Default)]
+pub(super) struct Idleness {
+    /// Each meter covers at most one window. Its container has not been at work since that time.
+    meters: BTreeMap<ContainerId, (Meter, DateTime<Utc>)>,
+    /// The containers that the present look has asked about.
+    wanted: BTreeSet<ContainerId>,
+    /// The time up to which all meters were read.
+    read_at: DateTime<Utc>,
 }
 
 impl Idleness {
-    /// Continues the measurement `so_far` with the present `group`. It begins anew after any work, and when
-    /// a container joins.
+    /// Reads the meters, at the beginning of a look.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn advance(
-        clients: &Clients<'_>,
-        so_far: Option<Idleness>,
-        group: Option<BTreeSet<ContainerId>>,
-    ) -> Result<Idleness, Problem> {
-        let Some(mut group) = group else { return Ok(Idleness::Unseen) };
-        if let Some(Idleness::Since(began, mut meters)) = so_far {
-            let now = clients.clock.now();
-            let mut is_idle = group.iter().all(|id| meters.contains_key(id));
-            for meter in meters.values_mut() {
-                is_idle = is_idle && meter.work(clients, WINDOW)? == Work::Idle;
+    pub fn read(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+        let mut readings = Reading::of(clients, self.meters.keys())?;
+        self.read_at = clients.clock.now();
+        for (id, (mut meter, mut idle_since)) in mem::take(&mut self.meters) {
+            let Some(last) = readings.remove(&id) else { continue };
+            let is_at_work = meter.work_until(&last, WINDOW) != Work::Idle;
+            if is_at_work {
+                log::debug!("the container {} is at work", id.short());
+                idle_since = last.at;
             }
-            match is_idle {
-                true if now >= began + WINDOW => return Ok(Idleness::Shown(began + WINDOW)),
-                true => return Ok(Idleness::Since(began, meters)),
-                // A client may open a connection for each statement.
-                false => group.extend(meters.into_keys()),
+            if last.at >= idle_since + WINDOW {
+                clients.found_idle.borrow_mut().insert(id.clone());
             }
+            if is_at_work || last.at >= meter.began() + WINDOW {
+                meter = Meter::since(id.clone(), last);
+            }
+            self.meters.insert(id, (meter, idle_since));
         }
-        let mut meters = BTreeMap::new();
-        for id in group {
-            meters.extend(Meter::start(clients, &id)?.map(|meter| (id, meter)));
+        Ok(())
+    }
+
+    /// The time by which all of a `group` had been idle for long enough, if that has come. Otherwise they are
+    /// measured on.
+    pub fn shown_by(&mut self, group: BTreeSet<ContainerId>) -> Option<DateTime<Utc>> {
+        let ends = group.iter().map(|id| Some(self.meters.get(id)?.1 + WINDOW));
+        let end = ends.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max());
+        let shown = end.filter(|end| *end <= self.read_at);
+        if shown.is_none() {
+            self.wanted.extend(group);
         }
-        Ok(Idleness::Since(clients.clock.now(), meters))
+        shown
+    }
+
+    /// Ends a look. Starts the meters that it has missed, and drops those that it has not needed.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn measure_on(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+        let wanted = mem::take(&mut self.wanted);
+        self.meters.retain(|id, _| wanted.contains(id));
+        let new = wanted.iter().filter(|id| !self.meters.contains_key(*id));
+        for (id, first) in Reading::of(clients, new)? {
+            let at = first.at;
+            self.meters.insert(id.clone(), (Meter::since(id, first), at));
+        }
+        Ok(())
     }
 }
 

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use super::readiness::Recollection;
 use crate::decide::verdict::excuse::Excuse;
 
 /// The time between two looks at the neighbours of a container that does not crash meanwhile.
-const INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL: Duration = Duration::from_millis(700);
 
 /// The memory of the earlier looks at the neighbours.
 #[derive(Default)]
 pub(super) struct Inquiry {
+    pub recollection: Recollection,
     /// The monotonic time from which the next one is due.
     next: Duration,
     /// True if a neighbour was down or not ready at the last one.

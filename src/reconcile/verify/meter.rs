@@ -1,6 +1,7 @@
 //! Measures if containers are at work. Changes nothing.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -9,6 +10,7 @@ use crate::decide::verdict::activity::{Work, WorkCounters, is_at_work};
 use crate::docker::engine::{ContainerId, Inspected, usage};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::sys::overlap::side_by_side;
 use crate::sys::processes::{ProcessUsage, Usage, tree_usage};
 
 /// The most processor time that one health check is thought to take. A longer one waits.
@@ -23,12 +25,14 @@ pub struct Meter {
 }
 
 /// The counters of a container at one time.
-struct Reading {
-    at: DateTime<Utc>,
+pub(super) struct Reading {
+    pub at: DateTime<Utc>,
     /// By the engine's statistics, which include health checks and lack the disk on some kernels.
     of_engine: Option<WorkCounters>,
     /// By the container's own processes, if they are visible.
     of_processes: Option<BTreeMap<String, ProcessUsage>>,
+    /// The times of its last health checks.
+    probes: Vec<Range<DateTime<Utc>>>,
 }
 
 impl Meter {
@@ -37,9 +41,16 @@ impl Meter {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn start(clients: &Clients<'_>, id: &ContainerId) -> Result<Option<Meter>, Problem> {
-        let Some(inspected) = running(clients, id)? else { return Ok(None) };
-        let first = Reading::take(clients, &inspected)?;
-        Ok(Some(Meter { id: id.clone(), first, probes: BTreeMap::new() }))
+        Ok(Reading::of(clients, [id])?.pop_first().map(|(id, first)| Meter::since(id, first)))
+    }
+
+    /// Begins with this reading.
+    pub(super) fn since(id: ContainerId, first: Reading) -> Meter {
+        Meter { id, first, probes: BTreeMap::new() }
+    }
+
+    pub(super) fn began(&self) -> DateTime<Utc> {
+        self.first.at
     }
 
     /// Notes the latest health checks, of which the engine keeps five.
@@ -47,23 +58,29 @@ impl Meter {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn look(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
-        for probe in running(clients, &self.id)?.into_iter().flat_map(|seen| seen.probes) {
-            let took = (probe.end - probe.start).to_std().unwrap_or_default();
-            if probe.end > self.first.at {
-                self.probes.insert(probe.start, took.min(PROBE_MAX));
-            }
-        }
+        self.note(&running(clients, &self.id)?.map(|seen| seen.probes).unwrap_or_default());
         Ok(())
     }
 
-    /// Returns the work of the container since the start, spread over at least this time.
+    fn note(&mut self, probes: &[Range<DateTime<Utc>>]) {
+        for probe in probes.iter().filter(|probe| probe.end > self.first.at) {
+            let took = (probe.end - probe.start).to_std().unwrap_or_default();
+            self.probes.insert(probe.start, took.min(PROBE_MAX));
+        }
+    }
+
+    /// Returns the work of the container since the start.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn work(&mut self, clients: &Clients<'_>, least: Duration) -> Result<Work, Problem> {
-        let Some(inspected) = running(clients, &self.id)? else { return Ok(Work::Idle) };
-        let last = Reading::take(clients, &inspected)?;
-        self.look(clients)?;
+    pub fn finish(mut self, clients: &Clients<'_>) -> Result<Work, Problem> {
+        let last = Reading::of(clients, [&self.id])?.pop_first();
+        Ok(last.map_or(Work::Idle, |(_, last)| self.work_until(&last, Duration::ZERO)))
+    }
+
+    /// The work up to a `last` reading, spread over at `least` this time.
+    pub(super) fn work_until(&mut self, last: &Reading, least: Duration) -> Work {
+        self.note(&last.probes);
         let window = (last.at - self.first.at).to_std().unwrap_or_default().max(least);
         // One more may be under way.
         let probes = self.probes.values().chain(self.probes.values().max()).sum();
@@ -80,7 +97,7 @@ impl Meter {
         });
         let of_all = all_after.less(all_before);
         let of_lasting = lasting_after.less(lasting_before);
-        Ok(if is_at_work(of_lasting, window, Duration::ZERO) {
+        if is_at_work(of_lasting, window, Duration::ZERO) {
             Work::Lasting
         } else if is_at_work(of_all, window, Duration::ZERO) {
             Work::ShortLived
@@ -90,7 +107,7 @@ impl Meter {
             Work::ShortLived
         } else {
             Work::Idle
-        })
+        }
     }
 }
 
@@ -102,14 +119,31 @@ fn sum(usages: impl Iterator<Item = Usage>) -> WorkCounters {
 }
 
 impl Reading {
-    fn take(clients: &Clients<'_>, container: &Inspected) -> Result<Reading, Problem> {
-        let of_engine = usage(clients.engine()?, &container.id);
-        let of_processes = tree_usage(container.pid, container.id.as_str());
-        Ok(Reading {
-            at: clients.clock.now(),
-            of_engine: of_engine.inspect_err(|error| log::debug!("{error}")).ok(),
-            of_processes,
-        })
+    /// Reads those of these containers that run. An old engine answers only once a second, so all are asked
+    /// at once.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn of<'i>(
+        clients: &Clients<'_>,
+        ids: impl IntoIterator<Item = &'i ContainerId>,
+    ) -> Result<BTreeMap<ContainerId, Reading>, Problem> {
+        let (engine, mut all) = (clients.engine()?, Vec::new());
+        for id in ids {
+            all.extend(running(clients, id)?);
+        }
+        let usages = side_by_side(&all, |seen| usage(engine, &seen.id));
+        let mut readings = BTreeMap::new();
+        for (seen, of_engine) in all.into_iter().zip(usages) {
+            let reading = Reading {
+                at: clients.clock.now(),
+                of_engine: of_engine.inspect_err(|error| log::debug!("{error}")).ok(),
+                of_processes: tree_usage(seen.pid, seen.id.as_str()),
+                probes: seen.probes,
+            };
+            readings.insert(seen.id, reading);
+        }
+        Ok(readings)
     }
 }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::idleness::{Idleness, working_for};
+use super::idleness::working_for;
 use super::readiness::{self, Recollection};
 use super::standing::Caller;
 use crate::decide::needs::{Edge, Graph};
@@ -101,6 +101,9 @@ impl Neighbours {
         setting: &Setting,
         mut earlier: Option<&mut Recollection>,
     ) -> Result<Neighbours, Problem> {
+        if let Some(earlier) = &mut earlier {
+            earlier.idleness.read(clients)?;
+        }
         let (engine, now) = (clients.engine()?, clients.clock.now());
         let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
         let all = engine.lasting_containers()?;
@@ -114,6 +117,9 @@ impl Neighbours {
             let signal = signalled.get(&container.id).copied();
             let neighbour = look.at(&container, signal, earlier.as_deref_mut())?;
             list.extend(neighbour.map(|it| (container.name, it)));
+        }
+        if let Some(earlier) = earlier {
+            earlier.idleness.measure_on(clients)?;
         }
         Ok(Neighbours { list, times: setting.times })
     }
@@ -215,16 +221,12 @@ impl Look<'_> {
             holds_data: !written_by(container).is_empty(),
         });
         let Some(earlier) = earlier else { return Ok(proof.at_once(self.now)) };
-        earlier.readiness((container.id.clone(), since), proof, self.now, |so_far| {
-            let group = match origin {
-                // The same version has nothing to migrate.
-                Origin::Resumed => Some([container.id.clone()].into()),
-                Origin::Job | Origin::Other => {
-                    working_for(clients, container, self.all, &setting.key)?
-                }
-            };
-            Idleness::advance(clients, so_far, group)
-        })
+        let group = || match origin {
+            // The same version has nothing to migrate.
+            Origin::Resumed => Ok(Some([container.id.clone()].into())),
+            Origin::Job | Origin::Other => working_for(clients, container, self.all, &setting.key),
+        };
+        earlier.readiness((container.id.clone(), since), proof, self.now, group)
     }
 
     fn origin(&self, container: &Container, seen: &Inspected) -> Origin {

@@ -60,36 +60,31 @@ pub(super) struct Recollection {
     first: BTreeMap<Start, Readiness>,
     /// The neighbours that have had their first look.
     seen: BTreeSet<Start>,
-    /// The measurements that are under way.
-    measured: BTreeMap<Start, Idleness>,
+    pub idleness: Idleness,
 }
 
 impl Recollection {
-    /// The first evidence since a start, given the present `proof`. If that is idleness, `measure` takes the
-    /// measurement so far, and returns its continuation.
+    /// The first evidence since a start, given the present `proof`. If that is idleness, `group` finds
+    /// the containers to measure, unless it cannot see them all.
     ///
     /// # Errors
-    /// As `measure`.
+    /// As `group`.
     pub fn readiness(
         &mut self,
         start: Start,
         proof: Proof,
         now: DateTime<Utc>,
-        measure: impl FnOnce(Option<Idleness>) -> Result<Idleness, Problem>,
+        group: impl FnOnce() -> Result<Option<BTreeSet<ContainerId>>, Problem>,
     ) -> Result<Readiness, Problem> {
         let is_first_look = self.seen.insert(start.clone());
-        let so_far = self.measured.remove(&start);
         let present = match (proof, self.first.get(&start)) {
             (Proof::Missing, _) => return Ok(Readiness::Unknown),
             (_, Some(first)) => return Ok(*first),
             (Proof::Port, None) if is_first_look => Readiness::Probable(now),
             (Proof::Port | Proof::Health(_), None) => proof.at_once(now),
-            (Proof::Idleness, None) => match measure(so_far)? {
-                Idleness::Shown(at) => Readiness::Probable(at),
-                open => {
-                    self.measured.insert(start, open);
-                    return Ok(Readiness::Probable(DateTime::<Utc>::MAX_UTC));
-                }
+            (Proof::Idleness, None) => match group()?.and_then(|it| self.idleness.shown_by(it)) {
+                Some(at) => Readiness::Probable(at),
+                None => return Ok(Readiness::Probable(DateTime::<Utc>::MAX_UTC)),
             },
         };
         self.first.insert(start, present);
@@ -102,7 +97,7 @@ mod tests {
     use chrono::TimeDelta;
 
     use super::Readiness::{Probable, Proven};
-    use super::{ContainerId, DateTime, Idleness, Proof, Recollection};
+    use super::{ContainerId, DateTime, Proof, Recollection};
 
     #[test]
     fn a_neighbour_that_was_seen_without_its_port_is_a_full_excuse() {
@@ -110,9 +105,8 @@ mod tests {
         let start = (ContainerId("a".to_owned()), at(0));
         for (first, expected) in [(Proof::Port, Probable(at(1))), (Proof::Missing, Proven(at(2)))] {
             let mut looks = Recollection::default();
-            let mut look = |proof, time| {
-                looks.readiness(start.clone(), proof, at(time), |_| Ok(Idleness::Unseen))
-            };
+            let mut look =
+                |proof, time| looks.readiness(start.clone(), proof, at(time), || Ok(None));
             look(first, 1).unwrap();
             assert_eq!(look(Proof::Port, 2), Ok(expected));
         }

@@ -185,16 +185,16 @@ impl Track {
     }
 
     /// The best excuse that the `neighbours` give for the `sign` of a `run`, and the one that gives it.
+    /// The look at them was `asked` for at that monotonic time, and has ended `now`.
     pub fn excuse<'n>(
         &mut self,
-        clients: &Clients<'_>,
         neighbours: &'n Neighbours,
         sign: Sign,
         run: Range<DateTime<Utc>>,
+        (asked, now): (Duration, DateTime<Utc>),
     ) -> (Option<Excuse>, Option<&'n str>) {
-        let now = clients.clock.now();
         let present = neighbours.excuse(now..now).unzip();
-        self.inquiry.note((clients.clock.monotonic(), now), present.0);
+        self.inquiry.note((asked, now), present.0);
         match sign {
             Sign::Restarted { .. } => {
                 let (excuse, by) = neighbours.excuse(run.clone()).unzip();

@@ -32,9 +32,19 @@ fn an_idle_worker_excuses_no_crash() {
     let Some(sandbox) = host().filter(|_| crate::support::needs::root()) else { return };
     push(&sandbox, &json!({ "web": service(1, STAY), "worker": service(1, STAY) }));
     sandbox.renew(["sync"]).expect(0);
+    // The soak of the worker would outlast the test too.
+    sandbox.amend_config(|config| config["services"][0]["verify"]["soak"] = "1h".into());
     push(&sandbox, &json!({ "web": service(2, "exit 1"), "worker": service(2, STAY) }));
-    sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back", "restarting"]);
-    assert!(text(&sandbox.container("web"), "/Config/Image").ends_with("app:1"));
+    let _sync = sandbox.start_renew(["sync"]);
+    for tag in ["app:2", "app:1"] {
+        wait_for(tag, 240, || {
+            sandbox
+                .inspect("web")
+                .iter()
+                .any(|it| text(it, "/Config/Image").ends_with(tag))
+                .then_some(())
+        });
+    }
 }
 
 #[test]

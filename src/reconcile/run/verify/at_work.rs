@@ -166,8 +166,8 @@ impl WorkCheck {
         scope: RunScope<'_>,
     ) -> Result<BTreeMap<ServiceKey, (Work, String)>, Problem> {
         let mut busiest: BTreeMap<ServiceKey, (Work, String)> = BTreeMap::new();
-        for (key, name, mut meter) in self.meters.drain(..) {
-            let work = meter.work(scope.cx.clients, Duration::ZERO)?;
+        for (key, name, meter) in self.meters.drain(..) {
+            let work = meter.finish(scope.cx.clients)?;
             if busiest.get(&key).is_none_or(|(most, _)| work > *most) {
                 busiest.insert(key, (work, name));
             }

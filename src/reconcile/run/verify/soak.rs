@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
+use super::failure;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::restart::watching;
+use crate::reconcile::model::data::written_by;
 use crate::reconcile::observe::engine_outage::is_unreachable;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
@@ -57,6 +59,7 @@ impl Soak {
         &mut self,
         scope: RunScope<'_>,
         plan: &Plan,
+        record: &Record,
         applied: &mut Applied,
     ) -> Resumable<()> {
         let (clients, time) = (scope.cx.clients, scope.service.verify.soak);
@@ -65,6 +68,9 @@ impl Soak {
             applied.verdicts.extend(self.second_look.verdicts());
             let good = applied.verdicts.keys().filter(|key| applied.is_good(key));
             applied.verified = good.cloned().collect();
+            if all_go_back(scope, plan, record, applied)? {
+                return Ok(());
+            }
         }
         let watch = self.watch.get_or_insert_with(|| {
             let watched = started(plan, applied).into_iter().filter(|_| !time.is_zero());
@@ -78,6 +84,31 @@ impl Soak {
         applied.verdicts.extend(watch.verdicts());
         Ok(())
     }
+}
+
+/// Returns true if all that would be watched goes back with a failed compose service, which is down meanwhile.
+/// One with data must have come up, or the work of its start would pass for a migration.
+fn all_go_back(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+) -> Result<bool, Problem> {
+    let watched = started(plan, applied);
+    if watched.is_empty() || applied.failed().is_empty() {
+        return Ok(false);
+    }
+    let clients = scope.cx.clients;
+    for container in watched.iter().flat_map(|key| plan.observation.containers_of(key)) {
+        if !written_by(container).is_empty()
+            && !clients.found_idle.borrow().contains(&container.id)
+            && !clients.engine()?.inspect(&container.id)?.is_some_and(|seen| seen.is_healthy())
+        {
+            return Ok(false);
+        }
+    }
+    let failure = failure::find(scope, plan, record, applied)?.failure;
+    Ok(failure.is_some_and(|failure| watched.is_subset(&failure.companions)))
 }
 
 /// The good compose services whose containers were created or started, and still run.
