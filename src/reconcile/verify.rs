@@ -19,7 +19,7 @@ use chrono::{DateTime, Utc};
 use crate::config::value::duration::show;
 use crate::decide::answers::Phase;
 use crate::decide::plan::ServiceKey;
-use crate::decide::verdict::{Period, Ruling, STEADY, Sign, judge};
+use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, judge};
 use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem, look_at_logs};
@@ -240,29 +240,23 @@ impl Inspector {
         let began = track.start_of_judged_run(seen);
         let looked = clients.clock.now();
         let (sign, time) = track.look(clients, subject, seen)?;
-        // Between its crashes the neighbours are watched too, so that their readiness is known at once.
         let asked = clients.clock.monotonic();
         let is_due = track.inquiry.is_due(asked);
-        if sign == Sign::BackingOff && !is_due {
+        // The engine's first delays are too short to be worth a start by renew.
+        let is_brief = time == Time::Left && seen.restart_count <= RESTARTS_MAX;
+        if sign == Sign::BackingOff && (is_brief || !is_due) {
             return Ok(None);
         }
+        // Between its crashes the neighbours are watched too, so that their readiness is known at once.
         let awaits =
             is_due && track.inquiry.is_open() && !matches!(sign, Sign::Well | Sign::Stopped);
-        let neighbours = (awaits || sign.may_be_excused(time)).then(|| {
-            Neighbours::recalling(
-                clients,
-                seen,
-                &subject.setting,
-                Some(&mut track.inquiry.recollection),
-            )
-        });
+        let earlier = Some(&mut track.inquiry.recollection);
+        let neighbours = (awaits || sign.may_be_excused(time))
+            .then(|| Neighbours::recalling(clients, seen, &subject.setting, earlier));
         let neighbours = neighbours.transpose()?;
-        let (excuse, by) = match &neighbours {
-            Some(neighbours) => {
-                track.excuse(neighbours, sign, began..looked, (asked, clients.clock.now()))
-            }
-            None => (None, None),
-        };
+        let times = (asked, clients.clock.now());
+        let found = neighbours.as_ref().map(|it| track.excuse(it, sign, began..looked, times));
+        let (excuse, by) = found.unwrap_or_default();
         match sign {
             _ if neighbours.is_some() => track.awaited = by.map(str::to_owned),
             Sign::NotListening(port) => track.awaited = Some(format!("port {port}")),
