@@ -21,8 +21,8 @@ use crate::reconcile::resolve::{Resolver, ResolverMemory, Revision};
 use crate::reconcile::source::folders::Folders;
 use crate::reconcile::source::worktree::{TreeMemory, Worktree};
 use crate::reconcile::stack::Stack;
-use crate::state::StateDir;
 use crate::state::head::Head;
+use crate::state::{Loaded, StateDir};
 use crate::sys;
 use run_queue::RunQueue;
 use shared_projects::SharedProjects;
@@ -53,6 +53,8 @@ pub struct Context<'a> {
     pub previews_partner: Cell<bool>,
     /// Cache of the stacks of other services, by service name.
     pub declared: RefCell<BTreeMap<String, DeclaredStacks>>,
+    /// The record that a run has loaded last.
+    pub(crate) loaded: RefCell<Option<Loaded>>,
     /// Cache of [`Context::directories`].
     pub directories: OnceCell<Arc<BTreeSet<String>>>,
     /// The newest commit, in a pass that has noted it.
@@ -100,6 +102,7 @@ impl<'a> Context<'a> {
             queue: RunQueue::default(),
             previews_partner: Cell::new(false),
             declared: RefCell::default(),
+            loaded: RefCell::default(),
             directories: OnceCell::new(),
             head: None,
             config,

@@ -1,12 +1,9 @@
 //! The locks of services and compose projects in the state directory.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use super::dir::StateDir;
-use super::record::Record;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::Cancel;
@@ -21,28 +18,9 @@ const IDLE_RUN_MAX: Duration = Duration::from_secs(5);
 pub struct ServiceLock {
     lock: Lock,
     service: String,
-    /// The record that the holder has loaded first.
-    pub(super) loaded: OnceLock<Box<Loaded>>,
-}
-
-/// A record with the text that it was parsed from.
-pub(super) struct Loaded {
-    pub text: Vec<u8>,
-    pub record: Record,
-}
-
-/// Shows nothing, since a record holds secrets.
-impl fmt::Debug for Loaded {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Loaded")
-    }
 }
 
 impl ServiceLock {
-    fn new(lock: Lock, service: &str) -> ServiceLock {
-        ServiceLock { lock, service: service.to_owned(), loaded: OnceLock::new() }
-    }
-
     /// The service it locks.
     pub fn service(&self) -> &str {
         &self.service
@@ -61,7 +39,8 @@ impl StateDir {
     /// [`Trouble::Busy`] when another run has it; a setup problem when it cannot be taken.
     pub fn lock(&self, service: &str) -> Result<ServiceLock, Problem> {
         let lock = Lock::try_take(&self.root().join("locks").join(service));
-        lock.map(|lock| ServiceLock::new(lock, service)).map_err(|error| busy(service, &error))
+        lock.map(|lock| ServiceLock { lock, service: service.to_owned() })
+            .map_err(|error| busy(service, &error))
     }
 
     /// Takes the lock of a service, waiting at most `patience` for another run to end.
@@ -76,7 +55,8 @@ impl StateDir {
     ) -> Result<ServiceLock, Problem> {
         let lock =
             Lock::take(&self.root().join("locks").join(service), Files::OWN, patience, waits);
-        lock.map(|lock| ServiceLock::new(lock, service)).map_err(|error| busy(service, &error))
+        lock.map(|lock| ServiceLock { lock, service: service.to_owned() })
+            .map_err(|error| busy(service, &error))
     }
 
     /// Takes the lock of a service for a person's command. It outwaits a tick that finds nothing to do.

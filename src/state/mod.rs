@@ -96,4 +96,5 @@ pub use record::Record;
 pub use releases::Release;
 pub use seen_tags::SeenTag;
 pub use silent_registries::{Silence, Silences};
+pub(crate) use store::Loaded;
 pub use stored_key::StoredKey;

@@ -1,15 +1,35 @@
 //! Loading and storing of the checksummed files of a service: its record and its cached stacks.
 
+use std::path::PathBuf;
+
 use chrono::{DateTime, Utc};
 
 use super::cache::Resolved;
 use super::dir::{STACKS_MAX, StateDir};
-use super::locks::{Loaded, ServiceLock};
+use super::locks::ServiceLock;
 use super::record::Record;
 use super::succession::Successor;
 use super::{OrderStage, checksum, file};
 use crate::problem::Problem;
 use crate::sys::fs::Stamp;
+
+/// A record as it was read, with its file and the text of that.
+pub(crate) struct Loaded {
+    service: String,
+    path: PathBuf,
+    text: Option<Vec<u8>>,
+    pub record: Record,
+}
+
+impl Loaded {
+    /// Returns true if it is of this `service`, and its file still has this `record`. That takes no second parse.
+    pub fn is_stored(&self, service: &str, record: &Record) -> bool {
+        self.service == service
+            && self.record == *record
+            && self.text.is_some()
+            && file::read_cached(&self.path).is_ok_and(|text| text == self.text)
+    }
+}
 
 impl StateDir {
     /// Loads the record of a service. A service that never ran has an empty record.
@@ -17,21 +37,15 @@ impl StateDir {
     /// # Errors
     /// Fails if the file is unreadable or too new. For a broken file see [`Record::parse`].
     pub fn record(&self, service: &str) -> Result<Record, Problem> {
-        let path = self.record_path(service);
-        match file::read_cached(&path)? {
-            Some(text) => Record::parse(&text, &path),
-            None => Ok(Record::default()),
-        }
+        Ok(self.load(service)?.record)
     }
 
-    /// The same for the holder of its `lock`. That keeps a copy, so that storing an unchanged record does
-    /// not parse the file again.
-    pub(crate) fn locked_record(&self, lock: &ServiceLock) -> Result<Record, Problem> {
-        let path = self.record_path(lock.service());
-        let Some(text) = file::read_cached(&path)? else { return Ok(Record::default()) };
-        let record = Record::parse(&text, &path)?;
-        lock.loaded.get_or_init(|| Box::new(Loaded { text, record: record.clone() }));
-        Ok(record)
+    /// The same, with its origin.
+    pub(crate) fn load(&self, service: &str) -> Result<Loaded, Problem> {
+        let path = self.record_path(service);
+        let text = file::read_cached(&path)?;
+        let record = text.as_ref().map(|text| Record::parse(text, &path)).transpose()?;
+        Ok(Loaded { service: service.to_owned(), path, text, record: record.unwrap_or_default() })
     }
 
     /// The record of a service as escaped text, to search one of any format.
@@ -75,9 +89,7 @@ impl StateDir {
         let path = self.record_path(lock.service());
         debug_assert!(lock.path().starts_with(self.root()), "a lock of another state");
         if let Ok(Some(text)) = file::read_cached(&path) {
-            let is_as_loaded =
-                lock.loaded.get().is_some_and(|it| it.text == text && it.record == *record);
-            if is_as_loaded || Record::parse(&text, &path)? == *record {
+            if Record::parse(&text, &path)? == *record {
                 return Ok(());
             }
             if Record::is_broken(&text) {

@@ -143,10 +143,9 @@ impl<'a> RunScope<'a> {
     /// Fails if the record is unusable, or if the engine does not answer: no step works without it.
     pub fn load_record(self) -> Result<Record, Problem> {
         self.cx.clients.engine()?;
-        let record = match self.lock {
-            Some(lock) => self.cx.state.locked_record(lock)?,
-            None => self.cx.state.record(self.name())?,
-        };
+        let loaded = self.cx.state.load(self.name())?;
+        let record = loaded.record.clone();
+        self.cx.loaded.replace(Some(loaded));
         record.keep_secret();
         Ok(record)
     }

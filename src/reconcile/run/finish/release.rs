@@ -110,7 +110,9 @@ fn write(
     (old, n_kept): (&LockedRecord<'_>, usize),
     new: &mut Record,
 ) -> Result<(), Problem> {
-    scope.cx.state.store(old.lock, new)?;
+    if !scope.cx.loaded.take().is_some_and(|it| it.is_stored(scope.name(), new)) {
+        scope.cx.state.store(old.lock, new)?;
+    }
     if new.release != old.release {
         releases::trim(&scope.cx.state, old.lock, n_kept)?;
     }
