@@ -36,15 +36,14 @@ fn an_idle_worker_excuses_no_crash() {
     sandbox.amend_config(|config| config["services"][0]["verify"]["soak"] = "1h".into());
     push(&sandbox, &json!({ "web": service(2, "exit 1"), "worker": service(2, STAY) }));
     let _sync = sandbox.start_renew(["sync"]);
-    for tag in ["app:2", "app:1"] {
-        wait_for(tag, 240, || {
-            sandbox
-                .inspect("web")
-                .iter()
-                .any(|it| text(it, "/Config/Image").ends_with(tag))
-                .then_some(())
-        });
-    }
+    let has_web =
+        |is_it: &dyn Fn(&Value) -> bool| sandbox.inspect("web").iter().any(is_it).then_some(());
+    wait_for("a crash", 240, || has_web(&|web| web["RestartCount"].as_u64() > Some(0)));
+    wait_for("the old version", 240, || {
+        has_web(&|web| {
+            text(web, "/Config/Image").ends_with("app:1") && web["State"]["Status"] == "running"
+        })
+    });
 }
 
 #[test]
