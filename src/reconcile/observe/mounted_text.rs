@@ -17,7 +17,7 @@ pub fn mounted_text<'m>(mounts: impl Iterator<Item = &'m ContainerMount>) -> Str
     let mut lines = Vec::new();
     for index in 0..FILES_MAX {
         let Some(path) = paths.get(index) else { break };
-        if ["/dev", "/proc", "/sys"].iter().any(|kernel| path.starts_with(kernel)) {
+        if ["/proc", "/sys"].iter().any(|kernel| path.starts_with(kernel)) {
             continue;
         }
         let text = text_or_empty(path, BYTES_MAX);
@@ -25,4 +25,23 @@ pub fn mounted_text<'m>(mounts: impl Iterator<Item = &'m ContainerMount>) -> Str
         paths.extend(Files::OWN.list(path).unwrap_or_default());
     }
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ContainerMount, mounted_text};
+
+    #[test]
+    fn a_file_in_shared_memory_is_read_and_one_of_the_kernel_is_not() {
+        let folder = tempfile::tempdir_in("/dev/shm").unwrap();
+        std::fs::write(folder.path().join("site.conf"), "db:5432# not cache").unwrap();
+        let mounts = [folder.path().to_str().unwrap(), "/proc/version"].map(|it| ContainerMount {
+            kind: "bind".to_owned(),
+            name: String::new(),
+            source: it.to_owned(),
+            destination: "/etc/site".to_owned(),
+            writable: false,
+        });
+        assert_eq!(mounted_text(mounts.iter()), "db:5432");
+    }
 }
