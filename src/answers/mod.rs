@@ -4,6 +4,7 @@
 //! Runs store what they have found, and a look at the engine adds the health. This layer only reads.
 
 mod commit;
+mod incident;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -13,6 +14,7 @@ use std::sync::OnceLock;
 use crate::config::Config;
 
 pub(crate) use commit::{CommitAnswer, Scope};
+pub use incident::{Incident, IncidentKind};
 pub(crate) use service::{ComposeAnswer, EngineSight, ServiceAnswers, ServiceSight};
 
 type Listener = dyn Fn(&Config) + Send + Sync;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 
+use super::incident::Incident;
 use crate::decide::answers::{AgainstGit, Health, WaitsFor};
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
@@ -22,6 +23,8 @@ pub(crate) type EngineSight = BTreeMap<String, ServiceSight>;
 pub(crate) struct ServiceSight {
     /// The compose services that have containers, or are part of the release.
     pub health: BTreeMap<ServiceKey, Health>,
+    /// What keeps their containers from running as they should.
+    pub incidents: Vec<(ServiceKey, Incident)>,
     /// The volumes that were made otherwise than they are declared, each with the keys that differ.
     pub volumes: BTreeMap<String, Vec<String>>,
 }

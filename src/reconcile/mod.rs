@@ -49,6 +49,7 @@ mod takeover;
 mod verify;
 mod wait;
 
+pub use crate::answers::{Incident, IncidentKind};
 pub(crate) use clients::Asker;
 pub(crate) use clients::freshness::Sharing;
 pub use clients::process_cache::ProcessCache;
@@ -57,8 +58,8 @@ pub(crate) use data::cover::Cover;
 pub(crate) use data::places::unmounted_entries;
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
+pub use observe::health::find_incidents;
 pub(crate) use observe::health::look_at_health;
-pub use observe::incidents::{Incident, IncidentKind, find_incidents};
 pub(crate) use observe::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};
 pub(crate) use operator::approve::approve;

@@ -9,11 +9,11 @@ pub mod definition;
 mod down;
 pub mod elsewhere;
 pub mod engine_outage;
+pub mod examination;
 pub mod extra_networks;
 pub mod health;
 pub mod hooks;
 mod images;
-pub mod incidents;
 pub mod interrupted;
 pub mod listeners;
 pub mod local_image;
@@ -197,7 +197,7 @@ pub fn observe(
     builds::stage(&sources, desired, &mut images);
     mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
-    let unhealthy = condition::unhealthy(clients, desired, &record, &containers, &unproven)?;
+    let unhealthy = health::to_recreate(clients, desired, &record, &containers, &unproven)?;
     let begun = begun_changes(&record, &facts, &outgoing, &unproven);
     let torn = torn_files::by_container(&cx.state);
     let observed =

@@ -1,17 +1,15 @@
-//! Conditions that the container list does not show: stopped on purpose, unhealthy.
+//! Conditions that the container list does not show, such as a stop on purpose.
 //! Asks the engine only where the answer matters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::checks::runs_unchecked;
 use super::engine_outage::is_up_since;
-use crate::decide::plan::{ContainerState, Desired, Heal, Lifetime, ServiceKey, StopTool};
+use crate::decide::plan::{ContainerState, Desired, Heal, Lifetime, StopTool};
 use crate::docker::engine::{Container, Ending, Inspected, State, ending};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
-use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
 use crate::state::{LeftDown, Record, ServiceRecord, StoredKey};
 
@@ -176,38 +174,11 @@ pub fn was_stopped(
 /// Returns true if a container has the label of a tool, and the exit code of a stop. Code 0 counts
 /// only for a server, since it is also the success of a one-shot.
 fn looks_suspended(exited: &Inspected) -> bool {
-    let is_server = exited.healthcheck.is_some() || !exited.ports.is_empty();
     let obeyed = [KILLED, TERMINATED].contains(&exited.exit_code) && !exited.oom_killed
-        || exited.exit_code == 0 && is_server;
+        || exited.exit_code == 0 && is_server(exited);
     obeyed && StopTool::of(&exited.labels).is_some()
 }
 
-/// The ids of running, unhealthy containers whose policy acts on that. Unverified changes are left
-/// out: they are watched already, and recreating them again would not help. Neither does it mend a waived check.
-///
-/// # Errors
-/// Fails if the engine does not answer.
-pub fn unhealthy(
-    clients: &Clients<'_>,
-    desired: &Desired,
-    record: &Record,
-    containers: &[Container],
-    unproven: &BTreeSet<ServiceKey>,
-) -> Result<BTreeSet<String>, Problem> {
-    let mut ids = BTreeSet::new();
-    for container in
-        containers.iter().filter(|c| c.state == State::Running && !runs_unchecked(record, c))
-    {
-        let key = container.key();
-        let acts =
-            desired.service(&key).is_some_and(|service| service.policy.recreate_on.unhealthy);
-        // The status text is a free hint; the inspection decides.
-        if !acts || unproven.contains(&key) || !StatusText::Unhealthy.is_in(&container.status) {
-            continue;
-        }
-        if clients.engine()?.inspect(&container.id)?.as_ref().is_some_and(Inspected::is_unhealthy) {
-            ids.insert(container.id.0.clone());
-        }
-    }
-    Ok(ids)
+pub(super) fn is_server(seen: &Inspected) -> bool {
+    seen.healthcheck.is_some() || !seen.ports.is_empty()
 }

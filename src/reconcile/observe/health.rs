@@ -6,19 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::checks::runs_unchecked;
-use super::condition::was_stopped;
-use super::crash_loop::{USUAL_SOAK, exits, has_just_started, is_loop};
-use super::incidents::is_done;
-use crate::answers::{EngineSight, ServiceSight};
+use super::examination::{Depth, as_listed, examine};
+use crate::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
 use crate::config::Config;
 use crate::decide::answers::Health;
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, Inspected, Outgoing, State};
+use crate::decide::plan::{Desired, ServiceKey};
+use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::problem::foreign::engine::{StatusText, shows_health, shows_success};
 use crate::reconcile::clients::Clients;
 use crate::state::{Record, StateDir};
 
@@ -41,8 +37,7 @@ pub(crate) fn look_at_health(
         let Ok(record) = state.record(&name) else { continue };
         let own = record.projects.keys().chain(record.attempts.keys()).chain(record.left.keys());
         let containers = BTreeSet::from_iter(own).into_iter().filter_map(|it| projects.get(it));
-        let health = of_service(clients, &record, containers.flatten())?;
-        let mut service = ServiceSight { health, volumes: BTreeMap::new() };
+        let mut service = of_service(clients, &record, containers.flatten(), Depth::Present)?;
         for (volume, declared) in own_volumes(&record) {
             let made = volumes.as_ref().map_err(Problem::clone)?.get(volume);
             let keys = made.map(|made| differences(declared, made)).filter(|it| !it.is_empty());
@@ -53,7 +48,21 @@ pub(crate) fn look_at_health(
     Ok(sight)
 }
 
-/// The health of each compose service that is in the `record` or has one of the `containers`.
+/// Inspects the containers of every compose service in the record.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Incident>, Problem> {
+    let mut containers = Vec::new();
+    for project in record.projects.keys() {
+        containers.extend(clients.engine()?.containers(project)?);
+    }
+    let recorded = containers.iter().filter(|it| record.service(&it.key()).is_some());
+    let sight = of_service(clients, record, recorded, Depth::Past)?;
+    Ok(sight.incidents.into_iter().map(|(_, incident)| incident).collect())
+}
+
+/// Examines each compose service that is in the `record` or has one of the `containers`.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -61,91 +70,61 @@ pub(crate) fn of_service<'c>(
     clients: &Clients<'_>,
     record: &Record,
     containers: impl Iterator<Item = &'c Container>,
-) -> Result<BTreeMap<ServiceKey, Health>, Problem> {
+    depth: Depth,
+) -> Result<ServiceSight, Problem> {
     let mut all = record.services().map(|(key, _)| (key, Vec::new())).into_map();
     let is_spare = |it: &Container| is_temporary(&it.name) || Outgoing::of(it).is_some();
     for container in containers.filter(|it| !is_spare(it) || it.state == State::Running) {
-        all.entry(container.key()).or_default().extend(of_container(clients, record, container)?);
+        all.entry(container.key()).or_default().extend(examine(clients, record, container, depth)?);
     }
-    let summed = all.into_iter().map(|(key, containers)| {
-        let health = match record.service(&key) {
-            Some(past) if past.completed && containers.is_empty() => Health::Finished,
-            Some(past) => Health::of_all(&containers, past.replicas as usize),
-            None => Health::of_all(&containers, 1),
+    let mut sight = ServiceSight::default();
+    for (key, examined) in all {
+        let (past, of_each) =
+            (record.service(&key), Vec::from_iter(examined.iter().map(|it| it.health)));
+        let had_container = past.is_some_and(|past| {
+            past.replicas > 0 && !past.containers.is_empty() && !record.data.is_undone(&key, past)
+        });
+        let gone = (had_container && examined.is_empty()).then(|| Incident {
+            compose_service: key.service.clone(),
+            what: IncidentKind::Gone,
+            at: None,
+        });
+        let incidents = examined.into_iter().filter_map(|it| it.incident).chain(gone);
+        sight.incidents.extend(incidents.map(|incident| (key.clone(), incident)));
+        let health = match past {
+            Some(past) if past.completed && of_each.is_empty() => Health::Finished,
+            _ => Health::of_all(&of_each, past.map_or(1, |past| past.replicas as usize)),
         };
-        (key, health)
-    });
-    Ok(summed.into_map())
-}
-
-/// Returns `None` for a container that is gone by now.
-fn of_container(
-    clients: &Clients<'_>,
-    record: &Record,
-    container: &Container,
-) -> Result<Option<Health>, Problem> {
-    let (key, status) = (container.key(), &container.status);
-    let has_completed = record
-        .service(&key)
-        .is_some_and(|it| it.completed && it.containers.contains(&container.id.0));
-    let listed = match container.state {
-        State::Running if shows_health(status) => Health::Healthy,
-        State::Running if runs_unchecked(record, container) => Health::Running,
-        State::Running if StatusText::Unhealthy.is_in(status) => Health::Unhealthy,
-        State::Running if StatusText::HealthStarting.is_in(status) => Health::Starting,
-        State::Running | State::Restarting => Health::Running,
-        State::Exited if has_completed && shows_success(status) => Health::Finished,
-        State::Exited | State::Created | State::Removing | State::Dead => Health::Down,
-        State::Paused => Health::Stopped,
-        State::Unknown(_) => Health::Unknown,
-    };
-    if listed != Health::Down && !has_just_started(container) {
-        return Ok(Some(listed));
+        sight.health.insert(key, health);
     }
-    let Some(seen) = clients.engine()?.inspect(&container.id)? else { return Ok(None) };
-    Ok(Some(match seen.state {
-        State::Exited => of_exited(clients, record, &key, &seen)?,
-        State::Running | State::Restarting if is_crashing(clients, record, &key, &seen)? => {
-            Health::Crashing
+    Ok(sight)
+}
+
+/// The ids of running, unhealthy containers whose policy acts on that. Unverified changes are left
+/// out: they are watched already, and recreating them again would not help. Neither does it mend a waived check.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn to_recreate(
+    clients: &Clients<'_>,
+    desired: &Desired,
+    record: &Record,
+    containers: &[Container],
+    unproven: &BTreeSet<ServiceKey>,
+) -> Result<BTreeSet<String>, Problem> {
+    let mut ids = BTreeSet::new();
+    for container in containers.iter().filter(|it| as_listed(record, it) == Health::Unhealthy) {
+        let key = container.key();
+        let acts = desired.service(&key).is_some_and(|it| it.policy.recreate_on.unhealthy);
+        // The list is a free hint; the inspection decides.
+        if acts
+            && !unproven.contains(&key)
+            && clients.engine()?.inspect(&container.id)?.is_some_and(|it| it.is_unhealthy())
+        {
+            ids.insert(container.id.0.clone());
         }
-        State::Running if listed == Health::Down => Health::Starting,
-        _ => listed,
-    }))
-}
-
-fn of_exited(
-    clients: &Clients<'_>,
-    record: &Record,
-    key: &ServiceKey,
-    seen: &Inspected,
-) -> Result<Health, Problem> {
-    let is_replaced = record.attempt(key).is_some_and(|it| it.before.contains(&seen.id.0));
-    let is_server = seen.healthcheck.is_some() || !seen.ports.is_empty();
-    Ok(if is_replaced || record.data.stopped.contains(key) {
-        // renew has stopped it, and owes a start.
-        Health::Down
-    } else if was_stopped(clients, seen, &record.stopped)? {
-        Health::Stopped
-    } else if is_done(seen) && !is_server {
-        Health::Finished
-    } else {
-        Health::Down
-    })
-}
-
-/// A worker that exits by design and is started again does not crash.
-fn is_crashing(
-    clients: &Clients<'_>,
-    record: &Record,
-    key: &ServiceKey,
-    seen: &Inspected,
-) -> Result<bool, Problem> {
-    let conduct = &record.pending.conduct;
-    let mut log = exits(clients, seen, conduct.exits.get(&seen.id.0).cloned())?;
-    log.assume(conduct.habit(key));
-    let has_just_failed =
-        seen.state == State::Restarting && seen.exit_code != 0 && !log.rests(USUAL_SOAK);
-    Ok(has_just_failed || is_loop(&log, seen, USUAL_SOAK, clients.clock.now()))
+    }
+    Ok(ids)
 }
 
 /// The volumes of a release that are not external, by their names in the engine.

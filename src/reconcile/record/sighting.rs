@@ -7,10 +7,9 @@ use crate::decide::plan::{Reason, ServiceKey};
 use crate::docker::engine::{Container, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::events::Serving;
-use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
-use crate::reconcile::observe::checks::runs_unchecked;
+use crate::reconcile::observe::examination::{Depth, as_listed};
 use crate::reconcile::observe::health;
 use crate::reconcile::report::ServiceReport;
 use crate::secrets::hide;
@@ -58,7 +57,8 @@ pub(super) fn look(
         }
     }
     containers.retain(|it| matters(&record, report, &it.key()));
-    let mut health = health::of_service(cx.clients, &record, containers.iter())?;
+    let mut health =
+        health::of_service(cx.clients, &record, containers.iter(), Depth::Present)?.health;
     // One that is idle on purpose is missed only if git wants it back, or if nothing else runs.
     let is_missed = |key: &ServiceKey| {
         report.actions.iter().any(|it| it.belongs_to(key) && !it.is_quiet())
@@ -171,8 +171,7 @@ fn members(record: &Record, report: &ServiceReport) -> BTreeSet<ServiceKey> {
 }
 
 fn works(record: &Record, container: &Container) -> bool {
-    runs_unchecked(record, container)
-        || container.state == State::Running && !StatusText::Unhealthy.is_in(&container.status)
+    container.state == State::Running && as_listed(record, container) != Health::Unhealthy
 }
 
 fn image_of(container: &Container, record: &Record) -> SeenImage {
