@@ -6,10 +6,11 @@ use serde_json::Value;
 use super::audit::Actor;
 use super::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::signals::Signals;
-use super::way_on::{self, Standstill};
+use super::way_on;
 use super::{load, verb};
 use crate::config::ConfigFile;
 use crate::decide::plan::{Danger, DangerKind};
+use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::reconcile::{self, Accepted};
 use crate::secrets::hide;
@@ -95,7 +96,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         lines.extend(has_any.then(|| "The next `renew sync` makes the change.".to_owned()));
         lines
     });
-    let code = way_on::name_others(file, args, Standstill::Refusal, code);
+    let code = way_on::name_others(file, args, WayOn::Accept, code);
     Ok(signals.exit_code().unwrap_or(code))
 }
 

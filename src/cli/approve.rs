@@ -6,9 +6,10 @@ use serde_json::Value;
 use super::audit::Actor;
 use super::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::signals::Signals;
-use super::way_on::{self, Standstill};
+use super::way_on;
 use super::{load, verb};
 use crate::config::ConfigFile;
+use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::reconcile;
 use crate::state::approvals::ApprovalRequest;
@@ -66,7 +67,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
             .map(|it| format!("The next run makes the change, or `renew sync {}` now.", it.name));
         summary(all).into_iter().chain(next).collect()
     });
-    let code = way_on::name_others(file, args, Standstill::Approval, code);
+    let code = way_on::name_others(file, args, WayOn::Approve, code);
     Ok(signals.exit_code().unwrap_or(code))
 }
 

@@ -1,7 +1,7 @@
 //! `renew fleet`: the hosts and operators that belong together for `renew push`. Reads no renew.json.
 
 mod list;
-mod status;
+pub mod status;
 
 use std::path::PathBuf;
 

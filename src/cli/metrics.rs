@@ -32,8 +32,7 @@ Example:
 
 fn run(file: Option<&ConfigFile>) -> u8 {
     output::print_result(load::load(file).and_then(|usable| {
-        let mut status = status::read(&usable, &[])?;
-        status::engine::add_health(&mut status, &usable.config);
+        let status = status::engine::overview(status::survey(&usable, &[])?);
         Ok(metrics::text(&usable.config, &status))
     }))
 }

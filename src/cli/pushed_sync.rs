@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::audit::Actor;
 use super::clients::clients;
 use super::command::ServiceChoice;
+use super::fleet::status::ALL_CLEAR;
 use super::load::UsableConfig;
 use super::pause::{self, PauseArgs};
 use super::sync::{self, SyncArgs};
@@ -17,7 +18,6 @@ use crate::push::host::PushPasses;
 use crate::push::protocol::Remedy;
 use crate::reconcile::{Clients, PUSH_TRIGGER, Report};
 use crate::state::last_run::Runner;
-use crate::status::HostStatus;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 
@@ -66,14 +66,13 @@ impl PushPasses for PushedSync {
 
     fn status_document(&self, config: &Config, service: Option<&str>) -> Result<Value, Problem> {
         let (usable, names) = (usable(config), Vec::from_iter(service.map(str::to_owned)));
-        let mut host = status::read(&usable, &names)
-            .unwrap_or_else(|problems| HostStatus { problems, ..HostStatus::default() });
+        let host = status::or_errors(status::survey(&usable, &names).map(status::engine::overview));
         if service.is_some() {
-            status::engine::add_health(&mut host, config);
             return Ok(why::remote(&usable, &host));
         }
-        status::outages::add(&mut host, usable.config);
-        Ok(json!(host.document()))
+        let mut document = json!(host.document());
+        document[ALL_CLEAR] = json!(host.conditions.is_all_clear());
+        Ok(document)
     }
 
     fn remedy(

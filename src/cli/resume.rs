@@ -8,8 +8,9 @@ use super::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Task, Us
 use super::load::{self, UsableConfig};
 use super::pause::change_pauses;
 use super::verb;
-use super::way_on::{self, Standstill};
+use super::way_on;
 use crate::config::ConfigFile;
+use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::state::pause;
 use crate::sys::clock::{Clock, SystemClock};
@@ -54,7 +55,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let choice = args.service_or_all()?;
     let resumed = change_pauses(file, |usable| resume(usable, choice, Actor::Local));
     let code = verb::answer(args, resumed, describe);
-    Ok(way_on::name_others(file, args, Standstill::Pause, code))
+    Ok(way_on::name_others(file, args, WayOn::Resume, code))
 }
 
 /// Carries the command out for an operator of the fleet.

@@ -4,7 +4,6 @@
 pub mod answers;
 pub mod engine;
 mod headline;
-pub mod outages;
 mod text;
 
 use std::io::{self, IsTerminal, Write};
@@ -19,7 +18,7 @@ use super::signals::Signals;
 use crate::config::ConfigFile;
 use crate::control;
 use crate::problem::Problem;
-use crate::status::{Attention, HostStatus};
+use crate::status::{Kind, Overview, Survey};
 use crate::sys::clock::{Clock, SystemClock};
 
 /// The `status` command.
@@ -97,10 +96,10 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     if args.has(JSON) {
         return Ok(output::print_json(&status.document(), code));
     }
-    Ok(output::print_text(&shown(&status, args), status.problems).max(code))
+    Ok(output::print_text(&shown(&status, args), status.status.problems).max(code))
 }
 
-fn shown(status: &HostStatus, args: &Args) -> String {
+fn shown(status: &Overview, args: &Args) -> String {
     let detail =
         if args.has(ALL) || !args.operands.is_empty() { Detail::Full } else { Detail::from(args) };
     let mut screen = Screen::unwrapped_in_pipes();
@@ -122,7 +121,7 @@ fn watch(file: Option<&ConfigFile>, args: &Args, signals: &Signals) -> u8 {
         let status = load_and_read(file, &args.operands);
         let text = shown(&status, args);
         let written = write!(io::stdout(), "{CLEAR}{text}").and_then(|()| io::stdout().flush());
-        let code = output::print_text("", status.problems);
+        let code = output::print_text("", status.status.problems);
         if written.is_err() {
             return exit_after(written, code);
         }
@@ -132,33 +131,30 @@ fn watch(file: Option<&ConfigFile>, args: &Args, signals: &Signals) -> u8 {
     }
 }
 
-fn load_and_read(file: Option<&ConfigFile>, names: &[String]) -> HostStatus {
-    let status = load::load(file).and_then(|usable| {
-        let mut status = read(&usable, names)?;
-        outages::add(&mut status, usable.config);
-        Ok(status)
-    });
-    let at = SystemClock::default().now();
-    status.unwrap_or_else(|problems| HostStatus { problems, at, ..HostStatus::default() })
+fn load_and_read(file: Option<&ConfigFile>, names: &[String]) -> Overview {
+    or_errors(load::load(file).and_then(|usable| survey(&usable, names).map(engine::overview)))
 }
 
-/// Reads the status of the named services, or of all, with the live facts of a running daemon.
+/// Makes an overview of the problems that have prevented one.
+pub fn or_errors(read: Result<Overview, Vec<Problem>>) -> Overview {
+    read.unwrap_or_else(|problems| Overview::of_errors(problems, SystemClock::default().now()))
+}
+
+/// Reads the state of the named services, or of all, with the live facts of a running daemon.
 ///
 /// # Errors
 /// Fails if this host has no service of one of these names.
-pub fn read(usable: &UsableConfig, names: &[String]) -> Result<HostStatus, Vec<Problem>> {
+pub fn survey<'c>(usable: &'c UsableConfig, names: &[String]) -> Result<Survey<'c>, Vec<Problem>> {
     for name in names {
         load::service(&usable.config, name).map_err(|problem| usable.errors_and(problem))?;
     }
-    let (live, silent) = match control::live(&usable.config.control_socket) {
+    let (live, silence) = match control::live(&usable.config.control_socket) {
         Ok(live) => (live, None),
-        Err(silent) => (None, Some(Attention::from(silent))),
+        Err(silence) => (None, Some(silence.into())),
     };
-    let mut status = HostStatus::read(&usable.config, SystemClock::default().now(), live);
-    status.problems.splice(0..0, usable.file_errors.iter().cloned());
-    status.needs_human.extend(silent);
-    if !names.is_empty() {
-        status.select(names);
-    }
-    Ok(status)
+    let mut survey = Survey::read(&usable.config, SystemClock::default().now(), live);
+    survey.status.problems.splice(0..0, usable.file_errors.iter().cloned());
+    survey.add(Kind::SilentDaemon, silence);
+    survey.select(names);
+    Ok(survey)
 }

@@ -23,9 +23,9 @@ use crate::reconcile::short;
 use crate::state::StateDir;
 use crate::state::head::Head;
 use crate::state::history::StoredProblem;
-use crate::status::{AnswersPart, HeadPart, HostStatus, ServiceStatus};
+use crate::status::{AnswersPart, HeadPart, HostStatus, ServiceStatus, Survey};
 use crate::sys::clock::{Clock, SystemClock};
-use awaited::AwaitedCommit;
+use awaited::{AwaitedCommit, absence};
 
 /// The `wait` command.
 pub(super) const COMMAND: Command = Command {
@@ -159,19 +159,18 @@ fn look(
     (signals, left): (&Signals, Duration),
 ) -> Result<Look, Vec<Problem>> {
     let config = load::load(file)?.config;
-    let mut status = HostStatus::read(&config, SystemClock::default().now(), None);
-    if !status.problems.is_empty() {
-        return Err(status.problems);
+    let mut survey = Survey::read(&config, SystemClock::default().now(), None);
+    if !survey.status.problems.is_empty() {
+        return Err(survey.status.problems);
     }
-    let head = match status.services.is_empty() {
+    let head = match survey.status.services.is_empty() {
         true => Head::load(&StateDir::at(&config.state_dir), &config.path),
-        false => status.head().cloned(),
+        false => survey.status.head().cloned(),
     };
-    let absence = commit.absence(&config, (&status, head.as_ref()), &signals.stop);
-    let absence = absence.map_err(|problem| vec![problem])?;
+    let has_come = commit.has_come(&config, head.as_ref(), &signals.stop);
+    let has_come = has_come.map_err(|problem| vec![problem])?;
     for name in names {
-        let may_come =
-            absence.is_some() || head.as_ref().is_some_and(|it| it.services.contains_key(name));
+        let may_come = !has_come || head.as_ref().is_some_and(|it| it.services.contains_key(name));
         if !may_come {
             load::service(&config, name).map_err(|problem| vec![problem])?;
         }
@@ -179,16 +178,13 @@ fn look(
     let lacking = names.iter().find(|name| config.service_here(name).is_err());
     let lacking =
         lacking.map(|name| CommitAnswer::pending(format!("{name} is not on this host yet")));
-    if !names.is_empty() {
-        status.select(names);
-    }
-    engine::add_health_within(
-        &mut status,
-        &config,
-        left.clamp(ENGINE_PATIENCE_MIN, engine::DEADLINE),
-    );
-    let answer = absence.or(lacking).unwrap_or_else(|| status.answer_for(head.as_ref()));
-    Ok(Look { status, answer })
+    survey.select(names);
+    let host = engine::overview_within(survey, left.clamp(ENGINE_PATIENCE_MIN, engine::DEADLINE));
+    let answer = match has_come {
+        true => lacking.unwrap_or_else(|| host.answer_for(head.as_ref())),
+        false => absence(&config, &host.conditions),
+    };
+    Ok(Look { status: host.status, answer })
 }
 
 fn show(shown: &mut LiveLine, Look { status, answer }: &Look, waited: Duration) {

@@ -15,10 +15,11 @@ use super::screen::Screen;
 use super::signals::Signals;
 use super::status;
 use crate::config::ConfigFile;
+use crate::problem::Problem;
 use crate::reconcile::find_incidents;
 use crate::state::StateDir;
 use crate::state::history::StoredProblem;
-use crate::status::{HostStatus, ServicePart, ServiceStatus};
+use crate::status::{HostStatus, Overview, ServicePart, ServiceStatus};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 use explanation::Explanation;
@@ -69,30 +70,28 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let name = args.service()?;
     let names = [name.split_once('/').map_or(name, |(service, _)| service).to_owned()];
     let signals = Signals::listen();
-    let read = load::load(file).and_then(|usable| {
-        Ok((
-            status::read(&usable, &names)
-                .or_else(|unknown| of_removed(&usable, &names[0]).ok_or(unknown))?,
-            usable,
-        ))
-    });
-    let code = match read {
-        Ok((mut host, usable)) => {
-            if args.has(JSON) {
-                status::engine::add_health(&mut host, &usable.config);
-            }
-            print(args, explanation(&usable, &host, &signals.stop), &host)
-        }
-        Err(problems) => print(args, None, &HostStatus { problems, ..HostStatus::default() }),
+    let code = match load::load(file).and_then(|it| Ok((read(&it, &names, args)?, it))) {
+        Ok((host, usable)) => print(args, explanation(&usable, &host, &signals.stop), &host),
+        Err(problems) => print(args, None, &status::or_errors(Err(problems))),
     };
     Ok(signals.exit_code().unwrap_or(code))
 }
 
-fn of_removed(usable: &UsableConfig, name: &str) -> Option<HostStatus> {
+/// Only the JSON form has the health.
+fn read(usable: &UsableConfig, names: &[String], args: &Args) -> Result<Overview, Vec<Problem>> {
+    match status::survey(usable, names) {
+        Ok(survey) if args.has(JSON) => Ok(status::engine::overview(survey)),
+        Ok(survey) => Ok(survey.overview()),
+        Err(unknown) => of_removed(usable, &names[0]).ok_or(unknown),
+    }
+}
+
+fn of_removed(usable: &UsableConfig, name: &str) -> Option<Overview> {
     let state =
         Some(StateDir::at(&usable.config.state_dir)).filter(|state| state.check().is_ok())?;
     let services = vec![ServiceStatus::of_removed(&state, name)?];
-    Some(HostStatus { services, at: SystemClock::default().now(), ..HostStatus::default() })
+    let status = HostStatus { services, at: SystemClock::default().now(), ..HostStatus::default() };
+    Some(Overview { status, ..Overview::default() })
 }
 
 /// The explanation of the one service of `host`; `None` if its state cannot be read.
@@ -109,20 +108,20 @@ fn explanation<'s>(
 }
 
 /// The document for an operator of the fleet, with the explanation in words as `text`.
-pub fn remote(usable: &UsableConfig, host: &HostStatus) -> Value {
+pub fn remote(usable: &UsableConfig, host: &Overview) -> Value {
     let explanation = explanation(usable, host, &Stop::default());
-    let text = explanation.as_ref().map(|explanation| text::explain(explanation, host.at));
+    let text = explanation.as_ref().map(|explanation| text::explain(explanation, host));
     let mut document = json!(document(explanation, host));
     document["text"] = json!(text.unwrap_or_default());
     document
 }
 
-fn print(args: &Args, explanation: Option<Explanation<'_>>, host: &HostStatus) -> u8 {
+fn print(args: &Args, explanation: Option<Explanation<'_>>, host: &Overview) -> u8 {
     if args.has(JSON) {
         let code = if host.problems.is_empty() { 0 } else { EXIT_SETUP };
         return output::print_json(&document(explanation, host), code);
     }
-    let passages = explanation.map(|it| text::explain(&it, host.at)).unwrap_or_default();
+    let passages = explanation.map(|it| text::explain(&it, host)).unwrap_or_default();
     let screen = Screen::of_stdout();
     output::print_text(
         &text::render(&passages, screen, |lines| screen.say(lines)),

@@ -12,7 +12,7 @@ use crate::state::history::ProblemSince;
 use crate::state::{StateDir, skipped};
 use crate::status::metrics::{self, DaemonCounters};
 use crate::status::summary::Summary;
-use crate::status::{HostStatus, page};
+use crate::status::{Overview, Survey, page};
 use crate::sys::clock::Clock;
 use crate::sys::mutex::locked;
 
@@ -79,7 +79,8 @@ impl Queries {
     pub fn page(&self) -> String {
         self.page.get(|| {
             let config = self.shared.config();
-            page::html(&config, &self.read(&config))
+            let host = self.read(&config);
+            page::render(&config, &host, &host.conditions)
         })
     }
 
@@ -88,15 +89,16 @@ impl Queries {
         locked(&self.shared.counters)
     }
 
-    fn read(&self, config: &Arc<Config>) -> HostStatus {
-        let mut status = HostStatus::read(config, self.clock.now(), Some(self.shared.live()));
-        let last_change = status
+    fn read(&self, config: &Arc<Config>) -> Overview {
+        let mut survey = Survey::read(config, self.clock.now(), Some(self.shared.live()));
+        let last_change = survey
+            .status
             .services
             .iter()
             .filter_map(|it| it.record.at.max(it.last_change().map(|entry| entry.last_at)))
             .max();
-        status.add_health(&self.engine.get(config, last_change));
-        status
+        survey.see(Ok(&self.engine.get(config, last_change)));
+        survey.overview()
     }
 }
 

@@ -26,4 +26,5 @@ pub mod supervisor;
 pub(crate) mod verdict;
 pub(crate) mod version;
 pub mod waves;
+pub(crate) mod way_on;
 pub mod window;

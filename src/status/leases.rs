@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use super::needs_human::Attention;
+use super::attention::Attention;
 use crate::config::{SELF_LEASE, way_forward};
 use crate::state::StateDir;
 use crate::state::leases::{self, Journal, SlotEntry};
@@ -73,5 +73,5 @@ fn describe(
     let needs_human = journal.unreleased.is_some() || journal.kept.is_some();
     let service = name.to_owned();
     let status = SlotStatus { service, server, group, id, state, since, needs_human };
-    (status, Attention { since: Some(since), ..attention })
+    (status, attention.began(since))
 }

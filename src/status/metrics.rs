@@ -17,7 +17,6 @@ use crate::decide::supervisor::SupervisedState;
 use crate::events::{self, ServiceTotals};
 use crate::problem::{Cause, Owner};
 use crate::state::StoredKey::Known;
-use crate::state::history::PendingService;
 use crate::state::{DataCopy, StateDir};
 use crate::sys::fs::free_bytes;
 use exposition::Exposition;
@@ -142,7 +141,7 @@ fn services(out: &mut Exposition, all: &[Facts<'_>]) {
     out.family("pending_changes", "Compose services with a change that is not applied.");
     for facts in all {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        for pending in facts.pending() {
+        for pending in facts.stored.waits() {
             *counts.entry(pending.reason.to_string()).or_default() += 1;
         }
         for (why, count) in counts {
@@ -211,14 +210,14 @@ fn daemon(out: &mut Exposition, live: &Live) {
 }
 
 impl Facts<'_> {
-    fn pending(&self) -> &[PendingService] {
-        self.stored.history.last.as_ref().map_or(&[], |last| &last.waits)
-    }
-
     fn is_quarantined(&self) -> bool {
         let result = self.stored.history.last.as_ref().map(|last| &last.result);
         matches!(result, Some(Known(Outcome::Quarantined | Outcome::RolledBack)))
-            || self.pending().iter().any(|pending| pending.reason == Known(Reason::Quarantined))
+            || self
+                .stored
+                .waits()
+                .iter()
+                .any(|pending| pending.reason == Known(Reason::Quarantined))
     }
 
     fn copy_bytes(&self, is_counted: fn(&&DataCopy) -> bool) -> f64 {

@@ -12,9 +12,8 @@ use chrono::{DateTime, Local, Utc};
 use sha2::{Digest, Sha256};
 
 use super::time::{ago, minute};
-use super::{Attention, HeadPart, HostStatus, ServiceStatus};
+use super::{Attention, Conditions, HeadPart, HostStatus, Kind, Urgency};
 use crate::config::Config;
-use crate::problem::Cause;
 use crate::sys::env::hostname;
 use markup::{commit, escape, with_code, with_commands, with_links};
 
@@ -41,18 +40,22 @@ pub fn security_policy() -> String {
 
 /// Renders the page.
 pub fn html(config: &Config, status: &HostStatus) -> String {
-    let unreadable: Vec<Attention> = status.problems.iter().cloned().map(Attention::from).collect();
-    let asking: Vec<Attention> = status.services.iter().filter_map(approval).collect();
+    render(config, status, &Conditions::of(status, &[], None))
+}
+
+/// The same with the conditions that the lists of the `status` leave out.
+pub(crate) fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String {
+    let with = |urgency| Vec::from_iter(all.with(urgency).map(|it| &it.words));
     let (later, urgent): (Vec<_>, Vec<_>) =
-        unreadable.iter().chain(&status.needs_human).partition(|part| part.can_wait());
-    let (host, headline) =
-        (escape(&hostname()), headline(config, status, urgent.len(), later.len() + asking.len()));
+        status.needs_human.iter().partition(|it| it.meanwhile.is_some());
+    let (urgent, asking) = ([with(Urgency::Unknown), urgent].concat(), with(Urgency::Decision));
+    let headline = headline(config, status, all, (urgent.len(), later.len() + asking.len()));
+    let host = escape(&hostname());
     let mut main = format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
     main += &head(config, status);
     main += &conditions(config, "Needs a human", "bad", &urgent, status.at);
     main += &conditions(config, "Can wait", "wait", &later, status.at);
-    main +=
-        &conditions(config, "Waits for your approval", "wait", &Vec::from_iter(&asking), status.at);
+    main += &conditions(config, "Waits for your approval", "wait", &asking, status.at);
     main += "<h2>Services</h2>\n";
     main += &services(config, status);
     main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
@@ -98,23 +101,29 @@ fn services(config: &Config, status: &HostStatus) -> String {
     html
 }
 
-fn headline(config: &Config, status: &HostStatus, urgent: usize, later: usize) -> String {
+fn headline(
+    config: &Config,
+    status: &HostStatus,
+    all: &Conditions,
+    (urgent, later): (usize, usize),
+) -> String {
     let answers = || status.services.iter().map(|stored| &stored.answers);
     let good = answers().filter(|it| it.is_green()).count();
     let deploying = answers().filter(|it| it.is_deploying()).count();
-    let failing = answers().filter(|it| it.health().is_bad()).count();
-    let all = config.here().count();
-    let services = if all == 1 { "service" } else { "services" };
+    let failing = all.with(Urgency::Shown).filter(|it| it.kind == Kind::BadHealth).count();
+    let total = config.here().count();
+    let services = if total == 1 { "service" } else { "services" };
     let needs = match (urgent, later) {
         _ if deploying > 0 => format!("{deploying} being deployed"),
         (0, _) if failing > 0 => format!("{failing} not working"),
-        (0, 0) => "nothing needs you".to_owned(),
+        (0, 0) if all.is_all_clear() => "nothing needs you".to_owned(),
+        (0, 0) => "a change waits for you".to_owned(),
         (0, 1) => "1 thing can wait".to_owned(),
         (0, count) => format!("{count} things can wait"),
         (1, _) => "1 thing needs you".to_owned(),
         (count, _) => format!("{count} things need you"),
     };
-    format!("{good} of {all} {services} as declared, {needs}")
+    format!("{good} of {total} {services} as declared, {needs}")
 }
 
 fn conditions(
@@ -141,16 +150,6 @@ fn conditions(
         html += "</article>\n";
     }
     html
-}
-
-fn approval(ServiceStatus { name, record, .. }: &ServiceStatus) -> Option<Attention> {
-    let request = record.approvals.request.as_ref()?;
-    Some(Attention::new(
-        Some(name),
-        Cause::NeedsApproval.key(),
-        request.changes.join("; "),
-        request.advice(name),
-    ))
 }
 
 fn footer(status: &HostStatus) -> String {

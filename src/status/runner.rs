@@ -4,7 +4,8 @@ use std::path::Path;
 
 use chrono::{DateTime, Local, TimeDelta, Utc};
 
-use super::needs_human::Attention;
+use super::attention::Attention;
+use super::host::HostStatus;
 use super::service::ServiceStatus;
 use crate::config::{Config, Service, callers};
 use crate::state::last_run::Runner;
@@ -36,7 +37,7 @@ pub(super) fn timer(
 
 /// Returns the time since which a service has had no run, if it has missed two ticks of its
 /// schedule and the silence is long. A service that never ran is not overdue.
-pub(super) fn overdue_since(
+fn overdue_since(
     service: &Service,
     status: &ServiceStatus,
     booted_at: DateTime<Utc>,
@@ -50,14 +51,23 @@ pub(super) fn overdue_since(
     (now > second && now - since > silence_max).then_some(since)
 }
 
-/// Describes the end of the runs.
-pub(super) fn stopped(timer: Option<&str>, names: &str, since: DateTime<Utc>) -> Attention {
-    let resolution = match timer {
+/// Describes the end of the runs, if some service has had none for long.
+pub(super) fn stopped(config: &Config, host: &HostStatus) -> Option<Attention> {
+    let (mut names, mut latest) = (Vec::new(), None);
+    for stored in &host.services {
+        let Some(service) = config.service(&stored.name) else { continue };
+        let since = overdue_since(service, stored, host.booted_at, host.at);
+        names.extend(since.map(|_| stored.name.as_str()));
+        latest = latest.max(since);
+    }
+    let all = names.len() == host.services.len();
+    let names = if all { "the services of this host".to_owned() } else { names.join(", ") };
+    let resolution = match &host.timer {
         Some(timer) => {
             format!("check {timer}; if it is meant to run so rarely, say so in `schedule`")
         }
         None => "start the daemon (`renew run`); `renew doctor` checks its unit".to_owned(),
     };
     let message = format!("nobody updates or heals {names}");
-    Attention { since: Some(since), ..Attention::new(None, "not_running", message, resolution) }
+    Some(Attention::new(None, "not_running", message, resolution).began(latest?))
 }

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use semver::Version;
 use serde::{Deserialize, Serialize};
 
-use super::needs_human::Attention;
+use super::attention::Attention;
 use crate::problem::Problem;
 use crate::state::slot_dir::SlotDir;
 use crate::state::slots::{BadVersion, Installed, SlotName, Slots, TRIAL_MAX, UpdateSearch};

@@ -7,6 +7,7 @@ use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
 use super::answer_parts::AnswersPart;
+use super::attention::Attention;
 use super::data::{DataPart, OrderPart, ShownCopies};
 use crate::answers::ServiceAnswers;
 use crate::config::Service;
@@ -15,7 +16,7 @@ use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
 use crate::decide::version::{VersionChange, name_and_tag};
 use crate::decide::window::{self, Opening};
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use crate::state::approvals::ApprovalRequest;
 use crate::state::consent::ConsentRequest;
 use crate::state::head::Head;
@@ -26,7 +27,7 @@ use crate::state::last_run::{self, LastRun};
 use crate::state::running_build::RunningBuild;
 use crate::state::{
     History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, known_services, left_running,
-    pass_problems, pause,
+    pass_problems, pause, skipped,
 };
 
 /// The stored status of one service.
@@ -49,6 +50,8 @@ pub struct ServiceStatus {
     pub(super) last_runs: Vec<LastRun>,
     /// True if the last pass could not compare any service with git.
     is_unattended: bool,
+    /// The problem, if a lock has kept its runs away for too long.
+    pub(super) overdue: Option<ProblemSince>,
     /// The build that is running for it.
     pub(crate) building: Option<RunningBuild>,
     /// What became of it, if it has left the configuration.
@@ -243,6 +246,7 @@ impl ServiceStatus {
             record,
             answers,
             is_unattended: pass_problems::is_halted(state),
+            overdue: skipped::overdue(state, &name, service.longest_wait(), now),
             building: RunningBuild::of(state, &name),
             removal: None,
             is_named: false,
@@ -406,10 +410,39 @@ impl ServiceStatus {
         images.iter().filter_map(named).collect::<Vec<_>>().join(", ")
     }
 
+    /// Describes a condition that it has.
+    pub(super) fn attention(
+        &self,
+        reason: &str,
+        message: impl Into<String>,
+        resolution: impl Into<String>,
+    ) -> Attention {
+        Attention::new(Some(&self.name), reason, message, resolution)
+    }
+
+    /// Returns true if the last run has left it running, and no change has begun since.
+    pub(super) fn is_believed_to_run(&self) -> bool {
+        let mut attempts = self.record.attempts.values().flatten();
+        !self.record.projects.is_empty()
+            && self.answers.change.is_none()
+            && attempts.all(|(_, attempt)| attempt.ended)
+            && !matches!(self.state().parse(), Ok(Outcome::Failed | Outcome::Paused))
+    }
+
+    /// Returns true if renew itself runs in one of its containers.
+    pub(crate) fn is_own_stack(&self) -> bool {
+        self.history.warnings.iter().any(|it| it.reason == Cause::OwnStack.key())
+    }
+
+    /// The changes that its last run has left pending.
+    pub(crate) fn waits(&self) -> &[PendingService] {
+        self.history.last.as_ref().map_or(&[], |last| &last.waits)
+    }
+
     /// The pending changes, without those that wait for the request for approval.
     pub(crate) fn waits_beside_approval(&self) -> impl Iterator<Item = &PendingService> {
         let approvals = &self.record.approvals;
-        let waits = self.history.last.iter().flat_map(|last| &last.waits);
+        let waits = self.waits().iter();
         waits.filter(move |wait| !approvals.is_awaited_by(&wait.project, &wait.compose_service))
     }
 
@@ -425,7 +458,7 @@ impl ServiceStatus {
             answers: AnswersPart::of(&self.answers),
             error: self.error().zip(self.result_since()).map(with_since),
             gate: self.history.last.as_ref().map(|last| &last.gate),
-            waits: self.history.last.as_ref().map_or(&[], |last| &last.waits),
+            waits: self.waits(),
             unasked: &self.history.unasked,
             unmoved: &self.record.pending.unmoved,
             approval: self.record.approvals.request.as_ref(),

@@ -1,6 +1,6 @@
 //! Warns of copies of data that have no service, or that a build would take in.
 
-use super::Attention;
+use super::attention::Attention;
 use crate::problem::Cause;
 use crate::state::{DataCopy, DataRecord};
 use crate::sys::fs::text_or_empty;

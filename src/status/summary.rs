@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{HostStatus, ServiceStatus};
+use super::{Condition, Overview, ServiceStatus};
 use crate::decide::outcome::Outcome;
 
 /// The whole answer.
@@ -45,10 +45,10 @@ struct ServiceSummary {
 }
 
 impl Summary {
-    pub fn of(status: &HostStatus) -> Summary {
+    pub fn of(status: &Overview) -> Summary {
         let has_problem = |service: &&ServiceStatus| {
             service.state().parse() == Ok(Outcome::Failed)
-                || status.needs_human.iter().any(|it| it.service.as_ref() == Some(&service.name))
+                || status.conditions.about(&service.name).any(Condition::needs_human)
         };
         let (bad, others): (Vec<_>, Vec<_>) = status.services.iter().partition(has_problem);
         let ok = others.iter().filter(|it| it.state().parse() == Ok(Outcome::Ok)).count();

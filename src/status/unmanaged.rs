@@ -1,38 +1,71 @@
 //! What lies outside renew's care: stacks that were left running, new ones in git, unused compose files,
-//! and copies of data that have no service or that a build would take in.
+//! copies of data that have no service or that a build would take in, and tags that others have moved.
 
 use std::path::Path;
 
-use super::needs_human::Attention;
-use super::{HostStatus, ServiceStatus, stray_copies};
+use super::attention::Attention;
+use super::host::HostStatus;
+use super::service::ServiceStatus;
+use super::stray_copies;
 use crate::config::Config;
 use crate::config::discover::{Omission, unclaimed};
 use crate::problem::Cause;
-use crate::state::{StateDir, left_running};
+use crate::state::{Record, StateDir, left_running};
 
-impl HostStatus {
-    /// Adds a warning for each. Call it after the services are read.
-    pub(super) fn add_unmanaged(&mut self, config: &Config, state: &StateDir) {
-        for (name, left) in left_running::load(state) {
-            let reason = Cause::ServiceRemoved;
-            let part = Attention::new(Some(&name), reason.key(), left.message, left.resolution);
-            self.warnings.push(Attention { since: Some(left.since), ..part });
-        }
-        for ServiceStatus { name, record, .. } in &self.services {
-            self.warnings.extend(stray_copies::in_contexts(name, &record.data));
-        }
-        for name in state.recorded().iter().filter(|name| config.service(name).is_none()) {
-            let rest = state.record(name).ok().filter(|record| record.projects.is_empty());
-            self.warnings.extend(stray_copies::of_removed(name, &rest.unwrap_or_default().data));
-        }
-        let is_used = |file: &Path| {
-            let mut paths = self.services.iter().flat_map(|service| &service.record.paths);
-            paths.any(|path| Path::new(path).ends_with(file))
-        };
-        let Some(stored) = config.stored_folders().load() else { return };
-        self.warnings.extend(unclaimed(&stored, config, self.at, &is_used).map(Attention::from));
-        for Omission { service, warning, .. } in config.present_omissions(stored) {
-            self.warnings.push(Attention { service, ..warning.into() });
+/// A warning for each.
+pub(super) fn warnings(config: &Config, state: &StateDir, host: &HostStatus) -> Vec<Attention> {
+    let mut warnings = Vec::new();
+    for (name, left) in left_running::load(state) {
+        let reason = Cause::ServiceRemoved;
+        let part = Attention::new(Some(&name), reason.key(), left.message, left.resolution);
+        warnings.push(part.began(left.since));
+    }
+    for ServiceStatus { name, record, .. } in &host.services {
+        warnings.extend(stray_copies::in_contexts(name, &record.data));
+    }
+    for name in state.recorded().iter().filter(|name| config.service(name).is_none()) {
+        let rest = state.record(name).ok().filter(|record| record.projects.is_empty());
+        warnings.extend(stray_copies::of_removed(name, &rest.unwrap_or_default().data));
+    }
+    let is_used = |file: &Path| {
+        let mut paths = host.services.iter().flat_map(|service| &service.record.paths);
+        paths.any(|path| Path::new(path).ends_with(file))
+    };
+    let Some(stored) = config.stored_folders().load() else { return warnings };
+    warnings.extend(unclaimed(&stored, config, host.at, &is_used).map(Attention::from));
+    for Omission { service, warning, .. } in config.present_omissions(stored) {
+        warnings.push(Attention { service, ..warning.into() });
+    }
+    warnings
+}
+
+/// Describes the containers of a service that left the configuration, until a sync reports them.
+pub(super) fn of_removed(name: &str, record: &Record) -> Option<Attention> {
+    let mut left = Vec::new();
+    for (project, past) in &record.projects {
+        let services: Vec<&str> = past.services.keys().map(String::as_str).collect();
+        left.push(format!("{} of project {project}", services.join(", ")));
+    }
+    let project = record.projects.keys().next()?;
+    let message = format!(
+        "not in the configuration any more: nobody looks after {}, which may run on",
+        left.join("; ")
+    );
+    let resolution =
+        format!("`docker compose -p {project} down` removes the containers, but no volume");
+    Some(Attention::new(Some(name), Cause::ServiceRemoved.key(), message, resolution))
+}
+
+/// Warns the services whose tags another has moved, unless a run of their own has done so.
+pub(super) fn of_shared_tags(services: &[ServiceStatus]) -> Vec<Attention> {
+    let tags = Vec::from_iter(services.iter().flat_map(|it| it.record.pending.shared_tags.clone()));
+    let mut warnings = Vec::new();
+    for ServiceStatus { name, record, history, .. } in services {
+        if let Some(warning) = record.warning_of(name, &tags)
+            && !history.warnings.iter().any(|it| Cause::from_key(&it.reason) == warning.cause)
+        {
+            warnings.push(Attention { service: Some(name.clone()), ..warning.into() });
         }
     }
+    warnings
 }

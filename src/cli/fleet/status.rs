@@ -21,6 +21,9 @@ use crate::push::sender::upkeep::{FleetMember, for_each_host};
 use crate::reconcile::short;
 use crate::state::history::StoredProblem;
 
+/// The key beside a host's status document which says that none of its conditions needs a person.
+pub const ALL_CLEAR: &str = "all_clear";
+
 /// One host, as it answered.
 #[derive(Serialize)]
 struct HostPart {
@@ -42,6 +45,8 @@ struct HostPart {
     error: Option<StoredProblem>,
     /// Its document of `status --json`.
     status: Value,
+    #[serde(skip)]
+    is_all_clear: bool,
 }
 
 /// A condition of a host that needs an operator.
@@ -72,7 +77,11 @@ pub fn show(names: &[String], args: &Args) -> Result<u8, Problem> {
 fn ask(host: FleetMember<'_>) -> HostPart {
     let answer = host.status();
     let error = answer.as_ref().err().map(StoredProblem::from);
-    let status = answer.unwrap_or_default();
+    let mut status = answer.unwrap_or_default();
+    let is_all_clear = match status.as_object_mut().and_then(|keys| keys.remove(ALL_CLEAR)) {
+        Some(said) => said == true,
+        None => seems_all_clear(&status),
+    };
     let listed =
         ["needs_human", "errors"].into_iter().flat_map(|key| status[key].as_array()).flatten();
     let mut needs_human: Vec<Need> = listed.flat_map(Need::deserialize).collect();
@@ -97,7 +106,14 @@ fn ask(host: FleetMember<'_>) -> HostPart {
         needs_human,
         error,
         status,
+        is_all_clear,
     }
+}
+
+/// Judges the document of an earlier renew, which does not say it.
+fn seems_all_clear(status: &Value) -> bool {
+    let mut services = status["services"].as_array().into_iter().flatten();
+    status["result"] != CommitResult::Failure.name() && services.all(|it| it["approval"].is_null())
 }
 
 /// The answers of a host's services under a `key`. One that this version does not know is not good.
@@ -163,8 +179,9 @@ fn needs(fleet: &Fleet, hosts: &[HostPart], screen: Screen) -> String {
         }
     }
     if groups.is_empty() {
-        let fails = hosts.iter().any(|host| result(host) == Some(CommitResult::Failure));
-        return screen.paint(if fails { "" } else { "Nothing needs a human.\n" }, Tone::Good);
+        let is_all_clear = hosts.iter().all(|host| host.is_all_clear);
+        return screen
+            .paint(if is_all_clear { "Nothing needs a human.\n" } else { "" }, Tone::Good);
     }
     let mut lines = Vec::new();
     for (Need { service, problem }, names) in groups {

@@ -4,11 +4,12 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use crate::answers::{ComposeAnswer, EngineSight};
 use crate::cli::clients::clients;
 use crate::config::Config;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{Clients, look_at_health};
-use crate::status::HostStatus;
+use crate::reconcile::look_at_health;
+use crate::status::{Overview, Survey};
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 
@@ -17,42 +18,28 @@ pub const DEADLINE: Duration = Duration::from_secs(10);
 /// The same beside a daemon, which reports a silent engine itself.
 const DEADLINE_WITH_DAEMON: Duration = Duration::from_secs(3);
 
-/// Adds the health of the containers. Returns the reason if it stays unknown.
-pub fn add_health(status: &mut HostStatus, config: &Config) -> Option<Problem> {
-    let deadline = if status.live.is_some() { DEADLINE_WITH_DAEMON } else { DEADLINE };
-    add_health_within(status, config, deadline)
+/// Adds a look at the containers to a `survey`, and judges it.
+pub fn overview(survey: Survey<'_>) -> Overview {
+    let deadline = if survey.status.live.is_some() { DEADLINE_WITH_DAEMON } else { DEADLINE };
+    overview_within(survey, deadline)
 }
 
 /// The same with another deadline.
-pub fn add_health_within(
-    status: &mut HostStatus,
-    config: &Config,
-    deadline: Duration,
-) -> Option<Problem> {
+pub fn overview_within(mut survey: Survey<'_>, deadline: Duration) -> Overview {
     // Before the first run no container is known.
-    status
-        .services
-        .iter()
-        .flat_map(|service| service.answers.all())
-        .find(|it| it.key.is_some() || it.position.is_some())?;
-    let sight = ask(config, deadline, look_at_health);
-    status.add_health(sight.as_ref().unwrap_or(&Default::default()));
-    sight.err()
+    let is_known = |it: &ComposeAnswer<'_>| it.key.is_some() || it.position.is_some();
+    if survey.status.services.iter().any(|service| service.answers.all().iter().any(is_known)) {
+        survey.see(look(survey.config, deadline).as_ref());
+    }
+    survey.overview()
 }
 
-/// Puts a `question` on a thread that may be left behind.
-///
-/// # Errors
-/// Fails like the question, and at the `deadline`.
-pub fn ask<T: Send + 'static>(
-    config: &Config,
-    deadline: Duration,
-    question: impl FnOnce(&Clients<'_>, &Config) -> Result<T, Problem> + Send + 'static,
-) -> Result<T, Problem> {
+/// Asks on a thread that may be left behind.
+fn look(config: &Config, deadline: Duration) -> Result<EngineSight, Problem> {
     let (config, (sender, receiver)) = (config.clone(), mpsc::sync_channel(1));
     thread::spawn(move || {
         let clock = SystemClock::default();
-        drop(sender.send(question(&clients(&clock, &config, Stop::default()), &config)));
+        drop(sender.send(look_at_health(&clients(&clock, &config, Stop::default()), &config)));
     });
     receiver.recv_timeout(deadline).unwrap_or_else(|_| {
         let limit = deadline.as_secs();

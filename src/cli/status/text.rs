@@ -16,13 +16,15 @@ use crate::state::StoredKey::Known;
 use crate::state::pending::Pending;
 use crate::state::{DataCopy, SavedWorkEntry};
 use crate::status::time::{ago, ahead, day, minute};
-use crate::status::{Attention, HostStatus, PushStatus, ServiceStatus, UpdateStatus};
+use crate::status::{
+    Condition, HostStatus, Overview, PushStatus, ServiceStatus, UpdateStatus, Urgency,
+};
 use crate::text::sanitize::short_id;
 use crate::text::size::bytes;
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
 /// their images, then their rows. The other images go last, if that helps. Problems always stay.
-pub fn text(status: &HostStatus, screen: Screen, detail: Detail) -> String {
+pub fn text(status: &Overview, screen: Screen, detail: Detail) -> String {
     let changed_at =
         |it: &ServiceStatus| it.last_change().filter(|it| it.from.is_some()).map(|it| it.last_at);
     let newest = status
@@ -56,7 +58,7 @@ pub fn text(status: &HostStatus, screen: Screen, detail: Detail) -> String {
 }
 
 fn page(
-    status: &HostStatus,
+    status: &Overview,
     (screen, detail): (Screen, Detail),
     rows: &[&ServiceStatus],
     with_images: &[&ServiceStatus],
@@ -64,7 +66,7 @@ fn page(
 ) -> String {
     let is_unreadable = status.services.is_empty() && !status.problems.is_empty();
     let omission = omission.map(|omission| format!("{omission}: `renew status --all`"));
-    let (later, urgent): (Vec<_>, Vec<_>) = status.needs_human.iter().partition(|it| it.can_wait());
+    let with = |urgency| Vec::from_iter(status.conditions.with(urgency));
     let mut with_answers = rows.to_vec();
     with_answers.retain(|service| omission.is_none() || !service.answers.is_green());
     let mut parts = vec![
@@ -84,20 +86,11 @@ fn page(
         screen.say(&inactive(status)),
         screen.say(&copies(status, rows, detail)),
         screen.say(&put_aside(&status.put_aside)),
-        list("Warnings:\n", Tone::Waiting, &Vec::from_iter(&status.warnings), screen),
-        list("Can wait:\n", Tone::Waiting, &later, screen),
-        list("Needs a human:\n", Tone::Bad, &urgent, screen),
+        list("Warnings:\n", Tone::Waiting, &with(Urgency::Warning), screen),
+        list("Can wait:\n", Tone::Waiting, &with(Urgency::CanWait), screen),
+        list("Needs a human:\n", Tone::Bad, &with(Urgency::Urgent), screen),
     ];
-    let last_runs = status.services.iter().filter_map(|service| service.history.last.as_ref());
-    let awaits_build =
-        last_runs.flat_map(|last| &last.waits).any(|it| it.reason == Known(Reason::NeedsBuild));
-    // This is only certain if all state could be read.
-    if status.needs_human.is_empty()
-        && status.problems.is_empty()
-        && !awaits_build
-        && !status.services.iter().any(|service| service.answers.health().is_bad())
-        && status.services.iter().all(|it| it.record.approvals.request.is_none())
-    {
+    if status.conditions.is_all_clear() {
         parts.push(screen.paint("Nothing needs a human.\n", Tone::Good));
     }
     parts.retain(|part| !part.is_empty());
@@ -108,9 +101,8 @@ fn pushed(PushStatus { commit, at, message, .. }: &PushStatus) -> String {
     format!("The target is {} ({}): {message}.", short(commit), minute(*at))
 }
 
-fn tone(status: &HostStatus, service: &ServiceStatus) -> Tone {
-    let needs_human =
-        status.needs_human.iter().any(|part| part.service.as_ref() == Some(&service.name));
+fn tone(status: &Overview, service: &ServiceStatus) -> Tone {
+    let needs_human = status.conditions.about(&service.name).any(Condition::needs_human);
     match service.state().parse() {
         _ if service.answers.health().is_bad() => Tone::Bad,
         Ok(Outcome::Ok) if !needs_human && service.answers.is_green() => Tone::Good,
@@ -120,7 +112,7 @@ fn tone(status: &HostStatus, service: &ServiceStatus) -> Tone {
 }
 
 /// A line for each service. Only a daemon has a NEXT.
-fn table(status: &HostStatus, services: &[&ServiceStatus], screen: Screen) -> String {
+fn table(status: &Overview, services: &[&ServiceStatus], screen: Screen) -> String {
     if services.is_empty() {
         return String::new();
     }
@@ -219,7 +211,7 @@ fn release_notes(services: &[&ServiceStatus], detail: Detail) -> Vec<String> {
 fn pending(status: &HostStatus) -> Vec<String> {
     let mut lines = vec!["Pending:".to_owned()];
     for service in &status.services {
-        let ServiceStatus { name, record, history, .. } = service;
+        let ServiceStatus { name, record, .. } = service;
         if let Some(pause) = &service.paused {
             lines.push(format!("  {name}: paused {}", pause_in_words(pause)));
             lines.extend(unmoved_files(service));
@@ -229,7 +221,7 @@ fn pending(status: &HostStatus) -> Vec<String> {
             // What the last run left pending may be under way.
             continue;
         }
-        let waits = history.last.as_ref().map_or(&[][..], |last| &last.waits);
+        let waits = service.waits();
         if let Some(request) = &record.approvals.request {
             lines.extend(
                 request.changes.iter().map(|it| format!("  {name} needs approval for {it}")),
@@ -256,8 +248,9 @@ fn pending(status: &HostStatus) -> Vec<String> {
         {
             lines.push(format!("    -> `renew sync {name} --now` does not wait for the window"));
         }
-        let is_own = history.warnings.iter().any(|it| it.reason == Cause::OwnStack.key());
-        if !is_own && waits.iter().any(|wait| wait.reason == Known(Reason::Observed)) {
+        if !service.is_own_stack()
+            && waits.iter().any(|wait| wait.reason == Known(Reason::Observed))
+        {
             lines.push(
                 "    -> remove `\"mode\": \"observe\"` from renew.json to let renew act".to_owned(),
             );
@@ -394,8 +387,8 @@ fn put_aside(all: &[SavedWorkEntry]) -> Vec<String> {
 }
 
 /// Lists problems and their resolutions under a heading. One that services share is listed once.
-fn list(heading: &str, tone: Tone, parts: &[&Attention], screen: Screen) -> String {
-    let mut groups: Vec<(&Attention, Vec<&str>)> = Vec::new();
+fn list(heading: &str, tone: Tone, parts: &[&Condition], screen: Screen) -> String {
+    let mut groups: Vec<(&Condition, Vec<&str>)> = Vec::new();
     for part in parts {
         let name = part.service.as_deref().unwrap_or("renew");
         match groups.iter_mut().find(|(other, _)| wording(other) == wording(part)) {
@@ -420,6 +413,6 @@ fn list(heading: &str, tone: Tone, parts: &[&Attention], screen: Screen) -> Stri
     text
 }
 
-fn wording(part: &Attention) -> (&str, &str) {
+fn wording(part: &Condition) -> (&str, &str) {
     (&part.message, &part.resolution)
 }

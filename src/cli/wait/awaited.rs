@@ -15,7 +15,7 @@ use crate::reconcile::{Clients, follows_branch, open_for_plan};
 use crate::state::compared::headline;
 use crate::state::head::Head;
 use crate::state::{StateDir, pushed};
-use crate::status::HostStatus;
+use crate::status::Conditions;
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 
@@ -55,16 +55,16 @@ impl AwaitedCommit {
         (*has_it && !head.starts_with(self.id()?)).then_some(head)
     }
 
-    /// Says why the answers in a `status` are not about this commit yet; `None` if they are.
+    /// Returns true if the answers for a `head` are about this commit.
     ///
     /// # Errors
     /// Fails if the repository cannot be read, or the remote has to be asked and does not answer.
-    pub fn absence(
+    pub fn has_come(
         &mut self,
         config: &Config,
-        (status, head): (&HostStatus, Option<&Head>),
+        head: Option<&Head>,
         stop: &Stop,
-    ) -> Result<Option<CommitAnswer>, Problem> {
+    ) -> Result<bool, Problem> {
         if let Some(head) = head.map(|head| &head.commit)
             && self.searched.as_ref().is_none_or(|(searched, _)| searched != head)
         {
@@ -72,15 +72,7 @@ impl AwaitedCommit {
             let has_it = self.is_in(head, &clients(&clock, config, stop.clone()), config)?;
             self.searched = Some((head.clone(), has_it));
         }
-        if matches!(self.searched, Some((_, true))) {
-            return Ok(None);
-        }
-        let mut problems = status.needs_human.iter();
-        let cause = problems.find(|it| Cause::from_key(&it.reason).owner() == Owner::Repository);
-        let needs_person = cause.is_some_and(|it| needs_person(&Cause::from_key(&it.reason)));
-        let cause = cause.map(|it| format!(": {}", headline(&it.message))).unwrap_or_default();
-        let message = format!("no run has found it in {} yet{cause}", config.repo.branch);
-        Ok(Some(CommitAnswer { needs_person, ..CommitAnswer::pending(message) }))
+        Ok(matches!(self.searched, Some((_, true))))
     }
 
     fn is_in(
@@ -93,6 +85,16 @@ impl AwaitedCommit {
         let id = self.id.take().map_or_else(|| next_target(config, &git), Ok)?;
         is_ancestor(&git, self.id.insert(id), head)
     }
+}
+
+/// Says why no run has come to a commit yet.
+pub fn absence(config: &Config, conditions: &Conditions) -> CommitAnswer {
+    let mut problems = conditions.needs_human();
+    let cause = problems.find(|it| Cause::from_key(&it.reason).owner() == Owner::Repository);
+    let needs_person = cause.is_some_and(|it| needs_person(&Cause::from_key(&it.reason)));
+    let cause = cause.map(|it| format!(": {}", headline(&it.message))).unwrap_or_default();
+    let message = format!("no run has found it in {} yet{cause}", config.repo.branch);
+    CommitAnswer { needs_person, ..CommitAnswer::pending(message) }
 }
 
 /// The commit that the next run will want.

@@ -88,7 +88,7 @@ impl<'s> Explanation<'s> {
 
 /// The last failed change of each compose service that is in quarantine, newest first.
 fn still_quarantined(service: &ServiceStatus) -> Vec<&HistoryEntry> {
-    let waits = service.history.last.iter().flat_map(|last| &last.waits);
+    let waits = service.waits().iter();
     let mut open: Vec<_> = waits.filter(|wait| wait.reason == Known(Reason::Quarantined)).collect();
     let mut found = Vec::new();
     for entry in service.history.entries.iter().rev() {

@@ -10,14 +10,15 @@ use crate::cli::screen::Screen;
 use crate::cli::{last_output, releases, untrusted_text};
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::Reason;
+use crate::decide::way_on::WayOn;
 use crate::problem::Cause;
 use crate::reconcile::{pause_in_words, short};
 use crate::state::Release;
 use crate::state::StoredKey::{self, Known};
 use crate::state::data::REPLACES;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
-use crate::status::ServiceStatus;
 use crate::status::time::{ago, minute, took};
+use crate::status::{Condition, Kind, Overview, ServiceStatus};
 
 /// Some lines of an explanation.
 #[derive(Serialize, Deserialize)]
@@ -39,13 +40,11 @@ pub fn render(passages: &[Passage], screen: Screen, say: impl Fn(&[String]) -> S
 }
 
 /// Words the state, the incidents, the last change and the releases.
-pub fn explain(explanation: &Explanation<'_>, now: DateTime<Utc>) -> Vec<Passage> {
-    let service = explanation.service;
+pub fn explain(explanation: &Explanation<'_>, host: &Overview) -> Vec<Passage> {
+    let (service, now) = (explanation.service, host.at);
     let mut lines = Vec::new();
+    host.conditions.needs_human().for_each(|it| push_condition(it, &mut lines));
     push_state(service, now, &mut lines);
-    for (name, how) in service.record.unlike() {
-        lines.push(format!("  {name} was made {how}: not as git declares"));
-    }
     let ServiceStatus { name, record, copies, .. } = service;
     let listed = Vec::from_iter(record.data.listed());
     let offered = copies.offered.as_ref();
@@ -108,12 +107,20 @@ fn incident(found: &LaterIncident, now: DateTime<Utc>) -> String {
     }
 }
 
+/// Appends a condition that the last run of the service does not explain.
+fn push_condition(condition: &Condition, lines: &mut Vec<String>) {
+    use Kind::{Held, MadeOtherwise, Ordered, Pass};
+    if matches!(condition.kind, Pass | Held | Ordered | MadeOtherwise) {
+        let name = condition.service.as_deref().unwrap_or("renew");
+        let since = condition.since.map(|at| format!(" since {}", minute(at))).unwrap_or_default();
+        lines.push(format!("{name}: {}{since}", untrusted_text::one_line(&condition.message)));
+        lines.push(format!("  -> {}", condition.resolution));
+    }
+}
+
 /// Appends the current state of the service.
 fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<String>) {
     let ServiceStatus { name, record, .. } = service;
-    lines.extend(
-        record.order.iter().map(|order| format!("{name}: {} is ordered", order.describe())),
-    );
     lines.extend(service.answers.progress().map(|progress| format!("{name}: {progress}")));
     if let Some(removal) = &service.removal {
         return lines.push(format!("{name}: removed: {removal}"));
@@ -122,16 +129,12 @@ fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<Strin
         lines.push(format!("{name}: paused {}", pause_in_words(pause)));
         return;
     }
-    if let Some(hold) = &record.hold {
-        let since = minute(hold.since);
-        lines.push(format!("{name}: held on release {} since {since}", hold.release));
-        lines.push(format!("  -> `renew follow {name}` lets it follow git again"));
-    }
     match &service.history.last {
         Some(last) if last.result == Known(Outcome::Held) && record.hold.is_some() => {}
         None => lines.push(format!("{name}: never run")),
         Some(last) => {
-            lines.push(format!("{name}: {} since {}", last.result, minute(last.since)));
+            let since = minute(service.since().unwrap_or(last.since));
+            lines.push(format!("{name}: {} since {since}", service.state()));
             push_error(last.error.as_ref(), lines);
             let delays = record.delays.notes(name, now);
             lines.extend(delays.iter().map(|note| format!("  {}", record.hide_secrets(note))));
@@ -219,7 +222,8 @@ fn push_failure(
             (None, Some(until)) => format!("  {member} is tried again from {} on", minute(until)),
             (None, None) if is_advised || advises => format!("  {member} is quarantined"),
             (None, None) => {
-                format!("  {member} is quarantined until a new version or `renew retry {name}`")
+                let retry = WayOn::Retry.command(name);
+                format!("  {member} is quarantined until a new version or {retry}")
             }
         });
     }

@@ -1,0 +1,140 @@
+//! The one list of what is wrong on a host. It follows from the stored state and one look at the engine, and
+//! reads nothing itself. Views only filter and print it. `kinds` has a row for each kind of condition.
+
+mod circumstances;
+mod kinds;
+mod of_containers;
+mod of_host;
+mod of_runs;
+mod of_stacks;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Deref;
+
+use super::attention::Attention;
+use super::host::HostStatus;
+use crate::decide::way_on::WayOn;
+use crate::problem::Problem;
+use circumstances::Circumstances;
+use kinds::{Finder, Row, TABLE};
+
+pub(crate) use kinds::{Kind, Urgency};
+pub(super) use of_containers::suspensions;
+
+/// Something that is wrong, or that waits for a person.
+#[derive(Debug)]
+pub(crate) struct Condition {
+    pub kind: Kind,
+    pub urgency: Urgency,
+    /// The command that its remedy gives, if that is one of the five.
+    pub way_on: Option<WayOn>,
+    /// Its subject, its start, its description and its remedy.
+    pub words: Attention,
+}
+
+/// The conditions of a host, in the order in which views show them.
+#[derive(Debug, Default)]
+pub(crate) struct Conditions(Vec<Condition>);
+
+impl Conditions {
+    /// Lists those of a `status`. `stored` has the problems that were read beside it, and `silence` the reason
+    /// why the engine has not answered.
+    pub fn of(
+        status: &HostStatus,
+        stored: &[(Kind, Attention)],
+        silence: Option<&Problem>,
+    ) -> Conditions {
+        let have_runs_stopped = stored.iter().any(|(kind, _)| *kind == Kind::NotRunning);
+        let at = Circumstances { status, silence, have_runs_stopped };
+        let mut all = Conditions::default();
+        // Neighbouring rows about services are applied to one service after the other.
+        for rows in TABLE.chunk_by(|one, next| one.is_of_services() && next.is_of_services()) {
+            match rows[0].finder {
+                Finder::Stored => {
+                    let own = stored.iter().filter(|(kind, _)| *kind == rows[0].kind);
+                    all.add(&rows[0], own.map(|(_, words)| words.clone()));
+                }
+                Finder::Host(find) => all.add(&rows[0], find(&at)),
+                Finder::Service(_) | Finder::Parts(_) => {
+                    for service in &status.services {
+                        rows.iter().for_each(|row| all.add(row, row.find_in(service, &at)));
+                    }
+                }
+            }
+        }
+        all.drop_echo_of_engine();
+        all.withhold_remedies(status);
+        all
+    }
+
+    fn add(&mut self, row: &Row, found: impl IntoIterator<Item = Attention>) {
+        for words in found {
+            let urgency = if words.meanwhile.is_some() { Urgency::CanWait } else { row.urgency };
+            self.0.push(Condition { kind: row.kind, urgency, way_on: row.way_on, words });
+        }
+    }
+
+    /// A run may have said already that the engine does not run.
+    fn drop_echo_of_engine(&mut self) {
+        let Some(at) = self.0.iter().position(|it| it.kind == Kind::NoEngine) else { return };
+        if self.needs_human().filter(|it| it.reason == self.0[at].reason).count() > 1 {
+            self.0.remove(at);
+        }
+    }
+
+    /// The advice of an earlier run may be just what the present one is doing, or get in its way.
+    fn withhold_remedies(&mut self, status: &HostStatus) {
+        for service in status.services.iter().filter(|it| it.answers.is_deploying()) {
+            let name = &service.name;
+            for condition in self.0.iter_mut().filter(|it| it.is_about(name)) {
+                condition.way_on = None;
+                condition.words.resolution =
+                    format!("a run is at work; `renew wait {name}` follows it");
+            }
+        }
+    }
+
+    /// Drops the warnings that the owner has acknowledged.
+    pub fn silence(&mut self, is_acknowledged: impl Fn(&Attention) -> bool) {
+        self.0.retain(|it| it.urgency != Urgency::Warning || !is_acknowledged(it));
+    }
+
+    /// Those with this urgency.
+    pub fn with(&self, urgency: Urgency) -> impl Iterator<Item = &Condition> {
+        self.0.iter().filter(move |it| it.urgency == urgency)
+    }
+
+    /// Those that concern this service.
+    pub fn about<'c>(&'c self, service: &'c str) -> impl Iterator<Item = &'c Condition> {
+        self.0.iter().filter(move |it| it.is_about(service))
+    }
+
+    /// The key and the metric `needs_human`, and the exit code of `status --check`.
+    pub fn needs_human(&self) -> impl Iterator<Item = &Condition> {
+        self.0.iter().filter(|it| it.needs_human())
+    }
+
+    /// Returns true if a view may say that nothing needs a human.
+    pub fn is_all_clear(&self) -> bool {
+        self.0.iter().all(|it| matches!(it.urgency, Urgency::Warning | Urgency::Intended))
+    }
+}
+
+impl Condition {
+    pub fn needs_human(&self) -> bool {
+        matches!(self.urgency, Urgency::Urgent | Urgency::CanWait)
+    }
+
+    fn is_about(&self, service: &str) -> bool {
+        self.service.as_deref() == Some(service)
+    }
+}
+
+impl Deref for Condition {
+    type Target = Attention;
+
+    fn deref(&self) -> &Attention {
+        &self.words
+    }
+}

@@ -1,0 +1,139 @@
+//! The conditions that follow from the containers of a service. Without a daemon nobody heals one that is
+//! down, so that may need a human.
+
+use chrono::TimeDelta;
+
+use super::circumstances::Circumstances;
+use crate::answers::{Incident, IncidentKind};
+use crate::decide::answers::Health;
+use crate::decide::plan::StopTool;
+use crate::state::StoredKey::Known;
+use crate::state::{LeftDown, Record};
+use crate::status::attention::Attention;
+use crate::status::host::HostStatus;
+use crate::status::service::ServiceStatus;
+
+/// A backup that keeps a container stopped for longer has probably died.
+const BACKUP_MAX: TimeDelta = TimeDelta::hours(6);
+
+/// The outages that nobody has caused on purpose, and that no timer will heal.
+pub(super) fn down(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
+    let urgent = outages(service, at.status).filter(|it| !can_wait(it, at.status));
+    urgent.map(|outage| describe(service, &outage)).collect()
+}
+
+/// The other outages.
+pub(super) fn stopped(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
+    let harmless = outages(service, at.status).filter(|it| can_wait(it, at.status));
+    harmless.map(|outage| describe(service, &outage)).collect()
+}
+
+pub(super) fn bad_health(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let health = service.answers.health();
+    health.is_bad().then(|| service.attention(health.name(), format!("it is {health}"), ""))
+}
+
+pub(super) fn overdue_backups(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
+    let last_look = service.last_run.map(|run| run.at).or(service.since());
+    let last_look = last_look.filter(|_| seen_now(service, at.status).is_none());
+    let is_overdue = |entry: &&LeftDown| {
+        entry.stopped_by == Some(Known(StopTool::Backup))
+            && last_look.unwrap_or(at.status.at) - entry.since > BACKUP_MAX
+    };
+    let mut found = Vec::new();
+    for LeftDown { compose_service: member, since, .. } in
+        service.record.left_down.iter().filter(is_overdue)
+    {
+        let hours = BACKUP_MAX.num_hours();
+        let message = format!("{member} has been stopped for a backup for more than {hours} hours");
+        let resolution = format!(
+            "look at the log of docker-volume-backup; if no backup runs, \
+             `renew compose {} -- start {member}`",
+            service.name
+        );
+        found.push(service.attention("backup_overdue", message, resolution).began(*since));
+    }
+    found
+}
+
+pub(super) fn failed_reruns(service: &ServiceStatus, _: &Circumstances<'_>) -> Vec<Attention> {
+    let describe = |entry: &LeftDown| {
+        let (name, member) = (&service.name, &entry.compose_service);
+        let resolution = format!("look at `renew compose {name} -- logs {member}`");
+        service.attention("rerun_failed", entry.describe(), resolution).began(entry.since)
+    };
+    service.record.left_down.iter().filter(|it| it.stopped_by.is_none()).map(describe).collect()
+}
+
+/// Returns true if nothing speaks against the last run's word that the release runs.
+pub(super) fn is_known_to_run(service: &ServiceStatus, at: &Circumstances<'_>) -> bool {
+    !at.have_runs_stopped
+        && at.doubt().is_none()
+        && !service.answers.health().is_bad()
+        && outages(service, at.status).next().is_none()
+}
+
+/// The stops of tools that the engine shows; `None` if those of the record stand.
+pub fn suspensions(service: &ServiceStatus, host: &HostStatus) -> Option<Vec<LeftDown>> {
+    let entries = seen_now(service, host)?.filter_map(|incident| match &incident.what {
+        IncidentKind::Suspended(entry) => Some(entry.clone()),
+        _ => None,
+    });
+    Some(entries.collect())
+}
+
+/// The containers that should run and do not. The stop of a tool is no outage. A daemon heals at once, so
+/// beside it only the stops count that its last run has left alone.
+fn outages(service: &ServiceStatus, host: &HostStatus) -> impl Iterator<Item = Incident> {
+    use IncidentKind::{Exited, Suspended, Unhealthy};
+    let mut all = Vec::from_iter(seen_now(service, host).into_iter().flatten().cloned());
+    if host.live.is_some() && service.is_believed_to_run() {
+        all.extend(recorded_stops(&service.record));
+    }
+    all.into_iter()
+        .filter(|it| !matches!(it.what, Exited { runs: true, .. } | Unhealthy | Suspended(_)))
+}
+
+/// The incidents of the compose services that should run; `None` unless the look at the engine decides.
+fn seen_now<'s>(
+    service: &'s ServiceStatus,
+    host: &HostStatus,
+) -> Option<impl Iterator<Item = &'s Incident> + use<'s>> {
+    let sight = service.answers.sight.as_ref();
+    let sight = sight.filter(|_| host.live.is_none() && service.is_believed_to_run())?;
+    Some(sight.incidents.iter().filter_map(|(key, incident)| {
+        let runs =
+            matches!(sight.health[key], Health::Healthy | Health::Running | Health::Starting);
+        let past = service.record.service(key)?;
+        // One of several replicas may be stopped beside those that run.
+        (!past.completed && (!runs || past.replicas > 1)).then_some(incident)
+    }))
+}
+
+/// The stops on purpose that the last run has left alone, except those of a tool.
+fn recorded_stops(record: &Record) -> impl Iterator<Item = Incident> {
+    record.services().filter_map(|(key, known)| {
+        let at = known.containers.iter().find_map(|id| record.stopped.get(id).copied())?;
+        let by_tool = record.left_down.iter().any(|entry| entry.compose_service == key.service);
+        let is_own = record.data.stopped.contains(&key);
+        let what = if is_own { IncidentKind::StoppedForData } else { IncidentKind::Stopped };
+        (!by_tool).then_some(Incident { compose_service: key.service, what, at: Some(at) })
+    })
+}
+
+/// Returns true if a person has caused an outage, or if a run will end it.
+fn can_wait(outage: &Incident, host: &HostStatus) -> bool {
+    matches!(outage.what, IncidentKind::Stopped | IncidentKind::Paused)
+        || host.timer.is_some()
+        || host.live.is_some()
+}
+
+fn describe(service: &ServiceStatus, outage: &Incident) -> Attention {
+    let name = &service.name;
+    let message = format!("{} is down: {}", outage.compose_service, outage.what.describe());
+    let resolution = format!(
+        "`renew sync {name}` heals it, as far as `heal` and `mode` allow; else run \
+         `renew compose {name} -- up -d`"
+    );
+    Attention { since: outage.at, ..service.attention("down", message, resolution) }
+}

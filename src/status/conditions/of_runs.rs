@@ -1,0 +1,182 @@
+//! The conditions that follow from the last run of a service, and from what a person has ordered.
+
+use chrono::{DateTime, Local, Utc};
+
+use super::circumstances::Circumstances;
+use super::of_containers::is_known_to_run;
+use crate::decide::answers::WaitsFor;
+use crate::decide::outcome::{Gate, Outcome};
+use crate::decide::plan::{Reason, ServiceKey};
+use crate::decide::way_on::WayOn;
+use crate::problem::Cause;
+use crate::state::StoredKey::Known;
+use crate::state::history::{RunStatus, Sighting};
+use crate::state::{OrderStage, Pause};
+use crate::status::attention::Attention;
+use crate::status::service::ServiceStatus;
+
+pub(super) fn overdue(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    Some(Attention::from_stored(Some(&service.name), service.overdue.clone()?))
+}
+
+pub(super) fn held(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let hold = service.record.hold.as_ref()?;
+    let message = format!("held on release {}", hold.release);
+    let resolution = format!("push a fix first; then {}", WayOn::Follow.advice(&service.name));
+    Some(service.attention("held", message, resolution).began(hold.since))
+}
+
+pub(super) fn ordered(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let order = service.record.order.as_ref()?;
+    let (state, advice) = match order.stage {
+        OrderStage::Open => {
+            let follow = WayOn::Follow.command(&service.name);
+            ("has not begun", format!(", unless {follow} calls it off"))
+        }
+        _ => ("is unfinished", String::new()),
+    };
+    let message = format!("{} is ordered, and {state}", order.describe());
+    let resolution = format!("the next run goes on with it{advice}");
+    Some(service.attention(Cause::RollbackOpen.key(), message, resolution).began(order.since))
+}
+
+pub(super) fn paused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let pause = service.paused.as_ref().filter(|pause| pause.until.is_none())?;
+    Some(describe_pause(service, pause, "without an end"))
+}
+
+pub(super) fn paused_for_a_time(
+    service: &ServiceStatus,
+    _: &Circumstances<'_>,
+) -> Option<Attention> {
+    let pause = service.paused.as_ref().filter(|pause| pause.until.is_some())?;
+    Some(describe_pause(service, pause, "for a time"))
+}
+
+/// A change has failed, and is not tried again for now.
+pub(super) fn quarantined(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<Attention> {
+    failure(service, last_run(service).filter(|last| is_quarantined(service, last))?, at)
+}
+
+/// Any other error of the last run.
+pub(super) fn failed(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<Attention> {
+    failure(service, last_run(service).filter(|last| !is_quarantined(service, last))?, at)
+}
+
+pub(super) fn gate(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let last = last_run(service).filter(|it| is_refused(it) && it.gate == Known(Gate::Refused))?;
+    let message = "too few of health.peer_urls answer for a change";
+    let resolution = "check the other hosts; the next run asks again";
+    Some(service.attention("gate", message, resolution).began(last.since))
+}
+
+pub(super) fn refused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let name = &service.name;
+    if is_accepted(service) {
+        return None;
+    }
+    if let Some(request) = &service.record.pending.consent.request {
+        return refusal(service, request.describe(), request.advice(name));
+    }
+    let accept = WayOn::Accept.command(name);
+    let resolution = format!("`renew plan` says why; {accept} lets the next run make it");
+    refusal(service, "a change is refused".to_owned(), resolution)
+}
+
+/// A refusal that has its answer, and no run since.
+pub(super) fn accepted(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let resolution = format!("the next run makes it, or `renew sync {}` does now", service.name);
+    let found = refusal(service, "a refused change was accepted".to_owned(), resolution);
+    found.filter(|_| is_accepted(service))
+}
+
+pub(super) fn approval(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let request = service.record.approvals.request.as_ref()?;
+    let (changes, advice) = (request.changes.join("; "), request.advice(&service.name));
+    Some(service.attention(Cause::NeedsApproval.key(), changes, advice))
+}
+
+/// An image that a person has to build.
+pub(super) fn build(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let wait = service.waits().iter().find(|it| it.reason == Known(Reason::NeedsBuild))?;
+    Some(service.attention(Reason::NeedsBuild.name(), &wait.detail, ""))
+}
+
+fn describe_pause(service: &ServiceStatus, pause: &Pause, length: &str) -> Attention {
+    let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let resolution = WayOn::Resume.advice(&service.name);
+    service.attention("paused", format!("paused {length}{why}"), resolution).began(pause.since)
+}
+
+/// The last run, unless a pause has put it aside.
+fn last_run(service: &ServiceStatus) -> Option<&RunStatus> {
+    service.history.last.as_ref().filter(|_| service.paused.is_none())
+}
+
+fn is_quarantined(service: &ServiceStatus, last: &RunStatus) -> bool {
+    let cause = last.error.as_ref().map(|error| Cause::from_key(&error.reason));
+    let is_not_tried = last.result == Known(Outcome::RolledBack)
+        || matches!(cause, Some(Cause::Quarantined | Cause::RetriedLater));
+    is_not_tried && !service.record.quarantine.is_empty()
+}
+
+fn failure(service: &ServiceStatus, last: &RunStatus, at: &Circumstances<'_>) -> Option<Attention> {
+    let error = last.error.as_ref()?;
+    // The message is about a container that is gone by now.
+    let is_undone = last.result == Known(Outcome::RolledBack);
+    let lead = if is_undone { "a change was rolled back: " } else { "" };
+    let mut part =
+        service.attention(&error.reason, format!("{lead}{}", error.message), &error.resolution);
+    if let Some(seen) = seen_after_rollback(service) {
+        for ServiceKey { service: member, .. } in &seen.down {
+            part.message.push_str(&format!("; {member} is down"));
+        }
+        let runs = seen.release_runs && is_known_to_run(service, at);
+        part.meanwhile = runs.then(|| running_version(service, at.status.at));
+    }
+    Some(part.began(last.since))
+}
+
+fn is_refused(last: &RunStatus) -> bool {
+    last.error.is_none() && last.result == Known(Outcome::Refused)
+}
+
+fn is_accepted(ServiceStatus { record, answers, .. }: &ServiceStatus) -> bool {
+    let awaits = |what| answers.all().iter().any(|it| it.waits_for() == Some(&Known(what)));
+    !record.accepted.is_empty() && awaits(WaitsFor::NextRun) && !awaits(WaitsFor::Accept)
+}
+
+/// Gives these words to the refusal of the last run, if it had one. An error may stand in front of it.
+fn refusal(service: &ServiceStatus, message: String, resolution: String) -> Option<Attention> {
+    let last = last_run(service)?;
+    let part = service.attention("refused", message, resolution);
+    if is_refused(last) {
+        return (last.gate != Known(Gate::Refused)).then(|| part.began(last.since));
+    }
+    let is_hidden = last.error.is_some()
+        && last.waits.iter().any(|it| it.reason == Known(Reason::Refused))
+        && service.record.pending.consent.request.is_some();
+    is_hidden.then_some(part)
+}
+
+/// The containers as the last run saw them, if its problem is a change that was rolled back, and no
+/// other change has begun since.
+fn seen_after_rollback(status: &ServiceStatus) -> Option<&Sighting> {
+    let last = status.history.last.as_ref()?;
+    let went_back = matches!(last.result, Known(Outcome::RolledBack | Outcome::Quarantined));
+    let mut attempts = status.record.attempts.values().flatten();
+    status.history.seen.as_ref().filter(|_| went_back && attempts.all(|(_, one)| one.ended))
+}
+
+/// Says that the current release runs, and how old it is.
+fn running_version(status: &ServiceStatus, now: DateTime<Utc>) -> String {
+    let (release, today) = (status.record.release, now.with_timezone(&Local).date_naive());
+    let day = status.history.released.get(&release).map(|at| at.with_timezone(&Local).date_naive());
+    let version = match day {
+        Some(day) if day == today => "version of earlier today".to_owned(),
+        Some(day) if day.succ_opt() == Some(today) => "version of yesterday".to_owned(),
+        Some(day) => format!("version of {day}"),
+        None => "last good version".to_owned(),
+    };
+    format!("the {version} runs (release {release})")
+}

@@ -1,0 +1,230 @@
+//! Reads all that the views know of a host: no request, no lock, no write. Callers add a look at the engine.
+
+use std::ops::Deref;
+use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
+
+use chrono::{DateTime, Utc};
+
+use super::attention::Attention;
+use super::conditions::{Condition, Conditions, Kind, Urgency, suspensions};
+use super::host::HostStatus;
+use super::live::Live;
+use super::pushed::PushStatus;
+use super::self_update::UpdateStatus;
+use super::service::ServiceStatus;
+use super::{leases, runner, unmanaged};
+use crate::answers::EngineSight;
+use crate::config::{Config, risks};
+use crate::events::{self, Concern, OpenProblem};
+use crate::problem::{Cause, MEND_DISK, Problem, free_space};
+use crate::state::head::Head;
+use crate::state::slot_dir::SlotDir;
+use crate::state::{SavedWorkEntry, StateDir, known_services, local_work, pass_problems};
+use crate::sys::child_record::ChildRecord;
+use crate::sys::fs::is_full;
+use crate::sys::mount_table::is_read_only;
+use crate::sys::{marks, zone};
+
+/// The facts about a host, before they are judged.
+pub(crate) struct Survey<'c> {
+    pub config: &'c Config,
+    /// Its lists of conditions are still empty.
+    pub status: HostStatus,
+    /// The problems that were read beside it.
+    stored: Vec<(Kind, Attention)>,
+    /// The reason why the engine has not answered.
+    silence: Option<Problem>,
+}
+
+/// A status with the conditions from which its lists were filtered.
+#[derive(Default)]
+pub(crate) struct Overview {
+    pub status: HostStatus,
+    pub conditions: Conditions,
+}
+
+impl HostStatus {
+    /// Reads the stored status of the services of `config`, and adds the daemon's `live` status.
+    pub fn read(config: &Config, now: DateTime<Utc>, live: Option<Live>) -> HostStatus {
+        Survey::read(config, now, live).overview().status
+    }
+}
+
+impl<'c> Survey<'c> {
+    /// Reads the state of the services of `config`, and adds the daemon's `live` status.
+    pub fn read(config: &'c Config, now: DateTime<Utc>, live: Option<Live>) -> Survey<'c> {
+        let booted_at = marks::booted_at(now);
+        let status = HostStatus { at: now, booted_at, live, ..HostStatus::default() };
+        let mut survey = Survey { config, status, stored: Vec::new(), silence: None };
+        survey.add(Kind::TimeZone, bad_time_zone());
+        survey.add(Kind::Disk, unwritable_disks(config));
+        survey.add(Kind::Risk, risks::list(config).into_iter().map(|(_, risk)| risk.into()));
+        let state = StateDir::at(&config.state_dir);
+        if survey.readable(state.check()).is_some() {
+            survey.read_host(&state);
+            survey.read_services(state);
+        }
+        survey
+    }
+
+    fn read_host(&mut self, state: &StateDir) {
+        self.add(Kind::Delivery, delivery_warnings(self.config, state));
+        self.add(Kind::Download, download_warning(state));
+        let of_pass = self.readable(pass_problems::load(state)).into_iter().flatten();
+        self.add(Kind::Pass, of_pass.map(|problem| Attention::from_stored(None, problem)));
+        self.status.pushed = self.readable(PushStatus::read(self.config, state)).flatten();
+        let slots = SlotDir::at(&self.config.state_dir);
+        if slots.path.exists()
+            && let Some((status, conditions)) = self.readable(UpdateStatus::read(&slots))
+        {
+            self.status.self_update = Some(status);
+            self.add(Kind::SelfUpdate, conditions);
+        }
+        self.status.put_aside =
+            local_work::load(state).into_iter().filter(SavedWorkEntry::exists).collect();
+        for (slot, attention) in leases::read(state) {
+            self.add(if slot.needs_human { Kind::KeptSlot } else { Kind::OpenSlot }, [attention]);
+            self.status.leases.push(slot);
+        }
+    }
+
+    fn read_services(&mut self, state: StateDir) {
+        let (config, now) = (self.config, self.status.at);
+        let (files, heirs) = (config.identifying_files(), config.heirs());
+        let former = known_services::former_with_heirs(&state, &config.path, &files, &heirs);
+        for name in &former.removed {
+            let record = state.record(name).unwrap_or_default();
+            self.add(Kind::Removed, unmanaged::of_removed(name, &record));
+        }
+        let state = state.under_former_names(&former.renamed);
+        let head = Head::load(&state, &config.path).map(Arc::new);
+        for service in config.here() {
+            let stored = self.readable(ServiceStatus::read(&state, service, head.clone(), now));
+            self.status.services.extend(stored);
+        }
+        self.add(Kind::SharedTag, unmanaged::of_shared_tags(&self.status.services));
+        self.add(Kind::Unmanaged, unmanaged::warnings(config, &state, &self.status));
+        if self.status.live.is_none() {
+            self.status.timer = runner::timer(config, &self.status.services, now);
+            self.add(Kind::NotRunning, runner::stopped(config, &self.status));
+        }
+    }
+
+    /// Notes it if something could not be `read`.
+    fn readable<T>(&mut self, read: Result<T, Problem>) -> Option<T> {
+        read.map_err(|problem| self.status.problems.push(problem)).ok()
+    }
+
+    /// Adds problems of one kind.
+    pub fn add(&mut self, kind: Kind, found: impl IntoIterator<Item = Attention>) {
+        self.stored.extend(found.into_iter().map(|words| (kind, words)));
+    }
+
+    /// Keeps only the named services, and what concerns them or the whole host. No name means all.
+    pub fn select(&mut self, names: &[String]) {
+        if !names.is_empty() {
+            self.status.select(names);
+            self.stored.retain(|(_, it)| it.service.as_ref().is_none_or(|it| names.contains(it)));
+        }
+    }
+
+    /// Adds a `look` at the engine. The health of a service that it lacks stays unknown.
+    pub fn see(&mut self, look: Result<&EngineSight, &Problem>) {
+        self.silence = look.err().cloned();
+        for index in 0..self.status.services.len() {
+            let service = &mut self.status.services[index];
+            service.answers.sight = look.ok().and_then(|sight| sight.get(&service.name).cloned());
+            if let Some(entries) = suspensions(&self.status.services[index], &self.status) {
+                let left_down = &mut self.status.services[index].record.left_down;
+                left_down.retain(|entry| entry.stopped_by.is_none());
+                left_down.extend(entries);
+            }
+        }
+    }
+
+    /// Judges the facts.
+    pub fn overview(self) -> Overview {
+        let Survey { config, mut status, stored, silence } = self;
+        let mut conditions = Conditions::of(&status, &stored, silence.as_ref());
+        conditions.silence(|it| config.acknowledges_key(it.service.as_deref(), &it.reason));
+        let words = |condition: &Condition| condition.words.clone();
+        status.needs_human = conditions.needs_human().map(words).collect();
+        status.warnings = conditions.with(Urgency::Warning).map(words).collect();
+        Overview { status, conditions }
+    }
+}
+
+impl Overview {
+    /// That of a host whose configuration cannot be read.
+    pub fn of_errors(problems: Vec<Problem>, at: DateTime<Utc>) -> Overview {
+        let status = HostStatus { problems, at, ..HostStatus::default() };
+        Overview { conditions: Conditions::of(&status, &[], None), status }
+    }
+}
+
+impl Deref for Overview {
+    type Target = HostStatus;
+
+    fn deref(&self) -> &HostStatus {
+        &self.status
+    }
+}
+
+fn bad_time_zone() -> Option<Attention> {
+    let message = format!("{}: times are in UTC", zone::check().err()?);
+    Some(Attention::new(None, "time_zone", message, "correct TZ or /etc/localtime"))
+}
+
+/// Describes the disks of the state directory and of the clone that are read-only or full, each once.
+/// The status has to look by itself, since a run cannot record anything on such a disk.
+fn unwritable_disks(config: &Config) -> Vec<Attention> {
+    let mut dirs = vec![
+        (&config.state_dir, "no run can record anything, so this status may be out of date"),
+        (&config.repo.dir, "no commit can be fetched"),
+    ];
+    dirs.retain(|(dir, _)| is_read_only(dir) || is_full(dir));
+    dirs.dedup_by_key(|(dir, _)| dir.metadata().map(|meta| meta.dev()).ok());
+    let mut parts = Vec::new();
+    for (dir, consequence) in dirs {
+        let (cause, condition, resolution) = if is_read_only(dir) {
+            (Cause::DiskReadOnly, "read-only", MEND_DISK.to_owned())
+        } else {
+            (Cause::DiskFull, "full", free_space(dir))
+        };
+        let message = format!("the disk of {} is {condition}: {consequence}", dir.display());
+        parts.push(Attention::new(None, cause.key(), message, resolution));
+    }
+    parts
+}
+
+/// Says that the services are judged against an older commit than the remote has.
+fn download_warning(state: &StateDir) -> Option<Attention> {
+    ChildRecord::read(&state.running_download()).filter(ChildRecord::is_alive)?;
+    let message = "a new commit is still being downloaded";
+    Some(Attention::new(
+        None,
+        Cause::Downloading.key(),
+        message,
+        "it is deployed when it has arrived",
+    ))
+}
+
+/// Lists the receivers whose last notice was lost, and a heartbeat that fails.
+fn delivery_warnings(config: &Config, state: &StateDir) -> Vec<Attention> {
+    let mut warnings = Vec::new();
+    for OpenProblem { concern, problem, .. } in events::open_problems(state) {
+        let is_heartbeat = Cause::from_key(&problem.reason) == Cause::Heartbeat;
+        let advice = if matches!(concern, Concern::Receiver(index) if index < config.notify.len()) {
+            "check that receiver; the next notice that reaches it ends this warning"
+        } else if is_heartbeat && config.heartbeat.is_some() {
+            "check heartbeat.url"
+        } else {
+            continue;
+        };
+        warnings.push(
+            Attention::new(None, &problem.reason, problem.message, advice).began(problem.since),
+        );
+    }
+    warnings
+}
