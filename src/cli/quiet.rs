@@ -1,6 +1,9 @@
 //! Decides whether an unattended sync prints its report. Cron mails all output, and nobody reads
 //! mail that comes every few minutes. A problem is therefore reported when it begins, changes or
 //! ends, and in between at growing intervals. Prints nothing itself.
+//!
+//! The ledger of the event stream decides what is news, as it does for the notices and the log. But a daemon
+//! or a typed sync may have been first to find that news, so `said.json` notes how far the mail has got.
 
 use std::path::Path;
 
@@ -10,11 +13,11 @@ use super::render::is_news;
 use super::untrusted_text::one_line;
 use crate::decide::plan::Reason;
 use crate::decide::repeat::is_due;
-use crate::events::{EventName, Lasting};
+use crate::events::{Concern, EventName, Lasting, OpenProblem};
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::{Outcome, Report, ServiceReport};
 use crate::state::StateDir;
-use crate::state::reported::{ReportedProblem, ReportedProblems, Said};
+use crate::state::reported::{self, ReportedProblem, ReportedProblems};
 use crate::status::time::ago;
 
 /// The reader of a sync's output.
@@ -35,21 +38,22 @@ pub enum SyncOutput {
     All(Vec<String>),
 }
 
-/// Compares a report with the problems reported before, and stores those that are reported now.
+/// Compares a report with the problems reported before, and stores those that are reported now. `ledger` has
+/// the open problems after it, and
 /// `names` are the services that the command line asked for.
 pub fn choose_output(
     report: &Report,
     names: &[String],
-    state: Option<&Path>,
+    (state, ledger): (Option<&Path>, &[OpenProblem]),
     audience: Audience,
     now: DateTime<Utc>,
 ) -> SyncOutput {
     let state =
         state.map(StateDir::at).filter(|state| state.root().exists() && state.check().is_ok());
-    let before = state.as_ref().map(Said::read).unwrap_or_default();
-    let (output, after) = compare(report, names, &before, audience, now);
+    let before = state.as_ref().map(reported::load).unwrap_or_default();
+    let (output, after) = compare(report, names, (&before, ledger), audience, now);
     if let Some(state) = state.filter(|_| after != before)
-        && let Err(problem) = after.store(&state)
+        && let Err(problem) = reported::save(&state, after)
     {
         log::debug!("{problem}");
     }
@@ -59,42 +63,43 @@ pub fn choose_output(
 fn compare(
     report: &Report,
     names: &[String],
-    before: &Said,
+    (before, ledger): (&ReportedProblems, &[OpenProblem]),
     audience: Audience,
     now: DateTime<Utc>,
-) -> (SyncOutput, Said) {
+) -> (SyncOutput, ReportedProblems) {
     let has_begun = report.commit.is_some() || report.problems.is_empty();
     // A pass may not begin because of a wrong name. Only the same command line can resolve that.
     let asked = names.join(" ");
-    let (found, further) =
-        current_problems(report, if has_begun { "" } else { &asked }, before, now);
+    let (mut found, mut further) = (ReportedProblems::new(), Vec::new());
+    for (key, concern, lasting) in problems(report, if has_begun { "" } else { &asked }) {
+        let open = ledger.iter().find(|it| it.concern == concern && !lasting.is_inconclusive());
+        let known = before.get(&key).filter(|said| is_told(said, &lasting, open, now)).cloned();
+        if known.is_none() {
+            further.extend(lasting.beside().map(|it| format!("{key}: {}", one_line(&it))));
+        }
+        let news = open.map_or_else(|| lasting.reported(now), |open| open.problem.clone());
+        found.insert(key, known.unwrap_or(ReportedProblem { since: news.reported_at, ..news }));
+    }
     let mut after = before.clone();
     let mut resolved = Vec::new();
-    for (key, entry) in &before.problems {
+    for (key, entry) in before {
         let is_own = key.split_once(' ').is_none_or(|(_, names)| names == asked);
         let checked = has_begun && key.starts_with('~') && is_own
             || report.services.iter().any(|service| service.name == *key);
-        if checked && !found.problems.contains_key(key) {
-            after.problems.remove(key);
-            after.faults.remove(key);
+        let is_open = ledger.iter().any(|it| it.concern == Concern::Service(key.clone()));
+        if checked && !is_open && !found.contains_key(key) {
+            after.remove(key);
             if Cause::from_key(&entry.reason) != Cause::Busy {
                 resolved.push(resolved_line(key, entry, now));
             }
         }
     }
-    // A problem that goes on may have lost a fault, whose return is news.
-    for (key, faults) in &found.faults {
-        if found.problems.get(key) == before.problems.get(key) {
-            after.faults.insert(key.clone(), faults.clone());
-        }
-    }
-    let remarks = new_remarks(report, &mut after.problems, now);
+    let remarks = new_remarks(report, &mut after, now);
     if audience == Audience::Attended {
         return (SyncOutput::All(Vec::new()), after);
     }
-    let any_due = found.problems.iter().any(|(key, entry)| match before.problems.get(key) {
-        Some(known) => is_due(known.since, known.reported_at, now) || known.since != entry.since,
-        None => true,
+    let any_due = found.iter().any(|(key, entry)| {
+        before.get(key) != Some(entry) || is_due(entry.since, entry.reported_at, now)
     });
     let prints = !resolved.is_empty()
         || any_due
@@ -104,11 +109,10 @@ fn compare(
     if !prints {
         return (SyncOutput::Nothing, after);
     }
-    for (key, entry) in found.problems {
-        after.problems.insert(key, ReportedProblem { reported_at: now, ..entry });
+    for (key, entry) in found {
+        after.insert(key, ReportedProblem { reported_at: now, ..entry });
     }
-    after.problems.extend(remarks);
-    after.faults.extend(found.faults);
+    after.extend(remarks);
     (SyncOutput::All([resolved, further].concat()), after)
 }
 
@@ -147,44 +151,43 @@ fn new_remarks(
     found
 }
 
-/// All current problems, keyed by service or, for problems of the pass, by `~`, the reason and
-/// any `names`. A continuing problem keeps its start time and its first message. Also returns a line
-/// for each new failure that the error of its run does not name.
-fn current_problems(
-    report: &Report,
-    names: &str,
-    before: &Said,
-    now: DateTime<Utc>,
-) -> (Said, Vec<String>) {
+/// The problems of a report, each with its key and its concern in the ledger. The key is the name of a
+/// service or, for a problem of the pass, `~`, the reason and any `names`.
+fn problems(report: &Report, names: &str) -> Vec<(String, Concern, Lasting)> {
     let mut found = Vec::new();
-    for problem in report.problems.iter().filter(|problem| problem.trouble != Trouble::Interrupted)
-    {
+    for problem in report.problems.iter().filter(|it| it.trouble != Trouble::Interrupted) {
         let key = format!("~{} {names}", problem.cause).trim_end().to_owned();
-        found.push((key, Lasting::of(problem, Outcome::Failed)));
+        let lasting = Lasting::of(problem, Outcome::Failed);
+        found.push((key, Concern::Pass(lasting.reason.clone()), lasting));
     }
     for service in &report.services {
-        found.extend(service.lasting().map(|lasting| (service.name.clone(), lasting)));
+        let Some(lasting) = service.lasting() else { continue };
+        let is_shared = lasting.is_of_engine() && service.tried.is_empty();
+        let concern =
+            if is_shared { Concern::Engine } else { Concern::Service(service.name.clone()) };
+        found.push((service.name.clone(), concern, lasting));
     }
-    let mut current = Said::default();
-    let mut further = Vec::new();
-    for (key, lasting) in found {
-        let known = before.problems.get(&key);
-        // A locked service was not examined, so its known problem remains.
-        if let Some(known) = known.filter(|_| Cause::from_key(&lasting.reason) == Cause::Busy) {
-            current.problems.insert(key, known.clone());
-            continue;
-        }
-        let comparison = lasting.compare(known, before.faults.get(&key));
-        for finding in &comparison.beside {
-            further.push(format!("{key}: {}", one_line(&finding.describe())));
-        }
-        let continued = known.filter(|_| comparison.is_known()).cloned();
-        if !key.starts_with('~') {
-            current.faults.insert(key.clone(), comparison.faults);
-        }
-        current.problems.insert(key, continued.unwrap_or_else(|| lasting.reported(now)));
-    }
-    (current, further)
+    found
+}
+
+/// Returns true if a mail has `said` the latest news of a problem that is `open` in the ledger. That does not
+/// hold a locked service or a wrong command line, so those are known by their words.
+fn is_told(
+    said: &ReportedProblem,
+    found: &Lasting,
+    open: Option<&OpenProblem>,
+    now: DateTime<Utc>,
+) -> bool {
+    let Some(OpenProblem { problem: news, event, .. }) = open else {
+        return Cause::from_key(&found.reason) == Cause::Busy || found.continues(said);
+    };
+    // Earlier releases noted the time of the mail, and not that of the news.
+    let is_later = (news.reported_at..=now).contains(&said.reported_at)
+        && [&news.reason, &found.reason].contains(&&said.reason);
+    // The ledger renames a failure for the receivers that ask only for quarantines.
+    let is_renamed =
+        event.as_deref() == Some(EventName::Quarantined.name()) && found.continues(said);
+    said.since == news.reported_at || is_later || is_renamed
 }
 
 /// Returns true if a run changed or adopted something successfully.
@@ -221,108 +224,4 @@ pub fn has_news(report: &Report) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use chrono::{DateTime, TimeDelta, Utc};
-
-    use super::Audience::{Attended, Unattended};
-    use super::{SyncOutput, compare};
-    use crate::events::Findings;
-    use crate::problem::{Cause, Problem};
-    use crate::reconcile::{Outcome, Report, ServiceReport};
-    use crate::state::reported::Said;
-
-    fn at(minutes: i64) -> DateTime<Utc> {
-        DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes)
-    }
-
-    fn report(result: Outcome, error: Option<Problem>, commit: &str) -> Report {
-        let mut service = ServiceReport { error, ..ServiceReport::new("app") };
-        service.result = Some(result);
-        commit.clone_into(&mut service.baseline.commit);
-        Report { services: vec![service], ..Report::default() }
-    }
-
-    #[test]
-    fn a_problem_is_printed_when_it_begins_changes_and_ends() {
-        let bad = |message: &str| Some(Problem::engine(Cause::Exited, message, "look"));
-        let waits = |message: &str| {
-            let message = format!("not tried again: it failed at 12:05 UTC: {message}");
-            Some(Problem::engine(Cause::Quarantined, message, "push another"))
-        };
-        let busy =
-            || Some(Problem::new(crate::problem::Trouble::Busy, Cause::Busy, "busy", "wait"));
-        let mut reported = Said::default();
-        for (minute, report, audience, prints) in [
-            (0, report(Outcome::Ok, None, "a"), Unattended, false),
-            (3, report(Outcome::RolledBack, bad("web exited"), "b"), Unattended, true),
-            (6, report(Outcome::Quarantined, waits("web exited"), "b"), Unattended, false),
-            (7, report(Outcome::Quarantined, waits("web exited"), "b"), Attended, true),
-            (9, report(Outcome::Skipped, busy(), "b"), Unattended, false),
-            (12, report(Outcome::Quarantined, waits("web exited"), "c"), Unattended, false),
-            (62, report(Outcome::Quarantined, waits("web exited"), "c"), Unattended, false),
-            (63, report(Outcome::Quarantined, waits("web exited"), "c"), Unattended, true),
-            (66, report(Outcome::Quarantined, waits("web exited"), "c"), Unattended, false),
-            (69, report(Outcome::RolledBack, bad("web exited"), "d"), Unattended, true),
-            (72, report(Outcome::Failed, bad("db exited"), "d"), Unattended, true),
-            (75, report(Outcome::Ok, None, "e"), Unattended, true),
-            (78, report(Outcome::Ok, None, "e"), Unattended, false),
-            (81, report(Outcome::Skipped, busy(), "e"), Unattended, true),
-            (84, report(Outcome::Ok, None, "e"), Unattended, false),
-        ] {
-            let (output, after) = compare(&report, &[], &reported, audience, at(minute));
-            assert_eq!(output != SyncOutput::Nothing, prints, "minute {minute}: {reported:?}");
-            reported = after;
-        }
-        assert_eq!(reported, Said::default());
-    }
-
-    #[test]
-    fn a_second_failure_is_printed_once_each_time_it_begins() {
-        let second = || SyncOutput::All(vec!["app: web fails too: web exited".to_owned()]);
-        let mut reported = Said::default();
-        for (minute, failing, audience, expected) in [
-            (0, &["db"][..], Unattended, SyncOutput::All(Vec::new())),
-            (1, &["db", "web"], Attended, SyncOutput::All(Vec::new())),
-            (2, &["db", "web"], Unattended, second()),
-            (3, &["db", "web"], Unattended, SyncOutput::Nothing),
-            (4, &["db"], Unattended, SyncOutput::Nothing),
-            (5, &["db", "web"], Unattended, second()),
-            (6, &["web"], Unattended, SyncOutput::Nothing),
-        ] {
-            let failures = Findings::exited(failing);
-            let mut report = report(Outcome::Failed, Some(failures.all[0].problem.clone()), "a");
-            report.services[0].remarks.get_or_insert_default().failures = failures;
-            let (output, after) = compare(&report, &[], &reported, audience, at(minute));
-            assert_eq!(output, expected, "minute {minute}");
-            reported = after;
-        }
-    }
-
-    #[test]
-    fn a_recovery_seen_in_an_attended_run_is_not_reported_again() {
-        let bad = report(Outcome::Failed, Some(Problem::engine(Cause::Exited, "web", "look")), "a");
-        let (_, reported) = compare(&bad, &[], &Said::default(), Unattended, at(0));
-        let well = report(Outcome::Ok, None, "a");
-        let (output, _) = compare(&well, &[], &reported, Unattended, at(3));
-        assert_eq!(
-            output,
-            SyncOutput::All(vec!["app: resolved, it began 3 min ago: web".to_owned()])
-        );
-        let (_, reported) = compare(&well, &[], &reported, Attended, at(3));
-        assert_eq!(compare(&well, &[], &reported, Unattended, at(6)).0, SyncOutput::Nothing);
-    }
-
-    #[test]
-    fn a_mistyped_name_is_not_resolved_by_another_command_line() {
-        let unknown = Problem::setup(Cause::Config, "there is no service `ap`", "");
-        let (bad, names) = (Report { problems: vec![unknown], ..Report::default() }, ["ap".into()]);
-        let (_, reported) = compare(&bad, &names, &Said::default(), Unattended, at(0));
-        let well = report(Outcome::Ok, None, "a");
-        for (report, names, prints) in
-            [(&bad, &names[..], false), (&well, &[], false), (&well, &names, true)]
-        {
-            let (output, _) = compare(report, names, &reported, Unattended, at(3));
-            assert_eq!(output != SyncOutput::Nothing, prints, "{names:?}");
-        }
-    }
-}
+mod tests;

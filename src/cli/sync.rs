@@ -144,8 +144,8 @@ pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 
         Some(config) => Some(config.state_dir.clone()),
         None => file.map(|file| config::last_good::find_state_dir(&file.path)),
     };
-    let code =
-        print(&result.report, state_dir.as_deref(), signals.exit_code().unwrap_or(code), args);
+    let place = (result.config.as_ref(), state_dir.as_deref());
+    let code = print(&result.report, place, signals.exit_code().unwrap_or(code), args);
     // An operator's `rollback` or `retry` is no time for an update.
     if let Some(config) = result.config.as_ref().filter(|_| !args.dry_run && !args.attended) {
         self_update::after_sync(config, &result.report, signals);
@@ -188,7 +188,8 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
     {
         let healed = splay::heal(pass_request(&first.config, args, Restart::Done), signals);
         if let Some(report) = healed.filter(|_| !args.json) {
-            print(&report, Some(&first.config.state_dir), exit_code(&report), args);
+            let place = (Some(&first.config), Some(&*first.config.state_dir));
+            print(&report, place, exit_code(&report), args);
         }
         signals.sleep(delay);
         first = load()?;
@@ -426,13 +427,21 @@ pub fn exit_code(report: &Report) -> u8 {
 
 /// Prints the report: with `--json` one document and nothing else, on a terminal always, and
 /// otherwise only if it has news, since cron mails all output. Returns the exit code.
-fn print(report: &Report, state_dir: Option<&Path>, code: u8, args: &SyncArgs) -> u8 {
+fn print(
+    report: &Report,
+    (config, state_dir): (Option<&Config>, Option<&Path>),
+    code: u8,
+    args: &SyncArgs,
+) -> u8 {
     let now = SystemClock::default().now();
     let attended = args.json || args.attended || logging::is_typed();
     let audience = if attended { Audience::Attended } else { Audience::Unattended };
     let output = match args.dry_run {
         true => SyncOutput::All(Vec::new()),
-        false => choose_output(report, &args.services, state_dir, audience, now),
+        false => {
+            let ledger = config.map(events::own_problems).unwrap_or_default();
+            choose_output(report, &args.services, (state_dir, &ledger), audience, now)
+        }
     };
     let SyncOutput::All(resolved) = output else { return code };
     if args.json {

@@ -1,5 +1,4 @@
-//! A state that lasts over runs, and the rule for recognising it again. The stream and the output
-//! of an unattended sync share both.
+//! A state that lasts over runs, and the rule for recognising it again.
 //!
 //! The failure of a compose service is known by its cause and its target. Any other problem is known
 //! by the gist of its message, which is only ever compared as a whole.
@@ -37,7 +36,7 @@ pub struct Lasting {
 }
 
 /// A [`Lasting`] compared with what was reported before.
-pub(crate) struct Comparison<'a> {
+pub(super) struct Comparison<'a> {
     /// True if the error of the run is no news.
     pub is_error_known: bool,
     /// The new failures of which that error says nothing.
@@ -90,6 +89,17 @@ impl Lasting {
         matches!(Cause::from_key(&self.reason), Cause::Busy | Cause::Interrupted)
     }
 
+    /// Returns true if the engine is unusable, which all services share.
+    pub(crate) fn is_of_engine(&self) -> bool {
+        let cause = Cause::from_key(&self.reason);
+        matches!(cause, Cause::EngineNotRunning | Cause::EngineDenied | Cause::EngineTooOld)
+    }
+
+    /// Describes the failures of which its message says nothing.
+    pub(crate) fn beside(&self) -> impl Iterator<Item = String> {
+        self.found().iter().filter(|it| it.role == Role::Beside).map(Finding::describe)
+    }
+
     /// Returns true if this is still the state that was reported as `known`, as far as that can be
     /// told without the compose services.
     pub fn continues(&self, known: &ReportedProblem) -> bool {
@@ -102,7 +112,7 @@ impl Lasting {
     }
 
     /// Compares it with the `known` problem, and with the faults that were stored with that.
-    pub(crate) fn compare(
+    pub(super) fn compare(
         &self,
         known: Option<&ReportedProblem>,
         known_faults: Option<&KnownFaults>,

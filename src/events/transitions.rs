@@ -418,9 +418,7 @@ impl<'a> News<'a> {
 /// Returns true if the run did nothing because the engine is unusable. All services share that
 /// problem, and it says nothing about their own.
 fn lacks_engine(run: &RunEvent<'_>) -> bool {
-    let Some(problem) = run.problem.as_ref().filter(|_| run.change.is_none()) else { return false };
-    let cause = Cause::from_key(&problem.reason);
-    matches!(cause, Cause::EngineNotRunning | Cause::EngineDenied | Cause::EngineTooOld)
+    run.change.is_none() && run.problem.as_ref().is_some_and(Lasting::is_of_engine)
 }
 
 /// Describes tags that have gone unchecked for long, as after the expiry of a registry's token.

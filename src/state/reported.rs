@@ -7,7 +7,6 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
-use super::faults::KnownFaults;
 use super::file::StateFile;
 use crate::problem::Problem;
 
@@ -38,25 +37,10 @@ pub type ReportedProblems = BTreeMap<String, ReportedProblem>;
 
 /// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Said {
+struct Said {
     format: u32,
     #[serde(default, rename = "said")]
-    pub problems: ReportedProblems,
-    /// The failures of compose services, by service. Earlier releases did not note them.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub faults: BTreeMap<String, KnownFaults>,
-}
-
-impl Said {
-    /// Reads the file. One that cannot be read counts as empty.
-    pub fn read(state: &StateDir) -> Said {
-        Said::load_or_default(&state.root().join(NAME))
-    }
-
-    /// Writes the file, or removes it if there is no problem.
-    pub fn store(self, state: &StateDir) -> Result<(), Problem> {
-        Said { format: Said::FORMAT, ..self }.save(&state.root().join(NAME))
-    }
+    problems: ReportedProblems,
 }
 
 impl StateFile for Said {
@@ -69,15 +53,15 @@ impl StateFile for Said {
 
 /// Loads the reported problems. If the file cannot be read, they are reported again.
 pub fn load(state: &StateDir) -> ReportedProblems {
-    Said::read(state).problems
+    Said::load_or_default(&state.root().join(NAME)).problems
 }
 
-/// Stores the reported problems.
+/// Stores the reported problems, or removes the file if there is none.
 ///
 /// # Errors
 /// Fails if the file cannot be written.
 pub fn save(state: &StateDir, problems: ReportedProblems) -> Result<(), Problem> {
-    Said { problems, ..Said::default() }.store(state)
+    Said { format: Said::FORMAT, problems }.save(&state.root().join(NAME))
 }
 
 #[cfg(test)]
@@ -92,10 +76,11 @@ mod tests {
     const GOLDEN: &str = include_str!("../../tests/golden/said-v1.json");
 
     #[test]
-    fn faults_are_part_of_the_first_format() {
+    fn the_faults_of_earlier_releases_are_passed_over() {
         let golden = include_str!("../../tests/golden/said-v1-faults.json");
         let said: Said = serde_json::from_str(golden).unwrap();
-        assert_eq!(serde_json::to_string_pretty(&said).unwrap(), golden.trim_end());
+        let whole: serde_json::Value = serde_json::from_str(golden).unwrap();
+        assert_eq!(serde_json::json!(said.problems), whole["said"]);
     }
 
     #[test]
