@@ -216,6 +216,13 @@ impl ServiceAnswers {
     }
 }
 
+#[cfg(test)]
+impl ServiceAnswers {
+    pub fn put(&mut self, key: ServiceKey, position: Position) {
+        self.positions.insert(key, Some(position));
+    }
+}
+
 impl ComposeAnswer<'_> {
     pub fn is_green(&self) -> bool {
         let is_broken = matches!(self.position, Some(Position::Broken(_)));

@@ -5,6 +5,7 @@ use super::clients::clients;
 use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
+use crate::decide::way_on::WayOn;
 use crate::reconcile;
 use crate::status::time::{ago, minute};
 use crate::sys::clock::{Clock, SystemClock};
@@ -58,7 +59,8 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
             order.release
         );
         audit::record(config, "restore", name, &text);
-        let hold = order.hold.map(|_| format!(", and held there until `renew follow {name}`"));
+        let hold =
+            order.hold.map(|_| format!(", and held there until {}", WayOn::Follow.command(name)));
         Ok(format!("back {text}{}", hold.unwrap_or_default()))
     })
 }

@@ -6,6 +6,7 @@ use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::untrusted_text::one_line;
 use super::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
+use crate::decide::way_on::WayOn;
 use crate::reconcile::{self, short};
 use crate::state::DataCopy;
 use crate::status::time::{ago, minute};
@@ -72,7 +73,8 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         });
         audit::record(config, "rollback", name, &format!("to release {id} ({commit}){data}"));
         Ok(format!(
-            "back to release {id} ({commit}){data}, and held there until `renew follow {name}`"
+            "back to release {id} ({commit}){data}, and held there until {}",
+            WayOn::Follow.command(name)
         ))
     })
 }

@@ -23,7 +23,7 @@ use crate::reconcile::short;
 use crate::state::StateDir;
 use crate::state::head::Head;
 use crate::state::history::StoredProblem;
-use crate::status::{AnswersPart, HeadPart, HostStatus, ServiceStatus, Survey};
+use crate::status::{AnswersPart, HeadPart, Overview, ServiceStatus, Survey};
 use crate::sys::clock::{Clock, SystemClock};
 use awaited::{AwaitedCommit, absence};
 
@@ -110,7 +110,7 @@ struct WaitedPart<'s> {
 
 /// The host at one moment.
 struct Look {
-    status: HostStatus,
+    status: Overview,
     answer: CommitAnswer,
 }
 
@@ -127,7 +127,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         let look = match look(file, &args.operands, &mut commit, (&signals, left)) {
             Ok(look) => look,
             Err(problems) => {
-                let status = HostStatus { problems, ..HostStatus::default() };
+                let status = Overview::of_errors(problems, clock.now());
                 break Look { status, answer: CommitAnswer::pending("") };
             }
         };
@@ -184,7 +184,7 @@ fn look(
         true => lacking.unwrap_or_else(|| host.answer_for(head.as_ref())),
         false => absence(&config, &host.conditions),
     };
-    Ok(Look { status: host.status, answer })
+    Ok(Look { status: host, answer })
 }
 
 fn show(shown: &mut LiveLine, Look { status, answer }: &Look, waited: Duration) {
@@ -227,7 +227,7 @@ fn print_json(Look { status, answer }: &Look, commit: &AwaitedCommit, exit_code:
 
 fn print_text(Look { status, answer }: Look, commit: &AwaitedCommit) -> u8 {
     if !status.problems.is_empty() {
-        return output::print_text("", status.problems);
+        return output::print_text("", status.status.problems);
     }
     let screen = Screen::unwrapped_in_pipes();
     let mut subject =
@@ -238,7 +238,8 @@ fn print_text(Look { status, answer }: Look, commit: &AwaitedCommit) -> u8 {
         screen.paint(&screen.say(&[format!("{subject} {words}: {}", answer.message)]), tone);
     if answer.result != CommitResult::Success {
         let is_open = |service: &&ServiceStatus| !service.answers.is_green();
-        text += &answers::table(&Vec::from_iter(status.services.iter().filter(is_open)), screen);
+        let open = Vec::from_iter(status.services.iter().filter(is_open));
+        text += &answers::table(&open, &status.conditions, screen);
         text += &screen.say(&["  -> `renew status` says more".to_owned()]);
     }
     output::print_text(&text, Vec::new())

@@ -2,6 +2,7 @@
 
 use super::in_force::Why;
 use super::named::named_enum;
+use super::way_on::WayOn;
 
 named_enum! {
     /// A compose service against the newest commit. Of several, the first one stands for all.
@@ -192,10 +193,10 @@ impl WaitsFor {
     /// Continues the words "waits for", for a `service` of this name.
     pub fn words(self, service: &str) -> String {
         let words = match self {
-            WaitsFor::Accept | WaitsFor::Follow | WaitsFor::Resume => {
-                return format!("`renew {self} {service}`");
-            }
-            WaitsFor::Approval => return format!("approval (`renew approve {service}`)"),
+            WaitsFor::Accept => return WayOn::Accept.command(service),
+            WaitsFor::Follow => return WayOn::Follow.command(service),
+            WaitsFor::Resume => return WayOn::Resume.command(service),
+            WaitsFor::Approval => return format!("approval ({})", WayOn::Approve.command(service)),
             WaitsFor::Build => "a build by hand",
             WaitsFor::Recreate => "a recreate by hand, as `recreate_on` says",
             WaitsFor::Mode => "a `mode` that applies changes",

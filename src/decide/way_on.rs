@@ -35,6 +35,19 @@ impl WayOn {
         format!("{} {effect}", self.command(operands))
     }
 
+    /// Puts a plain word in place of the command for a `service`, for a view that gives it elsewhere.
+    pub fn leave_out(self, text: &str, service: &str) -> String {
+        let word = match self {
+            WayOn::Resume => "the end of its pause",
+            WayOn::Follow => "the end of its hold",
+            WayOn::Retry => "a retry",
+            WayOn::Approve => "approval",
+            WayOn::Accept => "consent",
+        };
+        let command = self.command(service);
+        text.replace(&format!(" ({command})"), "").replace(&command, word)
+    }
+
     /// Continues the name of a service that needs it.
     pub fn standstill(self) -> &'static str {
         match self {

@@ -14,6 +14,7 @@ use super::title::{self, Deed, Ending};
 use crate::config::Config;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
+use crate::decide::way_on::WayOn;
 use crate::events::EventLevel;
 use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
@@ -183,7 +184,8 @@ impl<'a> News<'a> {
         let caveat = if run.result == Outcome::Unverified { ", not verified yet" } else { "" };
         line.title = deed.map(|it| hide(&it.title()) + caveat);
         if matches!(deed, Some(Deed::WentBack { is_held: true, .. })) {
-            line.resolution = format!("push a fix, and then run `renew follow {}`", run.service);
+            line.resolution =
+                format!("push a fix, and then run {}", WayOn::Follow.command(run.service));
         }
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::plan::ServiceKey;
+use crate::decide::way_on::WayOn;
 
 /// The approvals in a record.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -75,7 +76,7 @@ impl Approvals {
 impl ApprovalRequest {
     /// The command that grants it, in backquotes.
     pub(crate) fn command(&self, service: &str) -> String {
-        format!("`renew approve {service} {}`", self.id)
+        WayOn::Approve.command(&format!("{service} {}", self.id))
     }
 
     /// The ways to grant it.
@@ -86,7 +87,7 @@ impl ApprovalRequest {
                 self.id
             )
         });
-        format!("{} lets it go ahead{}", self.command(service), by_commit.unwrap_or_default())
+        WayOn::Approve.advice(&format!("{service} {}", self.id)) + &by_commit.unwrap_or_default()
     }
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::history::StoredProblem;
 use crate::decide::backoff::HEAL;
 use crate::decide::plan::ServiceKey;
+use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem, Trouble};
 
 /// The subject of a back-off.
@@ -148,7 +149,10 @@ impl Delay {
     /// Describes the time of the next try, and the command that tries now.
     pub fn note(&self, service: &str) -> String {
         let (what, until) = (&self.name, self.until.format("%Y-%m-%d %H:%M:%S UTC"));
-        format!("{what} is tried again from {until} on; `renew retry {service}` tries it now")
+        format!(
+            "{what} is tried again from {until} on; {} tries it now",
+            WayOn::Retry.command(service)
+        )
     }
 }
 

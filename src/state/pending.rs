@@ -14,7 +14,8 @@ use super::file::is_zero;
 use crate::decide::plan::{DesiredService, ServiceKey};
 use crate::sys::sha256::sha256;
 
-/// The part of a record that is about versions which do not run.
+/// The changes that a run has left undone, and all else that a record has gained since its fields were fixed:
+/// how its containers behave, what they depend on, and the consent to refused changes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Pending {

@@ -104,7 +104,8 @@ pub struct Record {
     /// The changes that wait for a person, or have been approved.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub approvals: Approvals,
-    /// The changes that the last run left undone.
+    /// The changes that the last run left undone, and the facts for which this exported type can gain no
+    /// field, such as the history of health checks, consents and dependencies.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub pending: Pending,
     /// The settings from its compose files.

@@ -15,7 +15,7 @@ use std::ops::Deref;
 use super::attention::Attention;
 use super::host::HostStatus;
 use crate::decide::way_on::WayOn;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
 use circumstances::Circumstances;
 use kinds::{Finder, Row, TABLE};
 
@@ -78,7 +78,8 @@ impl Conditions {
     /// A run may have said already that the engine does not run.
     fn drop_echo_of_engine(&mut self) {
         let Some(at) = self.0.iter().position(|it| it.kind == Kind::NoEngine) else { return };
-        if self.needs_human().filter(|it| it.reason == self.0[at].reason).count() > 1 {
+        let causes = self.needs_human().map(|it| Cause::from_key(&it.reason));
+        if causes.filter(|cause| *cause == Cause::EngineNotRunning).count() > 1 {
             self.0.remove(at);
         }
     }
@@ -113,6 +114,20 @@ impl Conditions {
     /// The key and the metric `needs_human`, and the exit code of `status --check`.
     pub fn needs_human(&self) -> impl Iterator<Item = &Condition> {
         self.0.iter().filter(|it| it.needs_human())
+    }
+
+    /// Words a `text` that a view shows beside the conditions, without the ways on that their remedies give.
+    pub fn beside(&self, text: &str) -> String {
+        let mut text = text.to_owned();
+        for condition in self.0.iter().filter(|it| it.urgency != Urgency::Intended) {
+            if let Some((way, name)) = condition.way_on.zip(condition.service.as_ref())
+                && text.contains(name)
+                && condition.resolution.contains(way.command(name).trim_end_matches('`'))
+            {
+                text = way.leave_out(&text, name);
+            }
+        }
+        text
     }
 
     /// Returns true if a view may say that nothing needs a human.

@@ -15,7 +15,7 @@ use super::time::{ago, minute};
 use super::{Attention, Conditions, HeadPart, HostStatus, Kind, Urgency};
 use crate::config::Config;
 use crate::sys::env::hostname;
-use markup::{commit, escape, with_code, with_commands, with_links};
+use markup::{Aside, commit, escape, with_code, with_commands, with_links};
 
 /// The media type of the page.
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
@@ -52,29 +52,30 @@ pub(crate) fn render(config: &Config, status: &HostStatus, all: &Conditions) -> 
     let headline = headline(config, status, all, (urgent.len(), later.len() + asking.len()));
     let host = escape(&hostname());
     let mut main = format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
-    main += &head(config, status);
+    let aside = Aside { config, conditions: all };
+    main += &head(aside, status);
     main += &conditions(config, "Needs a human", "bad", &urgent, status.at);
     main += &conditions(config, "Can wait", "wait", &later, status.at);
     main += &conditions(config, "Waits for your approval", "wait", &asking, status.at);
     main += "<h2>Services</h2>\n";
-    main += &services(config, status);
+    main += &services(aside, status);
     main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
     main += &footer(status);
     TEMPLATE.replacen("{main}", &main, 1).replacen("{title}", &format!("{host}: {headline}"), 1)
 }
 
 /// The newest commit, and whether it runs.
-fn head(config: &Config, status: &HostStatus) -> String {
+fn head(aside: Aside<'_>, status: &HostStatus) -> String {
     let answer = status.answer();
     let mut html = format!("<article id=\"head\" class=\"{}\">", tone::of_commit(answer.result));
     if let Some(HeadPart { commit: id, subject, author, at, url }) = status.head_part() {
         let age = at.map(|at| format!(", {}", ago(at, status.at))).unwrap_or_default();
-        let branch = if status.pushed.is_some() { "a push" } else { &config.repo.branch };
+        let branch = if status.pushed.is_some() { "a push" } else { &aside.config.repo.branch };
         let origin = escape(&format!("{author}{age}, in {branch}"));
         let (id, subject) = (commit(&id, url), escape(&subject));
         html += &format!("<p>{id} <b>{subject}</b> <small>{origin}</small></p>");
     }
-    let message = with_commands(config, &answer.message);
+    let message = aside.html(&answer.message);
     html += &format!("<p><strong>{}</strong> {message}</p>", answer.result);
     if let Some(push) = &status.pushed {
         let text = format!("The target is {} ({}).", push.message, ago(push.at, status.at));
@@ -83,7 +84,7 @@ fn head(config: &Config, status: &HostStatus) -> String {
     html + "</article>\n"
 }
 
-fn services(config: &Config, status: &HostStatus) -> String {
+fn services(aside: Aside<'_>, status: &HostStatus) -> String {
     let mut all = Vec::from_iter(&status.services);
     if all.len() > IN_ORDER_MAX {
         all.sort_by_cached_key(|it| {
@@ -92,10 +93,10 @@ fn services(config: &Config, status: &HostStatus) -> String {
     }
     let mut html = row::HEADINGS.to_owned();
     for stored in all {
-        let Some(service) = config.service(&stored.name) else { continue };
+        let Some(service) = aside.config.service(&stored.name) else { continue };
         let service = service.with_settings(&stored.record.settings.latest);
-        let (name, row) = (escape(&stored.name), row::summary(config, stored));
-        let details = details::list(config, &service, status, stored);
+        let (name, row) = (escape(&stored.name), row::summary(aside, stored));
+        let details = details::list(aside, &service, status, stored);
         html += &format!("<details id=\"service-{name}\">{row}\n<dl>{details}</dl></details>\n");
     }
     html

@@ -28,3 +28,4 @@ mod packaging;
 mod schedule;
 mod test_notice;
 mod validate;
+mod views;

@@ -9,7 +9,7 @@ use crate::config::hints;
 use crate::decide::answers::{AgainstGit, CommitResult};
 use crate::reconcile::short;
 use crate::status::time::ago;
-use crate::status::{HeadPart, HostStatus, ServiceStatus};
+use crate::status::{Conditions, HeadPart, HostStatus, ServiceStatus};
 
 /// Names the newest commit, and says whether it runs.
 pub fn head(status: &HostStatus, screen: Screen) -> String {
@@ -32,14 +32,14 @@ pub fn in_words(result: CommitResult) -> (&'static str, Tone) {
 }
 
 /// A row for each compose service, and a line for each deployment.
-pub fn table(services: &[&ServiceStatus], screen: Screen) -> String {
+pub fn table(services: &[&ServiceStatus], conditions: &Conditions, screen: Screen) -> String {
     let mut table = Table::new(&["NOW", "GIT", "HEALTH", ""]);
     let mut tones = Vec::new();
     for ServiceStatus { name, answers, .. } in services {
         for answer in answers.all().iter().filter(|answer| answer.key.is_some()) {
             // A failure is explained among the problems.
             let detail = answer.detail(name).filter(|_| answer.git != AgainstGit::Failed);
-            let detail = hints::with_config(&detail.unwrap_or_default());
+            let detail = hints::with_config(&conditions.beside(&detail.unwrap_or_default()));
             table.row(
                 &[&answer.name_in(name), answer.git.words(), answer.health.name(), &detail]
                     .map(one_line),

@@ -76,7 +76,7 @@ fn page(
             screen.say(&headline::lines(status)) + &answers::head(status, screen)
         },
         table(status, rows, screen),
-        answers::table(&with_answers, screen),
+        answers::table(&with_answers, &status.conditions, screen),
         images(with_images, screen) + &screen.say(omission.as_slice()),
         screen.say(status.pushed.as_ref().map(pushed).as_slice()),
         screen.say(&status.self_update.as_ref().map(UpdateStatus::lines).unwrap_or_default()),
@@ -208,7 +208,7 @@ fn release_notes(services: &[&ServiceStatus], detail: Detail) -> Vec<String> {
 }
 
 /// Lists the changes that wait, each with its reason, and the pauses and back-offs.
-fn pending(status: &HostStatus) -> Vec<String> {
+fn pending(status: &Overview) -> Vec<String> {
     let mut lines = vec!["Pending:".to_owned()];
     for service in &status.services {
         let ServiceStatus { name, record, .. } = service;
@@ -239,7 +239,7 @@ fn pending(status: &HostStatus) -> Vec<String> {
             );
             lines.push(format!("    -> {} ({})", request.advice(name), Cause::NeedsApproval.key()));
         }
-        lines.extend(other_waits(service));
+        lines.extend(other_waits(service).iter().map(|line| status.conditions.beside(line)));
         let awaits_tool = record.left_down.iter().any(|entry| entry.stopped_by.is_some());
         if service.is_outside_windows
             && record.approvals.request.is_none()
@@ -257,7 +257,10 @@ fn pending(status: &HostStatus) -> Vec<String> {
         }
         lines.extend(unmoved_files(service));
         for note in record.delays.notes(name, status.at) {
-            lines.push(format!("  {name}: {}", record.hide_secrets(&note)));
+            lines.push(format!(
+                "  {name}: {}",
+                record.hide_secrets(&status.conditions.beside(&note))
+            ));
         }
     }
     if lines.len() == 1 { Vec::new() } else { lines }

@@ -44,7 +44,7 @@ pub fn explain(explanation: &Explanation<'_>, host: &Overview) -> Vec<Passage> {
     let (service, now) = (explanation.service, host.at);
     let mut lines = Vec::new();
     host.conditions.needs_human().for_each(|it| push_condition(it, &mut lines));
-    push_state(service, now, &mut lines);
+    push_state(service, host, &mut lines);
     let ServiceStatus { name, record, copies, .. } = service;
     let listed = Vec::from_iter(record.data.listed());
     let offered = copies.offered.as_ref();
@@ -112,14 +112,15 @@ fn push_condition(condition: &Condition, lines: &mut Vec<String>) {
     use Kind::{Held, MadeOtherwise, Ordered, Pass};
     if matches!(condition.kind, Pass | Held | Ordered | MadeOtherwise) {
         let name = condition.service.as_deref().unwrap_or("renew");
-        let since = condition.since.map(|at| format!(" since {}", minute(at))).unwrap_or_default();
+        let since = condition.since.filter(|_| condition.kind == Held);
+        let since = since.map(|at| format!(" since {}", minute(at))).unwrap_or_default();
         lines.push(format!("{name}: {}{since}", untrusted_text::one_line(&condition.message)));
         lines.push(format!("  -> {}", condition.resolution));
     }
 }
 
 /// Appends the current state of the service.
-fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<String>) {
+fn push_state(service: &ServiceStatus, host: &Overview, lines: &mut Vec<String>) {
     let ServiceStatus { name, record, .. } = service;
     lines.extend(service.answers.progress().map(|progress| format!("{name}: {progress}")));
     if let Some(removal) = &service.removal {
@@ -136,8 +137,9 @@ fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<Strin
             let since = minute(service.since().unwrap_or(last.since));
             lines.push(format!("{name}: {} since {since}", service.state()));
             push_error(last.error.as_ref(), lines);
-            let delays = record.delays.notes(name, now);
-            lines.extend(delays.iter().map(|note| format!("  {}", record.hide_secrets(note))));
+            let delays = record.delays.notes(name, host.at).into_iter();
+            let delays = delays.map(|note| record.hide_secrets(&host.conditions.beside(&note)));
+            lines.extend(delays.map(|note| format!("  {note}")));
             // The error and the failed change explain a quarantine.
             let is_explained = last.result == Known(Outcome::Quarantined);
             let mut explained = Explained::default();
@@ -146,10 +148,13 @@ fn push_state(service: &ServiceStatus, now: DateTime<Utc>, lines: &mut Vec<Strin
                 .iter()
                 .filter(|item| !is_explained || item.reason != Known(Reason::Quarantined))
             {
-                let detail = explained.once(&item.compose_service, &item.detail);
+                let detail =
+                    host.conditions.beside(&explained.once(&item.compose_service, &item.detail));
                 let what = format!("  {} ({}): {detail}", item.compose_service, item.reason);
                 lines.push(what.trim_end_matches([' ', ':']).to_owned());
             }
+            let asking = host.conditions.about(name).filter(|it| it.kind == Kind::Refused);
+            lines.extend(asking.map(|it| format!("  -> {}", it.resolution)));
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::decide::plan::{StopTool, Wait};
+use crate::decide::way_on::WayOn;
 
 /// One reason. Of two with the same effect, the user sees the one that is listed first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -112,7 +113,8 @@ impl fmt::Display for Why {
             Why::FailedFile(SharedFile { service, compose_service, path }) => write!(
                 out,
                 "waits for {compose_service} of {service}, which failed with {path}; pushing a \
-                 fix or `renew retry {service}` lifts it"
+                 fix or {} lifts it",
+                WayOn::Retry.command(service)
             ),
             Why::Rename(project) => write!(out, "project {project} may take its place"),
             Why::SharedFile(SharedFile { service, compose_service, path }) => {

@@ -10,6 +10,7 @@ use super::key::ServiceKey;
 use super::mounts::MountSource;
 use super::policy::FilesAction;
 use super::types::{Desired, Memory, Observed};
+use crate::decide::way_on::WayOn;
 
 /// The reason why a compose service does not follow git, with a description for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -162,7 +163,10 @@ pub fn put_off(
 /// The description of a wait; for a quarantine also the way to lift it.
 fn with_resolution(wait: &Wait, service: &str) -> String {
     if let Wait::Quarantine(description) = wait {
-        return format!("{description}; pushing a fix or `renew retry {service}` lifts it");
+        return format!(
+            "{description}; pushing a fix or {} lifts it",
+            WayOn::Retry.command(service)
+        );
     }
     wait.description().to_owned()
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::config::risks::Sensitive;
 use crate::decide::closure::closure;
 use crate::decide::plan::{Desired, ServiceKey, exposing};
+use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::model::Model;
@@ -102,7 +103,8 @@ pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) 
             .iter()
             .find(|key| key.project == danger.project && danger.services.contains(&key.service))?;
         let message = format!("{} is refused: {}", key.service, danger.description);
-        let resolution = format!("{}, then `renew accept {}`", danger.way_out, desired.service);
+        let resolution =
+            format!("{}, then {}", danger.way_out, WayOn::Accept.command(&desired.service));
         let problem = Problem::new(Trouble::Refused, Cause::ExposesRepository, message, resolution);
         (!record.accepted.contains(&danger.fingerprint)).then_some(problem)
     })

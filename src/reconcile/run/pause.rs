@@ -5,6 +5,7 @@ use chrono::Local;
 use crate::config::Service;
 use crate::config::discover::name_of;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, Step};
+use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport};
@@ -37,7 +38,9 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
         });
         report.actions.extend(actions);
     }
-    report.notes.push(format!("{name} is paused {description}; `renew resume {owner}` ends it"));
+    report
+        .notes
+        .push(format!("{name} is paused {description}; {} ends it", WayOn::Resume.command(&owner)));
     Ok(Some(report))
 }
 

@@ -17,6 +17,7 @@ use super::withheld::not_rolled_back;
 use crate::decide::backoff::CHANGE;
 use crate::decide::data::writers::Stays;
 use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem, Trouble, ask_for_output};
 use crate::reconcile::data::moves;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
@@ -174,8 +175,8 @@ fn conclude(
         let impossible = problem.cause == Cause::RollbackImpossible;
         let cause = if impossible { Cause::RollbackImpossible } else { Cause::RollbackFailed };
         let retry = format!(
-            "if the cause lay outside, `renew retry {}` tries the new version again",
-            report.name
+            "if the cause lay outside, {} tries the new version again",
+            WayOn::Retry.command(&report.name)
         );
         report.error =
             Some(Problem::engine(cause, message, format!("{}; {retry}", problem.resolution)));
@@ -200,7 +201,8 @@ fn conclude(
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(
-            "push a fix, or `renew retry {name}` tries this one again; {}",
+            "push a fix, or {} tries this one again; {}",
+            WayOn::Retry.command(name),
             ask_for_output(name)
         );
     }

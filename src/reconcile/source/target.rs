@@ -13,6 +13,7 @@ use super::pushed::{self, PUSH_TRIGGER};
 use super::repository::Repository;
 use super::validate::{CheckedListing, check_commit};
 use crate::config::{Config, FILE_BYTES_MAX};
+use crate::decide::way_on::WayOn;
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem, Trouble};
 use crate::reconcile::clients::Clients;
@@ -282,7 +283,8 @@ fn moved_back_after_restore(
         short(&wanted.id)
     );
     let resolution = format!(
-        "push the lost commits again; or `renew accept {service}` lets all services follow the branch as it is"
+        "push the lost commits again; or {} lets all services follow the branch as it is",
+        WayOn::Accept.command(&service)
     );
     Ok(Some(Problem::new(Trouble::Refused, Cause::BranchMovedBack, message, resolution)))
 }

@@ -2,9 +2,9 @@
 
 use chrono::Local;
 
-use super::markup::{commit, escape, link, term, with_code, with_commands};
+use super::markup::{Aside, commit, escape, link, term, with_code};
 use super::tone::badges;
-use crate::config::{Config, Service};
+use crate::config::Service;
 use crate::decide::window::{Opening, opening};
 use crate::state::DataCopy;
 use crate::state::history::{HistoryEntry, PastAction};
@@ -18,14 +18,14 @@ const EARLIER_MAX: usize = 4;
 
 /// The description list that an opened row shows.
 pub(super) fn list(
-    config: &Config,
+    aside: Aside<'_>,
     service: &Service,
     status: &HostStatus,
     stored: &ServiceStatus,
 ) -> String {
     let now = status.at;
-    let mut html = term("Now", compose_services(config, stored));
-    html += &term("Reason", stored.error().map(|error| with_commands(config, &error.message)));
+    let mut html = term("Now", compose_services(aside, stored));
+    html += &term("Reason", stored.error().map(|error| aside.html(&error.message)));
     if let Some(pause) = &stored.paused {
         let until = pause.until.map_or("it is resumed".to_owned(), minute);
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
@@ -33,7 +33,7 @@ pub(super) fn list(
     }
     let waits = stored
         .waits_beside_approval()
-        .map(|wait| with_commands(config, &format!("{}: {}", wait.compose_service, wait.detail)));
+        .map(|wait| aside.html(&format!("{}: {}", wait.compose_service, wait.detail)));
     html += &term("Pending", waits);
     html += &term("Down", stored.record.left_down.iter().map(|entry| escape(&entry.describe())));
     let images = stored.images().into_iter().map(|part| {
@@ -46,7 +46,7 @@ pub(super) fn list(
     html += &term("Images", images);
     let released = Some(&stored.record.commit).filter(|id| !id.is_empty());
     html += &term("Released at", released.map(|id| commit(id, status.page_of(id))));
-    html += &copies(config, stored);
+    html += &copies(aside, stored);
     if let Some(entry) = stored.last_change() {
         html += &last_change(status, entry);
         let earlier = stored.history.entries.iter().rev().skip(1).take(EARLIER_MAX);
@@ -67,9 +67,9 @@ pub(super) fn list(
 }
 
 /// Both answers for each compose service.
-fn compose_services(config: &Config, stored: &ServiceStatus) -> Vec<String> {
+fn compose_services(aside: Aside<'_>, stored: &ServiceStatus) -> Vec<String> {
     let answers = stored.answers.all().into_iter().filter_map(|answer| {
-        let detail = with_commands(config, &answer.detail(&stored.name).unwrap_or_default());
+        let detail = aside.html(&answer.detail(&stored.name).unwrap_or_default());
         let (name, badges) = (escape(&answer.key?.service), badges(answer.git, answer.health));
         Some(format!("<b>{name}</b> {badges} {detail}"))
     });
@@ -131,7 +131,7 @@ fn with_version(reference: &str, version: &str) -> String {
 }
 
 /// The snapshots of a service, and the data that restores have set aside.
-fn copies(config: &Config, ServiceStatus { name, copies, .. }: &ServiceStatus) -> String {
+fn copies(aside: Aside<'_>, ServiceStatus { name, copies, .. }: &ServiceStatus) -> String {
     let [mut snapshots, mut set_aside] = [&copies.earlier_snapshots, &copies.earlier_set_aside]
         .map(|tally| Vec::from_iter(tally.iter().map(|it| escape(it))));
     for copy @ DataCopy { of, release, .. } in &copies.current {
@@ -147,7 +147,7 @@ fn copies(config: &Config, ServiceStatus { name, copies, .. }: &ServiceStatus) -
         if copies.offered.as_ref() == Some(copy) {
             text += &format!(": {}", copy.offer(name));
         }
-        set_aside.push(with_commands(config, &text));
+        set_aside.push(aside.html(&text));
     }
     term("Set aside", set_aside) + &term("Snapshots", snapshots)
 }

@@ -3,8 +3,22 @@
 use crate::config::{Config, hints};
 use crate::decide::version::is_releases;
 use crate::secrets::hide;
+use crate::status::conditions::Conditions;
 use crate::status::time::localize;
 use crate::text::sanitize::{one_line, short_id};
+
+/// Marks up the texts that stand beside the cards, which have the ways on.
+#[derive(Clone, Copy)]
+pub(super) struct Aside<'a> {
+    pub config: &'a Config,
+    pub conditions: &'a Conditions,
+}
+
+impl Aside<'_> {
+    pub fn html(self, text: &str) -> String {
+        with_commands(self.config, &self.conditions.beside(text))
+    }
+}
 
 /// The short id of a commit, as a link if it has a `page`.
 pub(super) fn commit(id: &str, page: Option<String>) -> String {

@@ -1,9 +1,8 @@
 //! The row of a service: both answers, its recent changes, and the steps of a deployment.
 
-use super::markup::{escape, with_commands};
+use super::markup::{Aside, escape};
 use super::{details, tone};
 use crate::answers::ServiceAnswers;
-use crate::config::Config;
 use crate::decide::answers::AgainstGit;
 use crate::state::running_change::RunningChange;
 use crate::status::ServiceStatus;
@@ -15,17 +14,17 @@ const STRIP_MAX: usize = 10;
 pub(super) const HEADINGS: &str = "<div class=\"columns\"><span>Service</span><span>Git</span>\
     <span>Health</span><span>Version</span><span>Recent changes</span></div>\n";
 
-pub(super) fn summary(config: &Config, stored: &ServiceStatus) -> String {
+pub(super) fn summary(aside: Aside<'_>, stored: &ServiceStatus) -> String {
     let answers = &stored.answers;
     let went_back = stored.record.data.listed().any(|it| it.set_aside_at().is_some());
-    let aside = if went_back { " <small>data set aside</small>" } else { "" };
+    let data = if went_back { " <small>data set aside</small>" } else { "" };
     let paused = if stored.paused.is_some() { " <small>paused</small>" } else { "" };
     let below = match &answers.change {
         Some(change) => steps(answers, change),
-        None => note(config, answers).unwrap_or_default(),
+        None => note(aside, answers).unwrap_or_default(),
     };
     format!(
-        "<summary><b>{}{paused}{aside}</b>{}<span class=\"version\">{}</span>\
+        "<summary><b>{}{paused}{data}</b>{}<span class=\"version\">{}</span>\
          <span class=\"strip\">{}</span>{below}</summary>",
         escape(&stored.name),
         tone::badges(answers.git(), answers.health()),
@@ -61,7 +60,7 @@ fn steps(answers: &ServiceAnswers, change: &RunningChange) -> String {
 }
 
 /// Explains the gravest answer among the compose services.
-fn note(config: &Config, answers: &ServiceAnswers) -> Option<String> {
+fn note(aside: Aside<'_>, answers: &ServiceAnswers) -> Option<String> {
     let notes = answers.all().into_iter().filter_map(|answer| {
         let name = answer.key.map_or(&answers.name, |key| &key.service);
         let text = match answer.detail(&answers.name) {
@@ -72,5 +71,5 @@ fn note(config: &Config, answers: &ServiceAnswers) -> Option<String> {
         Some((answer.git, answer.health, text))
     });
     let (.., text) = notes.min()?;
-    Some(format!("<small class=\"below\">{}</small>", with_commands(config, &text)))
+    Some(format!("<small class=\"below\">{}</small>", aside.html(&text)))
 }

@@ -39,6 +39,11 @@ fn the_wrong_command_names_the_right_one() {
     ] {
         push(&sandbox, &stack);
         sandbox.renew(["sync"]);
+        for view in ["status", "why"] {
+            let shown = sandbox.renew([view, "app"]);
+            assert_eq!(shown.stdout.matches(&format!("`renew {right} app")).count(), 1, "{shown}");
+            assert!(!shown.stdout.contains("Nothing needs a human"), "{shown}");
+        }
         needs(right);
     }
     sandbox.renew(["rollback", "app"]).expect(0);

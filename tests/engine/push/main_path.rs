@@ -54,6 +54,21 @@ fn a_working_tree_is_deployed_and_a_bad_one_is_rolled_back() {
 }
 
 #[test]
+fn the_fleet_is_not_all_clear_while_an_approval_waits() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    sandbox.publish("web:2");
+    let _daemon = sandbox.start_enrolled();
+    let stack = format!("x-renew: {{approval: major}}\n{WEB}");
+    sandbox.draft("compose.yaml", &stack);
+    sandbox.as_operator("push web1 --json").hosts_are(&["changed"]);
+    sandbox.draft("compose.yaml", &stack.replace("web:1", "web:2"));
+    sandbox.as_operator("push web1").shows(&["approve"]);
+    let status = sandbox.as_operator("fleet status").expect(0).shows(&["deferred"]);
+    assert!(!status.stdout.contains("Nothing needs a human"), "{status}");
+}
+
+#[test]
 fn a_failure_is_seen_and_mended_from_the_operators_machine() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");

@@ -1,6 +1,7 @@
 //! The obstacle of a paused service that shares a namespace: nothing would repair it. Changes nothing.
 
 use crate::decide::plan::{Action, Parent, Step};
+use crate::decide::way_on::WayOn;
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::sharing::ties;
@@ -23,7 +24,8 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
                 {
                     let message =
                         format!("{name} shares a namespace of {}, and is paused", key.service);
-                    let resolution = format!("run `renew resume {name}`, or stop its containers");
+                    let resolution =
+                        format!("run {}, or stop its containers", WayOn::Resume.command(&name));
                     blocked.insert(
                         key.clone(),
                         Problem::engine(Cause::NotReached, message, resolution),

@@ -7,6 +7,7 @@ use super::{blocked, lease, pre_script, preflight};
 use crate::decide::data::{DataTies, Role};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::way_on::WayOn;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::data::members::is_of_release;
@@ -68,7 +69,7 @@ pub fn check(
         why.message =
             format!("{} waits, and nothing has changed: {}", order.describe(), why.message);
         why.resolution +=
-            &format!("; each run tries again, until `renew follow {name}` calls it off");
+            &format!("; each run tries again, until {} calls it off", WayOn::Follow.command(name));
         plan.vetoes.add(Source::WayBack, Extent::LeftOut, why);
     } else {
         notes.push(format!("the data stays: {}", why.message));
