@@ -12,7 +12,7 @@ use crate::support::{Endpoint, Running, Sandbox, free_address, run, wait_for};
 
 const ALERTS: &str = include_str!("../../../docs/monitoring/alerts.yml");
 const DASHBOARD: &str = include_str!("../../../docs/monitoring/dashboard.json");
-const PAGE: &str = include_str!("../../../docs/monitoring.md");
+const PAGE: &str = include_str!("../../../docs/reference/metrics.md");
 
 /// The metric families that a text names.
 fn families(text: &str) -> BTreeSet<&str> {
