@@ -25,7 +25,7 @@ for version in 1 2; do
     renew sync
     shows needs_build renew plan
     case $version in
-        1) step faq/does-renew-build-images.1 ;;
+        1) renew compose shop -- build; renew sync shop ;;
         2) step build/force-a-fresh-build.1 ;;
     esac
     shows BUILT=$version docker exec shop-app-1 env
