@@ -1,4 +1,6 @@
 //! `renew push`: ships the working tree or a commit to enrolled hosts. Reads no renew.json.
+//!
+//! A line in which every word is the name of a host is a push, also if the first is named `why` or `pause`.
 
 pub mod commands;
 mod flags;

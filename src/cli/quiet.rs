@@ -34,7 +34,7 @@ pub enum Audience {
 pub enum SyncOutput {
     /// Nothing, because nothing has changed since the last report.
     Nothing,
-    /// The full report, followed by these lines about resolved problems and further failures.
+    /// The full report, followed by these lines about resolved problems, and those that it lacks.
     All(Vec<String>),
 }
 
@@ -80,12 +80,18 @@ fn compare(
         let news = open.map_or_else(|| lasting.reported(now), |open| open.problem.clone());
         found.insert(key, known.unwrap_or(ReportedProblem { since: news.reported_at, ..news }));
     }
+    let mut watched = Vec::new();
+    for (key, name, problem) in watched_problems(report, ledger) {
+        let known = before.get(&key).filter(|said| said.since == problem.since);
+        watched.push(format!("{name}: {}", one_line(&problem.message)));
+        found.insert(key, known.unwrap_or(problem).clone());
+    }
     let mut after = before.clone();
     let mut resolved = Vec::new();
     for (key, entry) in before {
         let is_own = key.split_once(' ').is_none_or(|(_, names)| names == asked);
         let checked = has_begun && key.starts_with('~') && is_own
-            || report.services.iter().any(|service| service.name == *key);
+            || report.services.iter().any(|it| [&it.name, &health_key(&it.name)].contains(&key));
         let is_open = ledger.iter().any(|it| it.concern == Concern::Service(key.clone()));
         if checked && !is_open && !found.contains_key(key) {
             after.remove(key);
@@ -96,7 +102,7 @@ fn compare(
     }
     let remarks = new_remarks(report, &mut after, now);
     if audience == Audience::Attended {
-        return (SyncOutput::All(Vec::new()), after);
+        return (SyncOutput::All(watched), after);
     }
     let any_due = found.iter().any(|(key, entry)| {
         before.get(key) != Some(entry) || is_due(entry.since, entry.reported_at, now)
@@ -113,7 +119,7 @@ fn compare(
         after.insert(key, ReportedProblem { reported_at: now, ..entry });
     }
     after.extend(remarks);
-    (SyncOutput::All([resolved, further].concat()), after)
+    (SyncOutput::All([resolved, further, watched].concat()), after)
 }
 
 /// Returns the images that are not followed, the requests for approval and the warnings about compose by
@@ -170,6 +176,26 @@ fn problems(report: &Report, names: &str) -> Vec<(String, Concern, Lasting)> {
     found
 }
 
+/// The open problems that fail no run, and so are in no report, each with its key and its subject.
+fn watched_problems<'a>(
+    report: &'a Report,
+    ledger: &'a [OpenProblem],
+) -> impl Iterator<Item = (String, &'a str, &'a ReportedProblem)> {
+    ledger.iter().filter_map(|OpenProblem { concern, problem, .. }| match concern {
+        Concern::Component(name) if concern.is_of_disk() => {
+            Some((format!("~{}", name.replace(' ', "_")), "renew", problem))
+        }
+        _ => {
+            let run = report.services.iter().find(|it| *concern == Concern::of_health(&it.name))?;
+            Some((health_key(&run.name), run.name.as_str(), problem))
+        }
+    })
+}
+
+fn health_key(service: &str) -> String {
+    format!("{service}:health")
+}
+
 /// Returns true if a mail has `said` the latest news of a problem that is `open` in the ledger. That does not
 /// hold a locked service or a wrong command line, so those are known by their words.
 fn is_told(
@@ -202,7 +228,7 @@ fn made_progress(service: &ServiceReport) -> bool {
 }
 
 fn resolved_line(key: &str, entry: &ReportedProblem, now: DateTime<Utc>) -> String {
-    let name = if key.starts_with('~') { "renew" } else { key };
+    let name = if key.starts_with('~') { "renew" } else { key.split(':').next().unwrap_or(key) };
     let message = match entry.reason == EventName::Refused.name() {
         // Its message has advice, which is not to be followed any more.
         true => "a change was refused".to_owned(),

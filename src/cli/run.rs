@@ -19,6 +19,7 @@ use crate::daemon::{self, JobResult, Message, ParkedRun, RunJob, Setup, Successi
 use crate::decide::scheduler::{Trigger, WaitReason, Wakeup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
+use crate::reconcile::FaultListener;
 use crate::reconcile::{
     self, Clients, CurrentRound, Pass, PassRequest, ProcessCache, Report, Round, Sharing, Synced,
 };
@@ -160,17 +161,15 @@ fn start_daemon(
         load: &|| reload(file, overrides),
         keep: &|config, text| sync::keep_last_good(config, &file.path, text),
         work: Arc::new(move |job: &RunJob| work(job, &cache, &round)),
-        listen_to_engine: |config, listener| {
-            let clock = SystemClock::default();
-            reconcile::listen_to_engine(&clients(&clock, config, Stop::default()), listener)
-        },
+        listen_to_engine: |config, faults| listen(config, faults, &|| Arc::new(config.clone())),
         clock: Arc::new(*CLOCK),
         inbox,
     };
-    let ended = daemon::run_with(setup, |config| {
+    let look = |config: &Config| {
         let sight = reconcile::look_at_health(&clients(&CLOCK, config, Stop::default()), config);
         sight.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default()
-    });
+    };
+    let ended = daemon::run_with(setup, look, Arc::new(listen));
     download.end();
     ended.map_err(|problem| {
         if problem.cause == Cause::AlreadyRunning {
@@ -178,6 +177,16 @@ fn start_daemon(
         }
         vec![problem]
     })
+}
+
+/// Listens to the engine of a `config`, and watches the health checks of the configuration `in_use`.
+fn listen(
+    config: &Config,
+    faults: &FaultListener<'_>,
+    in_use: &dyn Fn() -> Arc<Config>,
+) -> Result<(), Problem> {
+    let clients = clients(&CLOCK, config, Stop::default());
+    reconcile::listen_and_watch(&clients, faults, &|| reconcile::watch_checks(&clients, &in_use()))
 }
 
 /// Loads the file without falling back to the last good copy, which the daemon has in memory.

@@ -17,17 +17,23 @@ use crate::state::StateDir;
 /// Listens to the engine that a configuration names, until the listener ends it.
 pub type ListenToEngine = fn(&Config, &FaultListener<'_>) -> Result<(), Problem>;
 
+/// The same, and watches the health checks with the configuration that is in use at each look.
+pub(crate) type ListenAndWatch = dyn Fn(&Config, &FaultListener<'_>, &dyn Fn() -> Arc<Config>) -> Result<(), Problem>
+    + Send
+    + Sync;
+
 /// Starts, restarts or stops the component, as the configuration says.
 pub fn ensure(
     supervisor: &mut Supervisor,
     config: &Arc<Config>,
-    listen: ListenToEngine,
+    listen: &Arc<ListenAndWatch>,
     shared: &Arc<SharedStatus>,
     inbox: &SyncSender<Message>,
 ) {
     let setting = config.heal_on_events.then(|| format!("{:?}", config.docker));
     supervisor.ensure("engine_events", setting, || {
         let (config, shared, inbox) = (Arc::clone(config), Arc::clone(shared), inbox.clone());
+        let listen = Arc::clone(listen);
         Box::new(move |ending, ready| {
             // The main thread must not wait for an engine that hangs.
             ready();
@@ -37,7 +43,7 @@ pub fn ensure(
                     let _ = inbox.send(Message::Fault(service));
                 }
             };
-            listen(&config, &FaultListener { ending, wake: &wake })
+            listen(&config, &FaultListener { ending, wake: &wake }, &|| shared.config())
         })
     });
 }

@@ -9,6 +9,7 @@ use log::Level;
 
 use crate::decide::repeat::is_due;
 use crate::events::{self, EventLevel, EventLine, EventName, Novelty};
+use crate::problem::STAYS_UNHEALTHY;
 use crate::status::time::localize;
 use crate::sys::mutex::locked;
 
@@ -41,7 +42,8 @@ impl LogLines {
         if !event.resolution.is_empty() {
             text = format!("{text}; {}", event.resolution);
         }
-        let key = event.service.clone().unwrap_or_else(|| format!("~{}", event.reason));
+        let mut key = event.service.clone().unwrap_or_else(|| format!("~{}", event.reason));
+        key.extend(STAYS_UNHEALTHY.is(&event.reason).then_some("/health"));
         if event.is(EventName::Recovered) {
             self.0.remove(&key);
         }

@@ -50,6 +50,7 @@ use crate::sys::mutex::locked;
 use crate::sys::stop::Stop;
 use component_events::ComponentEvents;
 use discovery::Newcomers;
+use healing::ListenAndWatch;
 use health_look::LookAtEngine;
 use listener::WebListener;
 use pace::PublishPace;
@@ -114,13 +115,16 @@ impl Setup<'_> {
 /// # Errors
 /// Fails if another daemon listens on the control socket, or if no worker thread can be started.
 pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
-    run_with(setup, |_| BTreeMap::new())
+    let listen = setup.listen_to_engine;
+    run_with(setup, |_| BTreeMap::new(), Arc::new(move |config, faults, _| listen(config, faults)))
 }
 
-/// The same, with a way to find the health of containers, which is otherwise unknown.
+/// The same, with a way to find the health of containers, which is otherwise unknown, and with a
+/// listener that watches it.
 pub(crate) fn run_with(
     setup: Setup<'_>,
     look: LookAtEngine,
+    listen_to_engine: Arc<ListenAndWatch>,
 ) -> Result<Option<Succession>, Problem> {
     let Setup { clock, inbox: (sender, inbox), .. } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
@@ -169,7 +173,7 @@ pub(crate) fn run_with(
         updates.follow(&mut supervisor, &daemon.config);
         let due = daemon.scheduler.wake_at();
         let Daemon { config, shared, sender, .. } = &daemon;
-        healing::ensure(&mut supervisor, config, setup.listen_to_engine, shared, sender);
+        healing::ensure(&mut supervisor, config, &listen_to_engine, shared, sender);
         let wait = pace.limit(daemon.idle_time(), daemon.clock.monotonic());
         // The daemon holds a sender itself, so the only error is the timeout.
         if let Ok(message) = inbox.recv_timeout(wait) {

@@ -20,6 +20,7 @@ mod runners;
 mod self_update;
 mod stacks;
 mod tools;
+mod unmounted_data;
 
 pub use finding::{Finding, Host, Severity};
 pub use jobs::deploys;
@@ -44,6 +45,7 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
     files::state,
     files::disks,
     data::check,
+    unmounted_data::check,
     files::env_files,
     notices::check,
     peers::check,

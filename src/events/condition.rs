@@ -84,6 +84,12 @@ impl Lasting {
         Lasting::new(name, cause.key(), &problem.message, &problem.resolution)
     }
 
+    /// The advice for the compose services of a service that stay unhealthy, whose `names` spaces separate.
+    pub(crate) fn advice_on_health(service: &str, names: &str) -> String {
+        let compose = format!("renew compose {service} --");
+        format!("look at `{compose} logs {names}`; `{compose} restart {names}` may end a hang")
+    }
+
     /// Returns true if the run was locked out or stopped, and so learned nothing.
     pub fn is_inconclusive(&self) -> bool {
         matches!(Cause::from_key(&self.reason), Cause::Busy | Cause::Interrupted)

@@ -146,6 +146,8 @@ pub struct RunDetails<'a> {
     /// The change that waits for approval.
     pub approval: Option<ApprovalRequest>,
     pub(crate) asides: Vec<Aside>,
+    /// An entry without actions, for the last output of containers that fail although the run did nothing.
+    pub(crate) output: Option<HistoryEntry>,
 }
 
 /// Something that has happened to a wait which goes on. Only one run finds it.

@@ -28,6 +28,11 @@ impl<'a> HistoryUpdate<'a> {
             after.add(change.clone(), ending);
         }
         after.end(details.status.clone(), ending);
+        // The output of a crash loop differs in each run, and is not worth a write.
+        if before.as_ref().is_none_or(|it| it.last != after.last) || after.output.is_empty() {
+            after.output =
+                details.output.as_ref().map(|it| it.evidence.clone()).unwrap_or_default();
+        }
         if let Some((release, built)) = &details.release {
             after.record_release(*release, details.status.since);
             after.built.clone_from(built);

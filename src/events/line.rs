@@ -70,7 +70,7 @@ pub struct EventLine {
     /// `programs` if it opens or ends a single missed poll, of which people get no notice.
     #[serde(default, skip_serializing_if = "Audience::is_all")]
     pub audience: Audience,
-    /// The actions of the run, as in the history.
+    /// The actions of the run, as in the history. It has none if it only quotes a container that fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<HistoryEntry>,
 }

@@ -7,6 +7,7 @@
 //! `stream` stores and distributes them.
 
 mod condition;
+mod disks;
 mod event;
 mod findings;
 #[cfg(test)]
@@ -19,15 +20,17 @@ mod transitions;
 
 pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
 pub use condition::Lasting;
+pub(crate) use disks::disks;
 pub(crate) use event::PAUSE;
 pub(crate) use event::{Aside, Remedy};
 pub use event::{Event, RunDetails, RunEvent};
 pub(crate) use findings::{Finding, Findings, Role};
 pub use line::{Audience, EventLevel, EventLine, EventName};
-pub(crate) use stream::{has_pause, own_problems};
+pub(crate) use stream::{has_pause, own_problems, publish_checks, publish_disks};
 pub use stream::{open_problems, publish, read_after, subscribe, totals};
 pub(crate) use title::{Deed, Serving};
 pub use transitions::Novelty;
+pub(crate) use transitions::watched::Checks;
 
 #[cfg(test)]
 mod tests;

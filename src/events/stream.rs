@@ -2,14 +2,16 @@
 //! which only an event with news takes.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use chrono::{DateTime, Utc};
 
+use super::disks::disks;
 use super::event::{Event, PAUSE};
 use super::history::{HistoryUpdate, store_pass};
 use super::line::{EventLevel, EventLine, EventName};
+use super::transitions::watched::Checks;
 use super::transitions::{News, Novelty, Occasion};
 use crate::config::{Config, Retention};
 use crate::decide::outcome::Outcome;
@@ -43,22 +45,37 @@ pub fn publish(config: &Config, now: DateTime<Utc>, run: Option<&str>, event: Ev
     if let Event::Run(run) = event
         && let Some(update) = HistoryUpdate::of(&state, run)
     {
-        distribute(&state, Event::Run(&update.in_context()), at);
+        let run = update.in_context();
+        distribute(&state, at, &|news| news.event(Event::Run(&run)));
         return update.store(&state);
     }
-    distribute(&state, event, at);
+    distribute(&state, at, &|news| news.event(event));
     store_pass(&state, event, now);
 }
 
-/// Stores the lines of an event, and passes them to the subscribers.
-fn distribute(state: &StateDir, event: Event<'_>, at: Occasion<'_>) {
+/// Publishes what a look at the health `checks` of a service has found.
+pub(crate) fn publish_checks(config: &Config, now: DateTime<Utc>, service: &str, checks: &Checks) {
+    let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
+    distribute(&StateDir::at(&config.state_dir), at, &|news| news.checks(service, checks));
+}
+
+/// Publishes the free space of the disks. The engine's `images` lie in this folder, if that is known.
+pub(crate) fn publish_disks(config: &Config, now: DateTime<Utc>, images: Option<&Path>) {
+    let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
+    let note = |news: &mut News<'_>| news.disks(&disks(config, images, &news.open));
+    distribute(&StateDir::at(&config.state_dir), at, &note);
+}
+
+/// Stores the lines that `note` adds to the news, and passes them to the subscribers.
+fn distribute(state: &StateDir, at: Occasion<'_>, note: &dyn Fn(&mut News<'_>)) {
     let config = at.config;
     let mut summaries = locked(&SUMMARIES);
     let file = summaries.entry(config.state_dir.clone()).or_default();
     let (open, _) = own_and_others(&file.current(state).open, config);
-    let mut news = News::of(event, &open, at);
+    let mut news = News::new(&open, at);
+    note(&mut news);
     if !news.lines.is_empty() || news.open != open {
-        news = store(state, file, event, at);
+        news = store(state, file, note, at);
     }
     let subscribers = locked(&SUBSCRIBERS).clone();
     for reader in subscribers {
@@ -118,14 +135,15 @@ pub(crate) fn own_problems(config: &Config) -> Vec<OpenProblem> {
 fn store<'a>(
     state: &StateDir,
     file: &mut SummaryFile,
-    event: Event<'_>,
+    note: &dyn Fn(&mut News<'_>),
     at: Occasion<'a>,
 ) -> News<'a> {
     let lock = event_log::lock(state).inspect_err(|problem| log::debug!("{problem}")).ok();
     // Another process may have reported the same in the meantime.
     let mut summary = file.current(state).clone();
     let (open, of_others) = own_and_others(&summary.open, at.config);
-    let mut news = News::of(event, &open, at);
+    let mut news = News::new(&open, at);
+    note(&mut news);
     let Retention { age, count, bytes } = at.config.retention;
     let mut log =
         lock.as_ref().map(|lock| EventLog::open(state, lock, LogLimits { age, count, bytes }));

@@ -48,6 +48,9 @@ pub(super) enum Ending {
     SubjectGone,
     NotConfigured,
     GivenBack,
+    /// The owner has silenced it.
+    Acknowledged,
+    HasRoom,
 }
 
 impl Ending {
@@ -61,6 +64,8 @@ impl Ending {
             Ending::SubjectGone => "no longer runs what failed",
             Ending::NotConfigured => "no longer configured",
             Ending::GivenBack => "given back",
+            Ending::Acknowledged => "is acknowledged",
+            Ending::HasRoom => "has disk space again",
         })
     }
 }

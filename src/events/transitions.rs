@@ -2,6 +2,7 @@
 //! no clock.
 
 mod asides;
+pub(super) mod watched;
 
 use std::collections::BTreeSet;
 
@@ -54,56 +55,61 @@ pub(super) struct News<'a> {
 }
 
 impl<'a> News<'a> {
-    /// Compares an event with the problems that were `open` before it.
-    pub fn of(event: Event<'_>, open: &[OpenProblem], at: Occasion<'a>) -> News<'a> {
-        let mut news = News { at, open: open.to_vec(), lines: Vec::new(), repeated: Vec::new() };
+    /// Begins with the problems that are `open`.
+    pub fn new(open: &[OpenProblem], at: Occasion<'a>) -> News<'a> {
+        News { at, open: open.to_vec(), lines: Vec::new(), repeated: Vec::new() }
+    }
+
+    /// Compares an event with the problems that were open before it.
+    pub fn event(&mut self, event: Event<'_>) {
         match event {
-            Event::Run(run) if lacks_engine(run) => news.set(Concern::Engine, run.problem.as_ref()),
-            Event::Run(run) => news.run(run),
+            Event::Run(run) if lacks_engine(run) => self.set(Concern::Engine, run.problem.as_ref()),
+            Event::Run(run) => self.run(run),
             Event::Pass(problems) => {
-                news.close_absent(problems);
-                news.pass(problems);
-                news.quieten_first_miss(open);
+                let before = self.open.clone();
+                self.close_absent(problems);
+                self.pass(problems);
+                self.quieten_first_miss(&before);
             }
-            Event::PassFailed(problem) => news.pass(std::slice::from_ref(problem)),
-            Event::StillUnreachable(problem) => news.still_unreachable(problem),
-            Event::Config(errors) => news.set(Concern::Config, rejection(errors).as_ref()),
+            Event::PassFailed(problem) => self.pass(std::slice::from_ref(problem)),
+            Event::StillUnreachable(problem) => self.still_unreachable(problem),
+            Event::Config(errors) => self.set(Concern::Config, rejection(errors).as_ref()),
             Event::RunEnded { service, result } => {
                 let message = format!("the requested run has ended: {result}");
-                news.add(EventName::RunEnded, Some(service), &message).result = Some(Known(result));
+                self.add(EventName::RunEnded, Some(service), &message).result = Some(Known(result));
             }
             Event::Operator { action, service, uid, detail } => {
                 let colon = if detail.is_empty() { "" } else { ": " };
                 let message = format!("{action}, asked by uid {uid}{colon}{detail}");
-                let line = news.add(EventName::Operator, service, &message);
+                let line = self.add(EventName::Operator, service, &message);
                 (line.reason, line.uid) = (action.to_owned(), Some(uid));
             }
             Event::FleetOperator { action, service, name, detail } => {
                 let colon = if detail.is_empty() { "" } else { ": " };
                 let message = format!("{action}, asked by {name}{colon}{detail}");
-                news.add(EventName::Operator, service, &message).reason = action.to_owned();
+                self.add(EventName::Operator, service, &message).reason = action.to_owned();
             }
             Event::GivenBack(service) => {
                 for concern in [Concern::Service, Concern::Pending, Concern::Tags] {
-                    news.close(&concern(service.to_owned()), Ending::GivenBack);
+                    self.close(&concern(service.to_owned()), Ending::GivenBack);
                 }
+                self.close(&Concern::of_health(service), Ending::GivenBack);
             }
             Event::Note { reason, service, message } => {
                 // People hear of this warning with the changes that wait.
                 let is_warning = Cause::from_key(reason) == Cause::StartsByHand;
                 let name = if is_warning { EventName::Deferred } else { EventName::Note };
-                news.add(name, service, message).reason = reason.to_owned();
+                self.add(name, service, message).reason = reason.to_owned();
             }
             Event::Announcement { reason, message } => {
-                news.add(EventName::Changed, None, message).reason = reason.to_owned();
+                self.add(EventName::Changed, None, message).reason = reason.to_owned();
             }
             Event::Component { name, problem } => {
                 let found = problem.map(|problem| Lasting::of(problem, Outcome::Failed));
-                news.set(Concern::Component(name.to_owned()), found.as_ref());
+                self.set(Concern::Component(name.to_owned()), found.as_ref());
             }
-            Event::Delivery { receiver, failure } => news.delivery(receiver, failure),
+            Event::Delivery { receiver, failure } => self.delivery(receiver, failure),
         }
-        news
     }
 
     fn run(&mut self, run: &RunEvent<'_>) {
@@ -146,6 +152,11 @@ impl<'a> News<'a> {
                 self.add(EventName::Attempted, Some(run.service), &describe(run.result, change));
             }
             self.lines[0].change = Some(change.clone());
+        }
+        if let Some((line, output)) =
+            self.lines.first_mut().zip(run.details.and_then(|it| it.output.as_ref()))
+        {
+            line.change = Some(output.clone());
         }
         if let Some(details) = run.details {
             self.add_asides(run.service, details);
@@ -231,8 +242,9 @@ impl<'a> News<'a> {
                         self.close(&concern, Ending::Recovered);
                     }
                 }
-                Concern::Service(name) | Concern::Pending(name) | Concern::Tags(name) => {
-                    if !self.at.config.here().any(|service| service.name.as_str() == name) {
+                Concern::Service(_) | Concern::Pending(_) | Concern::Tags(_) => {
+                    if !self.at.config.here().any(|it| Some(it.name.as_str()) == concern.service())
+                    {
                         self.close(&concern, Ending::NotConfigured);
                     }
                 }
@@ -366,6 +378,7 @@ impl<'a> News<'a> {
             quiet: false,
             compose_services: BTreeSet::new(),
             faults: None,
+            well_since: None,
         });
         &mut self.open[index]
     }
@@ -390,6 +403,7 @@ impl<'a> News<'a> {
                     (title.unwrap_or("recovered"), problem.since.format("%F %R UTC"));
                 format!("{lead}: the problem{of}{names} that began at {since} has ended")
             }
+            (Concern::Component(name), Some(_)) => format!("the {name} has room again"),
             (_, Some(title)) => format!("{title}; its last problem: {quoted}"),
             (_, None) => format!("recovered from: {quoted}"),
         };

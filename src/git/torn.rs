@@ -1,5 +1,9 @@
 //! Finds the files that a power cut has torn: their names reached the disk, and their content did not.
 //! Changes nothing.
+//!
+//! Only the other hosts or a `pre_script` can delay the recreation of a container that has such a file, and
+//! `renew plan` does not foresee it. Crashes of the damaged container do not count against a probation; those of
+//! the new one do.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,8 @@
 //! Takes one job to one receiver, with the state that is stored for it.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
 use super::deliver::{Miss, Post};
 use super::preset::Notice;
 use super::{alerts, forge, host_status};
@@ -9,6 +12,7 @@ use crate::state::StateDir;
 use crate::state::receivers::{self, ReceiverState};
 use crate::sys::clock::Clock;
 use crate::sys::fs::real;
+use crate::sys::mutex::locked;
 use crate::sys::sha256::sha256;
 
 /// The memory of a receiver.
@@ -121,17 +125,26 @@ fn with_state<T>(
     result
 }
 
+/// The states that this process could not store, by their keys. They stand in for the files, or else a full
+/// disk would have the daemon send the same again at each look.
+static UNSAVED: Mutex<BTreeMap<String, ReceiverState>> = Mutex::new(BTreeMap::new());
+
 fn load(config: &Config, receiver: &Notify) -> ReceiverState {
-    receivers::load(&StateDir::at(&config.state_dir), &key(config, receiver))
+    let key = key(config, receiver);
+    let unsaved = locked(&UNSAVED).get(&key).cloned();
+    unsaved.unwrap_or_else(|| receivers::load(&StateDir::at(&config.state_dir), &key))
 }
 
 /// A full disk must not keep a notice from being sent.
 fn save(config: &Config, receiver: &Notify, own: &ReceiverState) {
-    if let Err(problem) =
-        receivers::save(&StateDir::at(&config.state_dir), &key(config, receiver), own)
-    {
-        log::debug!("{problem}");
-    }
+    let key = key(config, receiver);
+    match receivers::save(&StateDir::at(&config.state_dir), &key, own) {
+        Ok(()) => locked(&UNSAVED).remove(&key),
+        Err(problem) => {
+            log::debug!("{problem}");
+            locked(&UNSAVED).insert(key, own.clone())
+        }
+    };
 }
 
 /// Names the state of a receiver by where it leads, since its position in `notify` may change.

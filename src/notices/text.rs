@@ -64,7 +64,7 @@ pub(super) fn body(line: &EventLine, markup: Markup) -> Vec<Piece> {
         details.push(format!("Reason: {}", line.reason));
     }
     match change {
-        Some(change) => describe_change(change, line.level, markup, &mut details),
+        Some(change) => describe_change(change, line, markup, &mut details),
         None => {
             details.extend(line.commit.as_deref().map(|id| format!("Commit: {}", short_id(id))))
         }
@@ -134,7 +134,7 @@ fn quote_programs(change: &HistoryEntry, markup: Markup, lines: &mut Vec<String>
 
 fn describe_change(
     change: &HistoryEntry,
-    level: EventLevel,
+    line: &EventLine,
     markup: Markup,
     lines: &mut Vec<String>,
 ) {
@@ -149,8 +149,8 @@ fn describe_change(
             short_id(change.cause_commit()),
             about.unwrap_or_default()
         ));
-    } else if level != EventLevel::Info {
-        lines.push(format!("At commit: {}", short_id(&change.commit)));
+    } else if let Some(commit) = line.commit.as_ref().filter(|_| line.level != EventLevel::Info) {
+        lines.push(format!("At commit: {}", short_id(commit)));
     }
     lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
     let mut told = Vec::new();

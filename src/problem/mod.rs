@@ -4,12 +4,14 @@
 mod cause;
 mod consequences;
 pub mod foreign;
+mod later_causes;
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
 
 pub use cause::{Blame, Cause, Owner, Retry};
+pub(crate) use later_causes::{DATA_IN_CONTAINER, STAYS_UNHEALTHY};
 
 use crate::secrets::hide;
 use crate::text::normalize::normalize;

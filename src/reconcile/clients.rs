@@ -308,6 +308,11 @@ impl<'a> Clients<'a> {
         info.as_ref()
     }
 
+    /// The same, if this pass has asked for it.
+    pub(crate) fn known_info(&self) -> Option<&Info> {
+        self.info.get()?.as_ref()
+    }
+
     /// Runs `work` while fetching [`Clients::info`], which takes some milliseconds and is needed
     /// next.
     pub fn while_prefetching_info<T>(&self, work: impl FnOnce() -> T) -> T {

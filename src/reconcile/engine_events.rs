@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::os::fd::AsFd;
+use std::time::Duration;
 
-use crate::decide::debounce::{Debounce, Lifecycle};
+use crate::decide::debounce::{Debounce, Lifecycle, QUIET};
 use crate::decide::plan::ServiceKey;
 use crate::docker::compose_process::ComposeProcess;
 use crate::docker::engine::{EngineSubscription, LiveEvent, State};
@@ -28,10 +29,22 @@ pub fn listen_to_engine(
     clients: &Clients<'_>,
     listener: &FaultListener<'_>,
 ) -> Result<(), Problem> {
+    listen_and_watch(clients, listener, &|| None)
+}
+
+/// The same, and calls `watch` at the beginning, when a container turns unhealthy, and after the time that it
+/// returns.
+pub(crate) fn listen_and_watch(
+    clients: &Clients<'_>,
+    listener: &FaultListener<'_>,
+    watch: &dyn Fn() -> Option<Duration>,
+) -> Result<(), Problem> {
     let mut subscription = EngineSubscription::open(clients.engine()?)?;
     let (mut debounce, clock) = (Debounce::default(), clients.clock);
+    let mut next_look = Some(clock.monotonic());
     loop {
-        let limit = debounce.next_due().map(|due| due.saturating_sub(clock.monotonic()));
+        let due = debounce.next_due().into_iter().chain(next_look).min();
+        let limit = due.map(|due| due.saturating_sub(clock.monotonic()));
         let woken = listener.ending.wait(Some(subscription.as_fd()), limit).map_err(|cause| {
             let message = format!("cannot wait for the engine's events: {cause}");
             Problem::setup(Cause::Threads, message, "see the limits of renew's unit")
@@ -39,12 +52,15 @@ pub fn listen_to_engine(
         if woken == Woken::End {
             return Ok(());
         }
-        note_arrived(clients, &mut subscription, &mut debounce)?;
+        note_arrived(clients, &mut subscription, &mut debounce, &mut next_look)?;
         if debounce.next_due().is_some_and(|due| due <= clock.monotonic()) {
-            let faulty = confirm(clients, &mut subscription, &mut debounce)?;
+            let faulty = confirm(clients, &mut subscription, &mut debounce, &mut next_look)?;
             if !faulty.is_empty() {
                 (listener.wake)(&faulty);
             }
+        }
+        if next_look.is_some_and(|due| due <= clock.monotonic()) {
+            next_look = watch().map(|pause| clock.monotonic() + pause);
         }
     }
 }
@@ -53,8 +69,13 @@ fn note_arrived(
     clients: &Clients<'_>,
     subscription: &mut EngineSubscription<'_>,
     debounce: &mut Debounce<LiveEvent>,
+    next_look: &mut Option<Duration>,
 ) -> Result<(), Problem> {
     for event in subscription.take()? {
+        if event.change == Lifecycle::Unhealthy {
+            let soon = clients.clock.monotonic() + QUIET;
+            *next_look = Some(next_look.map_or(soon, |due| due.min(soon)));
+        }
         debounce.note(event.replica.clone(), event.change, event, clients.clock.monotonic());
     }
     Ok(())
@@ -65,12 +86,13 @@ fn confirm(
     clients: &Clients<'_>,
     subscription: &mut EngineSubscription<'_>,
     debounce: &mut Debounce<LiveEvent>,
+    next_look: &mut Option<Duration>,
 ) -> Result<BTreeSet<ServiceKey>, Problem> {
     // An engine that stops its containers because it is shutting down accepts no new connection.
     let engine = clients.connect_engine()?;
     let commands = ComposeProcess::all();
     // A compose that ended meanwhile has started its containers, and those events are still unread.
-    note_arrived(clients, subscription, debounce)?;
+    note_arrived(clients, subscription, debounce, next_look)?;
     let now = clients.clock.monotonic();
     let mut faulty = BTreeSet::new();
     for fault in debounce.take_due(now) {

@@ -15,6 +15,7 @@ pub mod health;
 pub mod hooks;
 mod images;
 pub mod interrupted;
+pub mod last_output;
 pub mod listeners;
 pub mod local_image;
 pub mod mounted_text;

@@ -165,6 +165,37 @@ pub struct Remarks {
     /// The compose services that fail, also those that the error does not name.
     pub(crate) failures: Findings,
     pub(crate) questions: Questions,
+    /// True if the engine calls one of its containers unhealthy, whose check is not waived.
+    pub(crate) has_unhealthy: bool,
+}
+
+impl Remarks {
+    fn without_secrets(self) -> Remarks {
+        let Remarks {
+            unasked,
+            inactive,
+            exposures,
+            approval_id,
+            failures,
+            questions,
+            has_unhealthy,
+        } = self;
+        let unasked = unasked.into_iter().map(|(image, failure)| {
+            let LookupFailure { why, resolution, kind } = failure;
+            (hide(&image), LookupFailure { why: hide(&why), resolution, kind })
+        });
+        let exposures = exposures.iter().map(|warning| hide(warning)).collect();
+        let failures = failures.without_secrets();
+        Remarks {
+            unasked: unasked.collect(),
+            inactive,
+            exposures,
+            approval_id,
+            failures,
+            questions,
+            has_unhealthy,
+        }
+    }
 }
 
 /// What a run has to say about the changes that wait for a person. It is free of secrets.
@@ -299,24 +330,7 @@ impl ServiceReport {
         } = self.baseline;
         let [images, left_by_order] = [images, left_by_order]
             .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).into_map());
-        let remarks = self.remarks.map(|remarks| {
-            let Remarks { unasked, inactive, exposures, approval_id, failures, questions } =
-                remarks;
-            let unasked = unasked.into_iter().map(|(image, failure)| {
-                let LookupFailure { why, resolution, kind } = failure;
-                (hide(&image), LookupFailure { why: hide(&why), resolution, kind })
-            });
-            let exposures = exposures.iter().map(|warning| hide(warning)).collect();
-            let failures = failures.without_secrets();
-            Remarks {
-                unasked: unasked.collect(),
-                inactive,
-                exposures,
-                approval_id,
-                failures,
-                questions,
-            }
-        });
+        let remarks = self.remarks.map(Remarks::without_secrets);
         ServiceReport {
             name: self.name,
             result: self.result,

@@ -2,8 +2,9 @@
 //! decides by it; if it is lost, open problems are reported once more.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
@@ -15,6 +16,9 @@ use crate::sys::in_place;
 use crate::sys::lock::Lock;
 
 const NAME: &str = "events-summary.json";
+
+/// The beginning of the name of a disk among the components.
+const DISK: &str = "disk of ";
 
 /// Blank space at the end of the file. On a full disk the summary grows into it, or else every
 /// `renew sync` would send the same notice again.
@@ -62,6 +66,9 @@ pub struct OpenProblem {
     /// The failures of a service's compose services. Earlier releases did not note them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) faults: Option<KnownFaults>,
+    /// The first look that found a problem gone, which ends only once it has stayed away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) well_since: Option<DateTime<Utc>>,
 }
 
 /// A thing that has at most one open problem.
@@ -89,10 +96,26 @@ pub enum Concern {
 }
 
 impl Concern {
+    /// The health checks of a service. No name of a service has a slash.
+    pub(crate) fn of_health(service: &str) -> Concern {
+        Concern::Service(format!("{service}/health"))
+    }
+
+    /// The free space on the disk of a folder.
+    pub(crate) fn of_disk(folder: &Path) -> Concern {
+        Concern::Component(format!("{DISK}{}", folder.display()))
+    }
+
+    pub(crate) fn is_of_disk(&self) -> bool {
+        matches!(self, Concern::Component(name) if name.starts_with(DISK))
+    }
+
     /// The service that it belongs to.
     pub fn service(&self) -> Option<&str> {
         match self {
-            Concern::Service(name) | Concern::Pending(name) | Concern::Tags(name) => Some(name),
+            Concern::Service(name) | Concern::Pending(name) | Concern::Tags(name) => {
+                name.split('/').next()
+            }
             Concern::Engine
             | Concern::Receiver(_)
             | Concern::Pass(_)

@@ -65,6 +65,9 @@ pub struct History {
     /// when a container is healed or rolled back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub released: BTreeMap<u64, DateTime<Utc>>,
+    /// The last output of the containers that the last run found failing, if it did nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) output: Vec<ContainerEvidence>,
     /// Runs that changed something or tried to, the newest last.
     #[serde(default)]
     pub entries: VecDeque<HistoryEntry>,

@@ -18,6 +18,7 @@ pub(crate) mod data;
 mod delays;
 pub(crate) mod departed;
 mod dir;
+pub(crate) mod engine_folder;
 pub mod event_log;
 pub mod event_summary;
 pub(crate) mod extra_network;

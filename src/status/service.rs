@@ -16,6 +16,7 @@ use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
 use crate::decide::version::{VersionChange, name_and_tag};
 use crate::decide::window::{self, Opening};
+use crate::events::OpenProblem;
 use crate::problem::{Cause, Problem};
 use crate::state::approvals::ApprovalRequest;
 use crate::state::consent::ConsentRequest;
@@ -52,6 +53,8 @@ pub struct ServiceStatus {
     is_unattended: bool,
     /// The problem, if a lock has kept its runs away for too long.
     pub(super) overdue: Option<ProblemSince>,
+    /// The announcement that a container stays unhealthy, unless that is acknowledged.
+    pub(super) unhealthy: Option<OpenProblem>,
     /// The build that is running for it.
     pub(crate) building: Option<RunningBuild>,
     /// What became of it, if it has left the configuration.
@@ -248,6 +251,7 @@ impl ServiceStatus {
             is_unattended: pass_problems::is_halted(state),
             overdue: skipped::overdue(state, &name, service.longest_wait(), now),
             building: RunningBuild::of(state, &name),
+            unhealthy: None,
             removal: None,
             is_named: false,
             paused: pause::active(state, &name, now)?,

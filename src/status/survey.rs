@@ -17,10 +17,12 @@ use super::{leases, runner, unmanaged};
 use crate::answers::EngineSight;
 use crate::config::{Config, risks};
 use crate::events::{self, Concern, OpenProblem};
-use crate::problem::{Cause, MEND_DISK, Problem, free_space};
+use crate::problem::{Cause, MEND_DISK, Problem, STAYS_UNHEALTHY, free_space};
 use crate::state::head::Head;
 use crate::state::slot_dir::SlotDir;
-use crate::state::{SavedWorkEntry, StateDir, known_services, local_work, pass_problems};
+use crate::state::{
+    SavedWorkEntry, StateDir, engine_folder, known_services, local_work, pass_problems,
+};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::fs::is_full;
 use crate::sys::mount_table::is_read_only;
@@ -62,14 +64,16 @@ impl<'c> Survey<'c> {
         survey.add(Kind::Risk, risks::list(config).into_iter().map(|(_, risk)| risk.into()));
         let state = StateDir::at(&config.state_dir);
         if survey.readable(state.check()).is_some() {
-            survey.read_host(&state);
-            survey.read_services(state);
+            let open = events::open_problems(&state);
+            survey.read_host(&state, &open);
+            survey.read_services(state, &open);
         }
         survey
     }
 
-    fn read_host(&mut self, state: &StateDir) {
-        self.add(Kind::Delivery, delivery_warnings(self.config, state));
+    fn read_host(&mut self, state: &StateDir, open: &[OpenProblem]) {
+        self.add(Kind::DiskLow, low_disks(self.config, state, open));
+        self.add(Kind::Delivery, delivery_warnings(self.config, open));
         self.add(Kind::Download, download_warning(state));
         let of_pass = self.readable(pass_problems::load(state)).into_iter().flatten();
         self.add(Kind::Pass, of_pass.map(|problem| Attention::from_stored(None, problem)));
@@ -89,7 +93,7 @@ impl<'c> Survey<'c> {
         }
     }
 
-    fn read_services(&mut self, state: StateDir) {
+    fn read_services(&mut self, state: StateDir, open: &[OpenProblem]) {
         let (config, now) = (self.config, self.status.at);
         let (files, heirs) = (config.identifying_files(), config.heirs());
         let former = known_services::former_with_heirs(&state, &config.path, &files, &heirs);
@@ -101,7 +105,12 @@ impl<'c> Survey<'c> {
         let head = Head::load(&state, &config.path).map(Arc::new);
         for service in config.here() {
             let stored = self.readable(ServiceStatus::read(&state, service, head.clone(), now));
-            self.status.services.extend(stored);
+            let Some(mut stored) = stored else { continue };
+            if !config.acknowledges(Some(service), &STAYS_UNHEALTHY.cause()) {
+                let concern = Concern::of_health(&stored.name);
+                stored.unhealthy = open.iter().find(|it| it.concern == concern).cloned();
+            }
+            self.status.services.push(stored);
         }
         self.add(Kind::SharedTag, unmanaged::of_shared_tags(&self.status.services));
         self.add(Kind::Unmanaged, unmanaged::warnings(config, &state, &self.status));
@@ -198,6 +207,22 @@ fn unwritable_disks(config: &Config) -> Vec<Attention> {
     parts
 }
 
+/// Describes the other disks that are short of space.
+fn low_disks(config: &Config, state: &StateDir, open: &[OpenProblem]) -> Vec<Attention> {
+    let own = [&config.state_dir, &config.repo.dir].map(|folder| Concern::of_disk(folder));
+    let mut found = Vec::new();
+    for disk in events::disks(config, engine_folder::load(state).as_deref(), open) {
+        let is_told = disk.is_full && own.contains(&disk.concern);
+        let Some(low) = disk.shortage.filter(|_| !is_told) else { continue };
+        let since = open.iter().find(|it| it.concern == disk.concern).map(|it| it.problem.since);
+        found.push(Attention {
+            since,
+            ..Attention::new(None, &low.reason, low.message, low.resolution)
+        });
+    }
+    found
+}
+
 /// Says that the services are judged against an older commit than the remote has.
 fn download_warning(state: &StateDir) -> Option<Attention> {
     ChildRecord::read(&state.running_download()).filter(ChildRecord::is_alive)?;
@@ -211,11 +236,12 @@ fn download_warning(state: &StateDir) -> Option<Attention> {
 }
 
 /// Lists the receivers whose last notice was lost, and a heartbeat that fails.
-fn delivery_warnings(config: &Config, state: &StateDir) -> Vec<Attention> {
+fn delivery_warnings(config: &Config, open: &[OpenProblem]) -> Vec<Attention> {
     let mut warnings = Vec::new();
-    for OpenProblem { concern, problem, .. } in events::open_problems(state) {
+    for OpenProblem { concern, problem, .. } in open {
         let is_heartbeat = Cause::from_key(&problem.reason) == Cause::Heartbeat;
-        let advice = if matches!(concern, Concern::Receiver(index) if index < config.notify.len()) {
+        let advice = if matches!(concern, Concern::Receiver(index) if *index < config.notify.len())
+        {
             "check that receiver; the next notice that reaches it ends this warning"
         } else if is_heartbeat && config.heartbeat.is_some() {
             "check heartbeat.url"
@@ -223,7 +249,7 @@ fn delivery_warnings(config: &Config, state: &StateDir) -> Vec<Attention> {
             continue;
         };
         warnings.push(
-            Attention::new(None, &problem.reason, problem.message, advice).began(problem.since),
+            Attention::new(None, &problem.reason, &problem.message, advice).began(problem.since),
         );
     }
     warnings

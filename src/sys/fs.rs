@@ -258,6 +258,11 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
+/// The size of the file system that holds `path`; 0 if it is not known.
+pub(crate) fn total_bytes(path: &Path) -> u64 {
+    rustix::fs::statvfs(path).map_or(0, |stat| stat.f_blocks.saturating_mul(stat.f_frsize))
+}
+
 /// With less free space than this, a record or a few objects of git no longer fit.
 const FULL_BELOW_BYTES: u64 = 256 * 1024;
 

@@ -9,7 +9,7 @@ use crate::problem::Problem;
 use crate::reconcile::{Incident, IncidentKind};
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
-use crate::state::history::{HistoryEntry, StoredProblem};
+use crate::state::history::{ContainerEvidence, HistoryEntry, StoredProblem};
 use crate::status::{KeptRelease, ServiceStatus};
 
 /// The explanation of a service's state.
@@ -24,6 +24,8 @@ pub struct Explanation<'s> {
     pub failed_change: Option<&'s HistoryEntry>,
     /// The changes before that one which left other compose services in quarantine, newest first.
     pub other_failed_changes: Vec<&'s HistoryEntry>,
+    /// The last output of the containers that fail without a change, as in a crash loop.
+    pub last_output: &'s [ContainerEvidence],
     /// What happened to containers after the last change.
     pub incidents: Vec<LaterIncident>,
     /// The reason why docker could not be asked for incidents.
@@ -74,8 +76,11 @@ impl<'s> Explanation<'s> {
             failed.or_else(|| history.entries.iter().rfind(|entry| !entry.evidence.is_empty()));
         let mut others = still_quarantined(service);
         others.retain(|entry| ![change, failed.filter(|_| is_quarantined)].contains(&Some(entry)));
+        let is_quoted =
+            change.is_some_and(|it| it.error.is_some() && it.error.as_ref() == service.error());
         Explanation {
             service,
+            last_output: if is_quoted { &[] } else { &history.output },
             other_failed_changes: others,
             change,
             failed_change: failed.filter(|_| is_quarantined && failed != change),

@@ -64,14 +64,16 @@ pub fn explain(explanation: &Explanation<'_>, host: &Overview) -> Vec<Passage> {
             "  -> `renew rollback {name} --to {release} --with-data` {REPLACES} that of {taken}"
         ));
     }
-    lines.extend(explanation.incidents.iter().map(|found| incident(found, now)));
+    let mut text = vec![Passage::Said(lines)];
+    text.push(Passage::Quoted(last_output::lines(explanation.last_output, "  ")));
+    let mut lines = Vec::from_iter(explanation.incidents.iter().map(|found| incident(found, now)));
     if let Some(problem) = &explanation.incidents_unknown {
         lines.push(format!("What happened since is not known: {}", problem.message));
     }
     if explanation.change.is_none() && service.removal.is_none() {
         lines.push("No run has changed anything yet.".to_owned());
     }
-    let mut text = vec![Passage::Said(lines)];
+    text.push(Passage::Said(lines));
     let failed = explanation.failed_change.iter().chain(&explanation.other_failed_changes);
     let last = explanation.change.iter().map(|entry| ("Last change", entry));
     for (heading, entry) in last.chain(failed.map(|entry| ("Failed change", entry))) {
@@ -109,8 +111,8 @@ fn incident(found: &LaterIncident, now: DateTime<Utc>) -> String {
 
 /// Appends a condition that the last run of the service does not explain.
 fn push_condition(condition: &Condition, lines: &mut Vec<String>) {
-    use Kind::{Held, MadeOtherwise, Ordered, Pass};
-    if matches!(condition.kind, Pass | Held | Ordered | MadeOtherwise) {
+    use Kind::{Held, MadeOtherwise, Ordered, Pass, StaysUnhealthy};
+    if matches!(condition.kind, Pass | Held | Ordered | MadeOtherwise | StaysUnhealthy) {
         let name = condition.service.as_deref().unwrap_or("renew");
         let since = condition.since.filter(|_| condition.kind == Held);
         let since = since.map(|at| format!(" since {}", minute(at))).unwrap_or_default();

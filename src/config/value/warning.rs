@@ -1,7 +1,7 @@
 //! The keys of the warnings that `acknowledge` can silence.
 
 use super::ValueError;
-use crate::problem::Cause;
+use crate::problem::{Cause, DATA_IN_CONTAINER, STAYS_UNHEALTHY};
 use crate::text::suggest::nearest;
 
 /// The key of every warning that can be silenced.
@@ -19,9 +19,11 @@ pub(crate) const KEYS: &[&str] = &[
     "remote_unprotected", "repo_missing", "rival_updater", "service_removed",
     "swarm_stack", "unit_inactive", "unit_missing", "unit_restart", "update_bad", "update_halted",
     "update_source", "update_toolchain", "webhook_secret",
+    STAYS_UNHEALTHY.key(), DATA_IN_CONTAINER.key(),
 ];
 
-/// The warnings that are told apart by service. The others concern the host as a whole.
+/// The warnings that are told apart by service. So are those with a later cause. The others concern the
+/// host as a whole.
 #[rustfmt::skip] // A table.
 const OF_SERVICES: &[Cause] = &[
     Cause::AmbiguousSchedule, Cause::ConfigInRepository, Cause::EnvFileOpen,
@@ -35,7 +37,7 @@ const OF_SERVICES: &[Cause] = &[
 
 /// Returns true if the list of one service silences this warning for that service only.
 pub(crate) fn is_of_services(cause: &Cause) -> bool {
-    OF_SERVICES.contains(cause)
+    OF_SERVICES.contains(cause) || matches!(cause, Cause::Unknown(_))
 }
 
 /// Returns true if a warning with this key can be silenced.
@@ -68,7 +70,7 @@ pub(crate) fn cause_of(word: &str) -> Result<Cause, ValueError> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Cause, KEYS, OF_SERVICES};
+    use super::{Cause, DATA_IN_CONTAINER, KEYS, OF_SERVICES, STAYS_UNHEALTHY, is_of_services};
 
     #[test]
     fn every_key_is_a_cause_and_is_in_the_manual() {
@@ -77,8 +79,9 @@ mod tests {
         let row = |start| section.lines().find(|line| line.starts_with(start)).unwrap();
         for key in KEYS {
             let cause = Cause::from_key(key);
-            assert!(Cause::ALL.contains(&cause), "{key}");
-            let start = if OF_SERVICES.contains(&cause) { "| a service" } else { "| the host" };
+            let is_later = STAYS_UNHEALTHY.is(key) || DATA_IN_CONTAINER.is(key);
+            assert!(Cause::ALL.contains(&cause) || is_later, "{key}");
+            let start = if is_of_services(&cause) { "| a service" } else { "| the host" };
             assert!(row(start).contains(&format!("`{key}`")), "{key}");
         }
         assert!(OF_SERVICES.iter().all(|cause| KEYS.contains(&cause.key())));

@@ -5,6 +5,9 @@
 //! second before a repeated hour ambiguous and does not keep the order of the two answers. A zone
 //! is assumed to change its offset at most once in two days; the shortest distance in the zone
 //! database is four days (Freetown, 1939).
+//!
+//! Unlike cronie, which gives up on jumps of more than three hours, the rule holds for a jump of any length. A
+//! job that follows the clock into an hour that its zone always skips never runs.
 
 use chrono::{DateTime, NaiveDateTime, Offset, TimeDelta, TimeZone, Utc};
 

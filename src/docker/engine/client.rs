@@ -84,6 +84,11 @@ impl Engine {
         Ok(Engine { http, socket, limits, version: format!("{major}.{minor}") })
     }
 
+    /// The same engine with another limit for a request that only reads.
+    pub(crate) fn with_read_limit(&self, read: Duration) -> Engine {
+        Engine { limits: EngineTimeouts { read, ..self.limits }, ..self.clone() }
+    }
+
     /// The API version in use, such as `1.41`.
     pub fn api_version(&self) -> &str {
         &self.version

@@ -195,7 +195,24 @@ pub(crate) fn signal_times(
     since: DateTime<Utc>,
     until: DateTime<Utc>,
 ) -> Result<BTreeMap<ContainerId, DateTime<Utc>>, EngineError> {
-    let filters = serde_json::json!({"type": ["container"], "event": ["kill", "pause"]});
+    last_times(engine, &["kill", "pause"], (since, until))
+}
+
+/// The same for the end of a freeze.
+pub(crate) fn thaw_times(
+    engine: &Engine,
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Result<BTreeMap<ContainerId, DateTime<Utc>>, EngineError> {
+    last_times(engine, &["unpause"], (since, until))
+}
+
+fn last_times(
+    engine: &Engine,
+    actions: &[&str],
+    (since, until): (DateTime<Utc>, DateTime<Utc>),
+) -> Result<BTreeMap<ContainerId, DateTime<Utc>>, EngineError> {
+    let filters = serde_json::json!({"type": ["container"], "event": actions});
     let body = fetch(engine, &filtered_path(&filters, since, until))?;
     let events = parse_events(&body);
     Ok(events

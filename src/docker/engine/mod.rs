@@ -26,6 +26,7 @@ mod types;
 mod view;
 mod visits;
 mod wire;
+mod written;
 
 pub(crate) use archive::ContainerFile;
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
@@ -34,7 +35,7 @@ pub(crate) use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;
 pub(crate) use events::has_start_event;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
-pub(crate) use events::{Ending, ending, past_runs, signal_times};
+pub(crate) use events::{Ending, ending, past_runs, signal_times, thaw_times};
 pub(crate) use exec::{ExecId, exec_exit_code, start_exec};
 pub(crate) use hooks::{Aliases, HOOK, NewHook, has_begun};
 pub(crate) use idle::{create_stand_in, is_stand_in};
@@ -54,6 +55,7 @@ pub(crate) use types::{BUILD_MARKS, SECOND_TAGS, WAITING_TAGS};
 pub use view::EngineView;
 pub(crate) use view::ViewRules;
 pub(crate) use visits::{Visit, visits};
+pub(crate) use written::written_paths;
 
 #[cfg(test)]
 mod tests;

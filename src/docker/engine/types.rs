@@ -340,6 +340,20 @@ impl Inspected {
         matches!(self.state, State::Running | State::Paused)
     }
 
+    /// The time at which an unhealthy container became so. The engine keeps only the last five checks, and
+    /// earlier ones are taken to have followed each other as closely as the closest of those.
+    pub(crate) fn unhealthy_since(&self) -> Option<DateTime<Utc>> {
+        let check = self.healthcheck.as_ref().filter(|_| self.is_unhealthy())?;
+        let further = self.failed_probes.saturating_sub(check.retries) as usize;
+        let ends = Vec::from_iter(self.probes.iter().rev().map(|probe| probe.end));
+        if let Some(end) = ends.get(further) {
+            return Some(*end);
+        }
+        let gap = ends.windows(2).map(|pair| pair[0] - pair[1]).min().unwrap_or_default();
+        let forgotten = i32::try_from(further + 1 - ends.len()).ok()?;
+        ends.last()?.checked_sub_signed(gap.checked_mul(forgotten)?)
+    }
+
     /// Returns true if the container exited with code 0.
     pub fn has_succeeded(&self) -> bool {
         self.state == State::Exited && self.exit_code == 0

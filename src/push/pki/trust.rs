@@ -49,7 +49,8 @@ pub fn is_name(text: &str) -> bool {
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
-/// The date of this build. An earlier clock has not been set, as on a board without a battery.
+/// The date of this build. An earlier clock has not been set, as on a board without a battery. The start of
+/// a certificate is then not checked.
 pub fn build_date() -> DateTime<Utc> {
     let built = option_env!("SOURCE_DATE_EPOCH").and_then(|seconds| seconds.parse().ok());
     DateTime::from_timestamp(built.unwrap_or(0).max(WRITTEN_S), 0).unwrap_or_default()

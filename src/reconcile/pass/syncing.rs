@@ -27,6 +27,7 @@ use crate::reconcile::source::worktree::Worktree;
 use crate::reconcile::source::{download, fetch};
 use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
 use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
+use crate::reconcile::watch;
 use crate::state::{Silences, StateDir, known_services, silent_registries};
 use crate::sys::fs::Stamp;
 
@@ -167,7 +168,20 @@ impl Pass {
                 }
             }
         }
-        Ok(synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem))))
+        let synced = synced.unwrap_or_else(|problem| Synced::Done(stopped(request, problem)));
+        if let Synced::Done(report) = &synced {
+            self.watch(clients, request.config, report);
+        }
+        Ok(synced)
+    }
+
+    /// Looks for the outages that fail no run. Of the passes of a round, only that with its own look
+    /// measures the disks.
+    fn watch(&self, clients: &Clients<'_>, config: &Config, report: &Report) {
+        watch::checks_after(clients, config, report);
+        if self.known.is_some() {
+            watch::disks(clients, config, report);
+        }
     }
 
     fn take_turn(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {

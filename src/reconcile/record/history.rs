@@ -18,6 +18,7 @@ use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::report::{Baseline, Order, Outcome, Remarks, ServiceReport};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
+use crate::state::compared::{Compared, Position, Prospect};
 use crate::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunStatus,
     StoredProblem, UncheckedImage,
@@ -76,13 +77,16 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
     // A run that finds all in order reads its record only once.
-    let is_eventful = has_adopted || has_worked || !report.actions.iter().all(Action::is_quiet);
+    let is_eventful =
+        has_adopted || has_worked || is_open || !report.actions.iter().all(Action::is_quiet);
     let record = is_eventful.then(|| cx.state.record(&report.name).ok()).flatten();
     let deployed = headline::deployed(report, record.as_ref());
     let record = record.unwrap_or_default();
     let (serving, runs_now) = runs_now.unzip();
     let waived_checks = report.warnings.iter().filter(|it| it.cause == Cause::Unchecked);
+    let output = only_output(cx, report, &status, record.release).filter(|_| !has_worked);
     let details = RunDetails {
+        output,
         serving,
         deed: change.as_ref().map(|entry| headline::deed(report, entry, &record)),
         deployed,
@@ -102,13 +106,53 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let run = RunEvent {
         service: &report.name,
         result,
-        commit: target_commit(cx, report),
+        commit: if fails_beside_git(cx, report) { "" } else { target_commit(cx, report) },
         problem: lasting(report, change.as_ref()),
         unchecked: unchecked.as_deref(),
         change: change.as_ref(),
         details: Some(&details),
     };
     publish::event(cx.clients, cx.config, Event::Run(&run));
+}
+
+/// Returns true if what fails is as git has long declared it, and no commit has a part in that.
+fn fails_beside_git(cx: &Context<'_>, report: &ServiceReport) -> bool {
+    if report.evidence.is_empty() || report.result != Some(Outcome::Failed) {
+        return false;
+    }
+    let positions = Compared::of(&cx.state, &report.name).unwrap_or_default().positions;
+    positions.iter().any(|(_, it)| matches!(it, Position::Broken(_)))
+        && !positions.iter().any(|(_, it)| matches!(it, Position::Failed(_, Prospect::Retried)))
+}
+
+/// Wraps the output of a run that has done nothing. It is no part of the history.
+fn only_output(
+    cx: &Context<'_>,
+    report: &ServiceReport,
+    status: &RunStatus,
+    id: u64,
+) -> Option<HistoryEntry> {
+    (!report.evidence.is_empty()).then(|| HistoryEntry {
+        id,
+        at: status.since,
+        last_at: status.since,
+        times: 1,
+        commit: String::new(),
+        from: None,
+        caused_by: None,
+        author: None,
+        subject: None,
+        trigger: cx.clients.trigger.to_owned(),
+        result: status.result.clone(),
+        gate: status.gate.clone(),
+        error: status.error.clone(),
+        actions: Vec::new(),
+        quarantined: Vec::new(),
+        causes: Vec::new(),
+        beside_git: true,
+        evidence: report.evidence.clone(),
+        set_aside: Vec::new(),
+    })
 }
 
 /// The warning about compose by hand, unless the run before had the same.

@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::Stack;
-use crate::config::Service;
+use crate::config::{Config, Service};
 use crate::reconcile::model::{opened, variables};
 use crate::reconcile::resolve::secrets::of_env_file;
+use crate::reconcile::resolve::spec::StackSpec;
 use crate::secrets::Secrets;
+use crate::state::StateDir;
 use crate::sys::fs::text_or_empty;
 
 /// Size limit for an env file or a secret, far above any realistic size.
@@ -23,6 +25,20 @@ pub fn of_service(service: &Service) -> Secrets {
     service.lease.iter().for_each(|lease| secrets.add_address(lease.url.as_str()));
     let urls = service.health.local_url.iter().chain(&service.health.peer_urls);
     urls.for_each(|url| secrets.add_address(url.as_str()));
+    secrets
+}
+
+/// Collects those of a service as its last run has resolved it, for whoever is no run.
+pub fn of_cache(config: &Config, service: &Service) -> Secrets {
+    let (state, top) = (StateDir::at(&config.state_dir), &config.repo.dir);
+    let mut secrets = of_service(service);
+    for (index, files) in service.stacks.iter().enumerate() {
+        if let Some(resolved) = state.cached(service.name.as_str(), index) {
+            let stack =
+                Stack::with_hashed_inputs(StackSpec::new(service, files, Path::new("")), resolved);
+            secrets.join(of_stack(&stack, top, top));
+        }
+    }
     secrets
 }
 

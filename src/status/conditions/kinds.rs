@@ -67,6 +67,7 @@ kinds! {
     TimeZone: Urgent, Stored;
     Daemon: Urgent, Host(of_host::daemon);
     Disk: Urgent, Stored;
+    DiskLow: Urgent, Stored;
     Pass: Urgent, Stored;
     SelfUpdate: Urgent, Stored;
     KeptSlot: Urgent, Stored;
@@ -101,6 +102,8 @@ kinds! {
     Down: Urgent, Parts(of_containers::down);
     Stopped: Warning, Parts(of_containers::stopped);
     BackupOverdue: Urgent, Parts(of_containers::overdue_backups);
+    StaysUnhealthy: Urgent, Service(of_containers::stays_unhealthy);
+    WasUnhealthy: Warning, Service(of_containers::was_unhealthy);
     BadHealth: Shown, Service(of_containers::bad_health);
 
     NoEngine: Urgent, Host(of_host::no_engine);

@@ -1,12 +1,13 @@
 //! The conditions that follow from the containers of a service. Without a daemon nobody heals one that is
 //! down, so that may need a human.
 
-use chrono::TimeDelta;
+use chrono::{DateTime, TimeDelta, Utc};
 
 use super::circumstances::Circumstances;
 use crate::answers::{Incident, IncidentKind};
 use crate::decide::answers::Health;
 use crate::decide::plan::StopTool;
+use crate::events::{Lasting, OpenProblem};
 use crate::state::StoredKey::Known;
 use crate::state::{LeftDown, Record};
 use crate::status::attention::Attention;
@@ -28,18 +29,50 @@ pub(super) fn stopped(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<At
     harmless.map(|outage| describe(service, &outage)).collect()
 }
 
+/// A container has stayed unhealthy, and still is or may be.
+pub(super) fn stays_unhealthy(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let open = announced(service).filter(|open| is_still_unhealthy(service, open))?;
+    let names = Vec::from_iter(open.compose_services.iter().cloned()).join(" ");
+    let advice = Lasting::advice_on_health(&service.name, &names);
+    Some(
+        service
+            .attention(&open.problem.reason, &open.problem.message, advice)
+            .began(open.problem.since),
+    )
+}
+
+/// It is not unhealthy now, but its alert has not ended yet.
+pub(super) fn was_unhealthy(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let open = announced(service).filter(|open| !is_still_unhealthy(service, open))?;
+    let names = Vec::from_iter(open.compose_services.iter().cloned()).join(", ");
+    let message = format!("the health check of {names} has failed for minutes");
+    let resolution = "its alert ends once it has not failed for ten minutes";
+    Some(service.attention("was_unhealthy", message, resolution))
+}
+
+fn announced(service: &ServiceStatus) -> Option<&OpenProblem> {
+    service
+        .unhealthy
+        .as_ref()
+        .filter(|_| service.paused.is_none() && !service.answers.is_deploying())
+}
+
+fn is_still_unhealthy(service: &ServiceStatus, open: &OpenProblem) -> bool {
+    let Some(sight) = &service.answers.sight else { return open.well_since.is_none() };
+    sight.incidents.iter().any(|(key, incident)| {
+        incident.what == IncidentKind::Unhealthy && open.compose_services.contains(&key.service)
+    })
+}
+
 pub(super) fn bad_health(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
     let health = service.answers.health();
     health.is_bad().then(|| service.attention(health.name(), format!("it is {health}"), ""))
 }
 
 pub(super) fn overdue_backups(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
-    let last_look = service.last_run.map(|run| run.at).or(service.since());
-    let last_look = last_look.filter(|_| seen_now(service, at.status).is_none());
-    let is_overdue = |entry: &&LeftDown| {
-        entry.stopped_by == Some(Known(StopTool::Backup))
-            && last_look.unwrap_or(at.status.at) - entry.since > BACKUP_MAX
-    };
+    let is_seen = seen_now(service, at.status).is_some();
+    let last_look = last_look(service).filter(|_| !is_seen).unwrap_or(at.status.at);
+    let is_overdue = |entry: &&LeftDown| is_overdue(entry, last_look);
     let mut found = Vec::new();
     for LeftDown { compose_service: member, since, .. } in
         service.record.left_down.iter().filter(is_overdue)
@@ -76,10 +109,27 @@ pub(super) fn is_known_to_run(service: &ServiceStatus, at: &Circumstances<'_>) -
 /// The stops of tools that the engine shows; `None` if those of the record stand.
 pub fn suspensions(service: &ServiceStatus, host: &HostStatus) -> Option<Vec<LeftDown>> {
     let entries = seen_now(service, host)?.filter_map(|incident| match &incident.what {
-        IncidentKind::Suspended(entry) => Some(entry.clone()),
+        IncidentKind::Suspended(entry) => {
+            // What the last run found overdue stays so until the container is seen running.
+            let mut stored = service.record.left_down.iter();
+            let overdue = stored.find(|it| {
+                it.compose_service == entry.compose_service
+                    && last_look(service).is_some_and(|at| is_overdue(it, at))
+            });
+            Some(overdue.unwrap_or(entry).clone())
+        }
         _ => None,
     });
     Some(entries.collect())
+}
+
+/// The time at which a run last saw the containers.
+fn last_look(service: &ServiceStatus) -> Option<DateTime<Utc>> {
+    service.last_run.map(|run| run.at).or(service.since())
+}
+
+fn is_overdue(entry: &LeftDown, at: DateTime<Utc>) -> bool {
+    entry.stopped_by == Some(Known(StopTool::Backup)) && at - entry.since > BACKUP_MAX
 }
 
 /// The containers that should run and do not. The stop of a tool is no outage. A daemon heals at once, so

@@ -1,4 +1,9 @@
 //! The listening sockets in the network of a container, and the containers that hold them.
+//!
+//! The kernel hides the sockets of a process with capabilities that renew lacks, and of one that has changed its
+//! user by itself. A socket is owed by the container in which it is seen, or by the only one with an unreadable
+//! process that could hold it. If several could hold it, each client owes it while all the others run, neither
+//! unhealthy nor crashing.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;

@@ -63,7 +63,7 @@ fn the_fleet_is_not_all_clear_while_an_approval_waits() {
     sandbox.draft("compose.yaml", &stack);
     sandbox.as_operator("push web1 --json").hosts_are(&["changed"]);
     sandbox.draft("compose.yaml", &stack.replace("web:1", "web:2"));
-    sandbox.as_operator("push web1").shows(&["approve"]);
+    sandbox.as_operator("push web1 --json").hosts_are(&["deferred"]);
     let status = sandbox.as_operator("fleet status").expect(0).shows(&["deferred"]);
     assert!(!status.stdout.contains("Nothing needs a human"), "{status}");
 }

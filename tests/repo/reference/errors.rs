@@ -20,6 +20,8 @@ After most fixes the next run continues by itself. `renew sync` starts one now. 
 const SYMPTOMS: &[(&str, &str, &str)] = &[
     ("Failed", "A new version failed or was rolled back",
         "Shown by `renew why NAME`, with the last output of the container."),
+    ("Running", "A service stops working",
+        "Shown by `renew status` and `renew why NAME`."),
     ("Rollback", "A rollback does not work",
         "Shown by `renew rollback NAME` and `renew status`."),
     ("Blocked", "A change is blocked",
@@ -51,7 +53,8 @@ const SYMPTOMS: &[(&str, &str, &str)] = &[
 ];
 
 pub fn page() -> String {
-    let entries = items_of("problem/cause/table.rs", "causes!").expect("the table");
+    let mut entries = items_of("problem/cause/table.rs", "causes!").expect("the table");
+    entries.extend(items_of("problem/later_causes.rs", "later_causes!").expect("the table"));
     let (mut page, mut unlisted) = (INTRODUCTION.to_owned(), Cause::ALL.to_vec());
     for (symptom, heading, place) in SYMPTOMS {
         let mut rows = Vec::new();

@@ -122,7 +122,7 @@ const RECONCILE_ROWS: &[&[&str]] = &[
     &["operator"],
     &["engine_events"],
     &["pass"],
-    &["run"],
+    &["run", "watch"],
     &["handover", "takeover", "data", "scripts"],
     &["apply"],
     &["preflight"],

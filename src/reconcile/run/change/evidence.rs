@@ -1,23 +1,19 @@
 //! Collects the last output of failed containers before they are replaced and their logs are gone.
-//! Secrets and control characters are removed here. Changes nothing.
+//! Changes nothing.
 
 use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
 use crate::docker::engine::{Container, LogTail, State, has_begun, log_tail};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::last_output::evidence;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::secrets::{self, Secrets};
-use crate::state::history::{ContainerEvidence, LINES_MAX, bound, last_lines};
-use crate::text::sanitize::{one_line, uncoloured};
+use crate::state::history::{ContainerEvidence, LINES_MAX, bound};
 
 /// Number of containers whose logs are read at once. Failures that come together share a cause.
 const CONTAINERS_MAX: usize = 5;
-
-/// Length of the output that is searched for lines: a container may write megabytes in one line.
-const TAIL_BYTES_MAX: usize = 256 << 10;
 
 /// Collects the output of the compose services with a bad verdict.
 pub fn collect_from_failed(scope: RunScope<'_>, observation: &Observation, applied: &mut Applied) {
@@ -112,46 +108,6 @@ fn has_failed(container: &Container, fact: Option<ContainerState>) -> bool {
         // 143 stands for TERM: a stop, also where the engine's events were not asked.
         _ => matches!(fact, Some(ContainerState::Exited(code)) if ![0, 143].contains(&code)),
     }
-}
-
-/// Turns a log into evidence. The container's own variables count as secrets too: it may know a
-/// password that has been changed since.
-fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
-    let mut variables = Secrets::default();
-    for (name, value) in log.given.0.iter().filter_map(|entry| entry.split_once('=')) {
-        variables.add_variable(name, value);
-    }
-    secrets::know(variables);
-    let output = safe_lines(&log.output);
-    let silent = match &log.unreadable_driver {
-        Some(driver) => Some(format!("its log driver ({driver}) keeps nothing that can be read")),
-        None => output.is_empty().then(|| "it wrote nothing".to_owned()),
-    };
-    ContainerEvidence {
-        project: container.project.clone(),
-        compose_service: container.compose_service.clone(),
-        container: secrets::hide(&container.name),
-        image: Some(secrets::hide(&container.image_ref)),
-        output,
-        health: safe_lines(&log.check),
-        silent,
-    }
-}
-
-/// The last lines of a text, fit to be shown. Secrets are hidden before a line is shortened.
-fn safe_lines(text: &str) -> Vec<String> {
-    let text = secrets::hide(&uncoloured(end_of(text)));
-    last_lines(&text, |line| one_line(&line.replace('\t', " ")))
-}
-
-/// The end of a long text, from the beginning of a line where there is one.
-fn end_of(text: &str) -> &str {
-    let mut start = text.len().saturating_sub(TAIL_BYTES_MAX);
-    while !text.is_char_boundary(start) {
-        start += 1;
-    }
-    let end = &text[start..];
-    if start == 0 { end } else { end.split_once('\n').map_or(end, |(_, lines)| lines) }
 }
 
 #[cfg(test)]

@@ -4,9 +4,12 @@
 use chrono::{DateTime, Utc};
 
 use super::{dependents, failures, questions, slot_return};
+use crate::decide::answers::Health;
 use crate::decide::plan::{self, Registry, ServiceKey};
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, SET_VARIABLES};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::examination::as_listed;
 use crate::reconcile::preflight::exposure::Exposure;
 use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
 use crate::reconcile::run::admit::{blocked, succession};
@@ -167,7 +170,9 @@ pub fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
 /// Collects the findings that lead to no action.
 pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     let approval_id = plan.observation.record.approvals.request.as_ref().map(|it| it.id.clone());
-    let mut remarks = Remarks { approval_id, ..Remarks::default() };
+    let Observation { record, containers, .. } = &plan.observation;
+    let has_unhealthy = containers.iter().any(|it| as_listed(record, it) == Health::Unhealthy);
+    let mut remarks = Remarks { approval_id, has_unhealthy, ..Remarks::default() };
     for (name, image) in &plan.observation.observed.images {
         // In the containerd store the request for the image's own digest may be the one that failed.
         let mut asked = [name].into_iter().chain(&image.digests);

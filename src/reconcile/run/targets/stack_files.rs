@@ -6,6 +6,9 @@
 //! one commit, in which nothing else has changed. An old file would take back a neighbour that has gone
 //! ahead, and would not fit the variables that another service has moved. Compose resolves the old files
 //! to tell which is the case, once for each target.
+//!
+//! After a rollback to a release that was made while a moved tag waited for approval, the compose file may be
+//! that from before the wait. The containers are right.
 
 mod inactive;
 mod new_mounts;

@@ -1,0 +1,67 @@
+//! Finds the disks that are running out of space, before a change needs any. It stops nothing.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::condition::Lasting;
+use super::line::EventName;
+use crate::config::Config;
+use crate::problem::{Cause, free_space};
+use crate::state::event_summary::{Concern, OpenProblem};
+use crate::sys::fs::{free_bytes, is_full, total_bytes};
+use crate::text::size::bytes;
+
+/// A disk that was low must have this part of the floor to spare, and at least so many bytes.
+const MARGIN_PARTS: u64 = 4;
+const MARGIN_BYTES_MIN: u64 = 4 << 20;
+
+/// One disk, known by a folder on it.
+pub(crate) struct Disk {
+    pub concern: Concern,
+    /// `None` if it has room.
+    pub shortage: Option<Lasting>,
+    pub is_full: bool,
+}
+
+/// Looks at the disks of the engine's `images`, of the state and of the clone, each once. One that cannot be
+/// measured is left out. `open` are the problems that were announced.
+pub(crate) fn disks(config: &Config, images: Option<&Path>, open: &[OpenProblem]) -> Vec<Disk> {
+    let (mut found, mut devices) = (Vec::new(), Vec::new());
+    for folder in [&*config.state_dir, &*config.repo.dir].into_iter().chain(images) {
+        let (Ok(meta), Ok(free)) = (folder.metadata(), free_bytes(folder)) else { continue };
+        if devices.contains(&meta.dev()) {
+            continue;
+        }
+        devices.push(meta.dev());
+        let has_images =
+            images.and_then(|it| it.metadata().ok()).is_some_and(|it| it.dev() == meta.dev());
+        // The floor is meant for images. A small disk of renew's own could never keep it.
+        let can_keep = has_images || total_bytes(folder) > config.disk_floor_bytes;
+        let floor = if can_keep { config.disk_floor_bytes } else { 0 };
+        let concern = Concern::of_disk(folder);
+        let was_low = open.iter().any(|it| it.concern == concern);
+        let margin = if was_low { (floor / MARGIN_PARTS).max(MARGIN_BYTES_MIN) } else { 0 };
+        let (enough, is_full) = (floor.saturating_add(margin), is_full(folder));
+        let shortage =
+            (is_full || free < enough).then(|| describe(folder, free, floor, has_images));
+        found.push(Disk { concern, shortage, is_full });
+    }
+    found
+}
+
+fn describe(folder: &Path, free: u64, floor: u64, has_images: bool) -> Lasting {
+    let state = if is_full(folder) {
+        "is full".to_owned()
+    } else if free < floor {
+        format!("has {} free, less than disk_floor, which is {}", bytes(free), bytes(floor))
+    } else {
+        format!("has only {} free", bytes(free))
+    };
+    let message = format!("the disk of {} {state}", folder.display());
+    let hint = if has_images {
+        "; `docker system df` shows what docker takes, except for logs"
+    } else {
+        ""
+    };
+    Lasting::new(EventName::DiskLow, Cause::DiskLow.key(), &message, &(free_space(folder) + hint))
+}

@@ -1,0 +1,37 @@
+//! The causes that came after the variants of [`Cause`] were fixed. They travel as [`Cause::Unknown`], and
+//! have its consequences.
+
+use super::cause::Cause;
+
+/// Declares a constant for each key. As in the table of causes, symptom and fix are only for `make docs`.
+macro_rules! later_causes {
+    ($(#[$doc:meta] $name:ident = $key:literal in $symptom:ident: $fix:literal;)+) => {
+        $(#[$doc] pub(crate) const $name: LaterCause = LaterCause($key);)+
+    };
+}
+
+later_causes! {
+    /// A container that was healthy has [failed its check for two minutes](rules/notices.md#a-container-that-stays-unhealthy).
+    STAYS_UNHEALTHY = "stays_unhealthy" in Running: "Read its log, and restart it. `recreate_on: unhealthy` has renew do that.";
+    /// A container has written a database outside every mount, so its next update deletes that.
+    DATA_IN_CONTAINER = "data_in_container" in Doctor: "Stop it, copy the folder out with `docker cp`, and mount it there.";
+}
+
+/// The key of such a cause.
+#[derive(Clone, Copy)]
+pub(crate) struct LaterCause(&'static str);
+
+impl LaterCause {
+    pub const fn key(self) -> &'static str {
+        self.0
+    }
+
+    pub fn cause(self) -> Cause {
+        Cause::Unknown(self.0.into())
+    }
+
+    /// Returns true if a stored `reason` names it.
+    pub fn is(self, reason: &str) -> bool {
+        self.0 == reason
+    }
+}

@@ -1,0 +1,49 @@
+//! Makes the last output of a container fit to be stored and shown: without secrets and control characters.
+
+use crate::docker::engine::{Container, LogTail};
+use crate::secrets::{self, Secrets};
+use crate::state::history::{ContainerEvidence, last_lines};
+use crate::text::sanitize::{one_line, uncoloured};
+
+/// Length of the output that is searched for lines: a container may write megabytes in one line.
+const TAIL_BYTES_MAX: usize = 256 << 10;
+
+/// Turns a log into evidence. The container's own variables count as secrets too: it may know a
+/// password that has been changed since.
+pub fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
+    let mut variables = Secrets::default();
+    for (name, value) in log.given.0.iter().filter_map(|entry| entry.split_once('=')) {
+        variables.add_variable(name, value);
+    }
+    secrets::know(variables);
+    let output = safe_lines(&log.output);
+    let silent = match &log.unreadable_driver {
+        Some(driver) => Some(format!("its log driver ({driver}) keeps nothing that can be read")),
+        None => output.is_empty().then(|| "it wrote nothing".to_owned()),
+    };
+    ContainerEvidence {
+        project: container.project.clone(),
+        compose_service: container.compose_service.clone(),
+        container: secrets::hide(&container.name),
+        image: Some(secrets::hide(&container.image_ref)),
+        output,
+        health: safe_lines(&log.check),
+        silent,
+    }
+}
+
+/// The last lines of a text, fit to be shown. Secrets are hidden before a line is shortened.
+fn safe_lines(text: &str) -> Vec<String> {
+    let text = secrets::hide(&uncoloured(end_of(text)));
+    last_lines(&text, |line| one_line(&line.replace('\t', " ")))
+}
+
+/// The end of a long text, from the beginning of a line where there is one.
+fn end_of(text: &str) -> &str {
+    let mut start = text.len().saturating_sub(TAIL_BYTES_MAX);
+    while !text.is_char_boundary(start) {
+        start += 1;
+    }
+    let end = &text[start..];
+    if start == 0 { end } else { end.split_once('\n').map_or(end, |(_, lines)| lines) }
+}

@@ -1,0 +1,75 @@
+//! Watches for the outages that fail no run: a container that stays unhealthy, and a disk that fills up. It
+//! only publishes what it finds, and changes nothing.
+//!
+//! A pass looks when it ends, and asks the engine only if its runs have given a reason. The daemon also looks
+//! whenever the engine reports an unhealthy container, and then for as long as one is.
+
+mod excuses;
+mod unhealthy;
+
+use std::time::Duration;
+
+use crate::config::{Config, Service};
+use crate::events::{self, Concern};
+use crate::problem::Cause;
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::engine_outage::is_unreachable;
+use crate::reconcile::report::{Outcome, Report, ServiceReport};
+use crate::state::{StateDir, engine_folder};
+
+/// The time between two looks at a service that has an unhealthy container, or an open problem of that kind.
+const LOOK_EVERY: Duration = Duration::from_secs(60);
+
+/// Looks at the health checks of all services. Returns the time until the next look, if one is needed.
+pub(crate) fn watch_checks(clients: &Clients<'_>, config: &Config) -> Option<Duration> {
+    look(clients, config, &Vec::from_iter(config.here()))
+}
+
+/// Looks at the services of a pass that may have an unhealthy container, or have had one.
+pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Report) {
+    let open = events::own_problems(config);
+    let is_suspect = |run: &&ServiceReport| {
+        let is_open = open.iter().any(|it| it.concern == Concern::of_health(&run.name));
+        match &run.remarks {
+            Some(remarks) => remarks.has_unhealthy || is_open,
+            None => has_failed_blindly(config, run),
+        }
+    };
+    let suspects = report.services.iter().filter(is_suspect);
+    let suspects = Vec::from_iter(suspects.filter_map(|run| config.service(&run.name)));
+    if !suspects.is_empty() && !clients.cancel.is_set() {
+        look(clients, config, &suspects);
+    }
+}
+
+/// Looks at the disks after a pass.
+pub(super) fn disks(clients: &Clients<'_>, config: &Config, report: &Report) {
+    let state = StateDir::at(&config.state_dir);
+    if !state.root().exists() || state.check().is_err() {
+        return;
+    }
+    let has_engine = report.services.iter().any(|run| run.remarks.is_some());
+    let known = engine_folder::load(&state);
+    let is_needed = known.is_none() && config.disk_floor_bytes > 0 && has_engine;
+    let info = if is_needed { clients.info() } else { clients.known_info() };
+    let named = info.map(|info| info.image_folder()).filter(|it| Some(it) != known.as_ref());
+    named.iter().for_each(|folder| engine_folder::save(&state, folder));
+    events::publish_disks(config, clients.clock.now(), named.or(known).as_deref());
+}
+
+/// Returns true if a run has ended before it saw containers that have had a passing check.
+fn has_failed_blindly(config: &Config, run: &ServiceReport) -> bool {
+    let is_of_engine =
+        run.error.iter().any(|it| is_unreachable(it) || it.cause == Cause::EngineDenied);
+    let record = || StateDir::at(&config.state_dir).record(&run.name);
+    !matches!(run.result, Some(Outcome::Paused | Outcome::Skipped))
+        && !is_of_engine
+        && record().is_ok_and(|it| !it.pending.conduct.checks.passed.is_empty())
+}
+
+fn look(clients: &Clients<'_>, config: &Config, services: &[&Service]) -> Option<Duration> {
+    unhealthy::review(clients, config, services, LOOK_EVERY).unwrap_or_else(|problem| {
+        log::debug!("cannot look at the health checks: {problem}");
+        Some(LOOK_EVERY)
+    })
+}

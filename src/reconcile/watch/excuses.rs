@@ -1,0 +1,137 @@
+//! The circumstances in which an unhealthy container is to be expected, or has been told of already.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, Utc};
+
+use crate::config::Config;
+use crate::decide::closure::closure;
+use crate::decide::outcome::Outcome;
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{Container, Inspected, State, thaw_times};
+use crate::events::{Concern, EventName, OpenProblem};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::model::hosts::HostNames;
+use crate::reconcile::observe::condition::was_stopped;
+use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
+use crate::state::running_change::RunningChange;
+use crate::state::{Record, StateDir};
+
+/// All containers of the host's stacks, and what renew knows of them.
+pub(super) struct Surroundings<'a> {
+    clients: &'a Clients<'a>,
+    all: Vec<(ServiceKey, Inspected)>,
+    /// The exits that runs have found to be stops on purpose.
+    stops: BTreeMap<String, DateTime<Utc>>,
+    changes: Vec<(String, RunningChange)>,
+    /// The compose services whose failure was announced, by service.
+    failed: Vec<(String, BTreeSet<String>)>,
+}
+
+impl<'a> Surroundings<'a> {
+    /// Inspects the `containers`.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn of(
+        clients: &'a Clients<'a>,
+        config: &Config,
+        containers: &[Container],
+        open: &[OpenProblem],
+    ) -> Result<Surroundings<'a>, Problem> {
+        let (state, mut all) = (StateDir::at(&config.state_dir), Vec::new());
+        for listed in containers {
+            all.extend(clients.engine()?.inspect(&listed.id)?.map(|seen| (listed.key(), seen)));
+        }
+        let mut stops = BTreeMap::new();
+        for record in config.here().filter_map(|it| state.record(it.name.as_str()).ok()) {
+            stops.extend(record.stopped);
+        }
+        let failed =
+            open.iter().filter(|it| is_of_containers(it)).filter_map(|it| match &it.concern {
+                Concern::Service(name) => Some((name.clone(), it.compose_services.clone())),
+                _ => None,
+            });
+        let (changes, failed) = (RunningChange::all(&state), failed.collect());
+        Ok(Surroundings { clients, all, stops, changes, failed })
+    }
+
+    /// The time at which the last excuse of an unhealthy `container` has ended; `None` while one holds. Its
+    /// `service` has this `record`.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn excused_until(
+        &self,
+        container: &Container,
+        service: &str,
+        record: &Record,
+    ) -> Result<Option<DateTime<Utc>>, Problem> {
+        let (engine, now) = (self.clients.engine()?, self.clients.clock.now());
+        let own = self.all.iter().position(|(_, seen)| seen.id == container.id);
+        let needed = closure(own, |from| {
+            Vec::from_iter((0..self.all.len()).filter(|to| self.needs(*from, *to, record)))
+        });
+        let needed = BTreeSet::from_iter(needed.into_iter().map(|index| &self.all[index].0));
+        let is_deployed = self.changes.iter().any(|(name, change)| {
+            change.changing.iter().any(|key| name == service || needed.contains(key))
+        });
+        let is_told = self.failed.iter().any(|(name, parts)| {
+            name == service && needed.iter().any(|key| parts.contains(&key.service))
+        });
+        if is_deployed || is_told || !is_up_since(engine, now - SETTLING, now)? {
+            return Ok(None);
+        }
+        let mut until = engine.started_at()?.map_or(DateTime::UNIX_EPOCH, |at| at + SETTLING);
+        let thawed = thaw_times(engine, now - SETTLING, now)?;
+        for (key, seen) in &self.all {
+            // One-shots come and go, and an orphan is no part of the stack.
+            let past = record.service(key).filter(|_| key.project == container.project);
+            if seen.id == container.id || !past.map_or(needed.contains(key), |it| !it.completed) {
+                continue;
+            }
+            if seen.state == State::Paused
+                || seen.state == State::Exited && was_stopped(self.clients, seen, &self.stops)?
+            {
+                return Ok(None);
+            }
+            // A stop may have ended just now, and the check needs time to notice.
+            let started = seen.started_at.filter(|_| seen.restart_count == 0 && seen.has_process());
+            until =
+                started.into_iter().chain(thawed.get(&seen.id).copied()).fold(until, DateTime::max);
+        }
+        Ok(Some(until))
+    }
+
+    /// Returns true if one container depends on another, uses its network namespace, or calls it by name.
+    fn needs(&self, from: usize, to: usize, record: &Record) -> bool {
+        let ((key, one), (other_key, other)) = (&self.all[from], &self.all[to]);
+        let is_neighbour = key.project == other_key.project;
+        let depends_on = record.pending.depends_on.get(&key.project).filter(|_| is_neighbour);
+        let depends_on = depends_on.and_then(|all| all.get(&key.service));
+        let parent = one.network_mode.strip_prefix("container:");
+        if depends_on.is_some_and(|names| names.contains(&other_key.service))
+            || parent.is_some_and(|it| it == other.id.0 || it == other.name)
+        {
+            return true;
+        }
+        if !one.networks.iter().any(|own| other.networks.iter().any(|it| it.name == own.name)) {
+            return false;
+        }
+        // Many stacks have a `db`, and each means its own.
+        let nearer = self.all.iter().filter(|(it, _)| !is_neighbour && it.project == key.project);
+        let names =
+            nearer.fold(HostNames::of(other), |all, (_, it)| all.without(&HostNames::of(it)));
+        names.are_in_container(one)
+    }
+}
+
+/// Returns true if a problem says that containers do not work, and that no rollback has ended that.
+fn is_of_containers(open: &OpenProblem) -> bool {
+    let cause = Cause::from_key(&open.problem.reason);
+    open.event.as_deref() == Some(EventName::Failed.name())
+        && (cause.speaks_against_target()
+            || cause == Cause::RollbackFailed
+            || open.problem.reason.parse() == Ok(Outcome::Unverified))
+}

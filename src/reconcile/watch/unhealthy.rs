@@ -1,0 +1,182 @@
+//! Finds the containers that were healthy and stay unhealthy, and publishes that for each service.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use super::excuses::Surroundings;
+use crate::config::{Config, Service};
+use crate::decide::answers::Health;
+use crate::docker::engine::{Container, Inspected, log_tail};
+use crate::events::{self, Checks, Concern, EventName, Lasting, OpenProblem};
+use crate::problem::foreign::engine::StatusText;
+use crate::problem::{Problem, STAYS_UNHEALTHY};
+use crate::reconcile::clients::Clients;
+use crate::reconcile::observe::examination::as_listed;
+use crate::reconcile::observe::last_output::evidence;
+use crate::reconcile::stack::secrets::of_cache;
+use crate::secrets::{self, SecretScope};
+use crate::state::{Record, StateDir, pause};
+
+/// The time for which a container may be unhealthy without a notice.
+const PATIENCE: TimeDelta = TimeDelta::minutes(2);
+/// The most lines of a check that a message quotes.
+const LINES_MAX: usize = 3;
+
+/// One look at the host.
+struct Look<'a> {
+    clients: &'a Clients<'a>,
+    config: &'a Config,
+    containers: Vec<Container>,
+    open: Vec<OpenProblem>,
+    /// The time of the next look.
+    next: Option<DateTime<Utc>>,
+}
+
+/// Reviews these `services`. Returns the time until the next look, which is at most `every`, if one is needed.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn review(
+    clients: &Clients<'_>,
+    config: &Config,
+    services: &[&Service],
+    every: Duration,
+) -> Result<Option<Duration>, Problem> {
+    let (containers, open) =
+        (clients.engine()?.all_compose_containers()?, events::own_problems(config));
+    let has_unhealthy = containers.iter().any(|it| StatusText::Unhealthy.is_in(&it.status));
+    let mut look = Look { clients, config, containers, open, next: None };
+    for service in services {
+        let name = service.name.as_str();
+        if (has_unhealthy || look.announced(name).is_some())
+            && let Ok(record) = StateDir::at(&config.state_dir).record(name)
+        {
+            let checks = look.at_service(service, &record)?;
+            if !matches!(checks, Checks::Acknowledged)
+                && (look.announced(name).is_some()
+                    || matches!(checks, Checks::Failed(_) | Checks::Failing))
+            {
+                look.again_at(clients.clock.now() + every);
+            }
+            events::publish_checks(config, clients.clock.now(), name, &checks);
+        }
+    }
+    Ok(look.next.map(|at| (at - clients.clock.now()).to_std().unwrap_or_default()))
+}
+
+impl Look<'_> {
+    fn at_service(&mut self, service: &Service, record: &Record) -> Result<Checks, Problem> {
+        let (name, now) = (service.name.as_str(), self.clients.clock.now());
+        if self.config.acknowledges(Some(service), &STAYS_UNHEALTHY.cause()) {
+            return Ok(Checks::Acknowledged);
+        }
+        let mut failing = self.failing(record)?;
+        let told = self.announced(name).map(|it| it.compose_services.clone()).unwrap_or_default();
+        if failing.is_empty() {
+            return Ok(self.recovery(record, &told));
+        }
+        let is_paused = pause::active(&StateDir::at(&self.config.state_dir), name, now)?.is_some();
+        if is_paused || failing.iter().all(|(listed, _)| told.contains(&listed.compose_service)) {
+            return Ok(Checks::Failing);
+        }
+        failing.retain(|(_, seen)| self.is_overdue(seen.unhealthy_since()));
+        if failing.is_empty() {
+            return Ok(Checks::Failing);
+        }
+        let around = Surroundings::of(self.clients, self.config, &self.containers, &self.open)?;
+        let mut overdue = Vec::new();
+        for (listed, _) in failing {
+            if self.is_overdue(around.excused_until(&listed, name, record)?) {
+                overdue.push(listed);
+            }
+        }
+        Ok(match overdue.is_empty() {
+            true => Checks::Failing,
+            false => Checks::Failed(self.describe(service, record, &overdue)?),
+        })
+    }
+
+    fn announced(&self, service: &str) -> Option<&OpenProblem> {
+        self.open.iter().find(|it| it.concern == Concern::of_health(service))
+    }
+
+    fn again_at(&mut self, at: DateTime<Utc>) {
+        self.next = Some(self.next.map_or(at, |next| next.min(at)));
+    }
+
+    /// Returns true if the patience that began at some time is over. Otherwise it looks again then.
+    fn is_overdue(&mut self, began: Option<DateTime<Utc>>) -> bool {
+        let Some(due) = began.map(|began| began + PATIENCE) else { return false };
+        let is_overdue = due <= self.clients.clock.now();
+        if !is_overdue {
+            self.again_at(due);
+        }
+        is_overdue
+    }
+
+    /// The unhealthy containers of a service whose check has passed before.
+    fn failing(&self, record: &Record) -> Result<Vec<(Container, Inspected)>, Problem> {
+        let mut failing = Vec::new();
+        for listed in self.containers.iter().filter(|it| as_listed(record, it) == Health::Unhealthy)
+        {
+            let key = listed.key();
+            if record.service(&key).is_some()
+                && let Some(seen) = self.clients.engine()?.inspect(&listed.id)?
+                && (seen.has_passed_probe || record.pending.conduct.checks.passed.contains(&key))
+            {
+                failing.push((listed.clone(), seen));
+            }
+        }
+        Ok(failing)
+    }
+
+    /// Says how the compose services fare whose failure was `told`, now that none is unhealthy.
+    fn recovery(&self, record: &Record, told: &BTreeSet<String>) -> Checks {
+        let own = self.containers.iter().filter(|it| record.service(&it.key()).is_some());
+        let is = |name: &String, wanted: &[Health]| {
+            own.clone()
+                .any(|it| it.compose_service == *name && wanted.contains(&as_listed(record, it)))
+        };
+        if told.iter().any(|name| is(name, &[Health::Starting])) {
+            Checks::Starting
+        } else if told.iter().all(|name| is(name, &[Health::Healthy, Health::Running])) {
+            Checks::Passing
+        } else {
+            Checks::Gone
+        }
+    }
+
+    /// Names all compose services of the `overdue` containers, and quotes the check of the first.
+    fn describe(
+        &self,
+        service: &Service,
+        record: &Record,
+        overdue: &[Container],
+    ) -> Result<Lasting, Problem> {
+        let _secrets = SecretScope::open();
+        record.keep_secret();
+        secrets::know(of_cache(self.config, service));
+        let first = &overdue[0];
+        let log = log_tail(self.clients.engine()?, &first.id, 0)?.unwrap_or_default();
+        let said = evidence(first, &log).health;
+        let said = match said[said.len().saturating_sub(LINES_MAX)..].join(" | ") {
+            text if text.is_empty() => "prints nothing".to_owned(),
+            text => format!("says: {text}"),
+        };
+        let compose_services =
+            BTreeSet::from_iter(overdue.iter().map(|it| it.compose_service.clone()));
+        let names = Vec::from_iter(compose_services.iter().cloned()).join(", ");
+        let message = match compose_services.len() {
+            1 => format!("{names} was healthy, and now its health check keeps failing; it {said}"),
+            _ => format!(
+                "{names} were healthy, and now their health checks keep failing; that of {} {said}",
+                first.compose_service
+            ),
+        };
+        let advice = Lasting::advice_on_health(service.name.as_str(), &names.replace(',', ""));
+        let found = Lasting::new(EventName::Failed, STAYS_UNHEALTHY.key(), &message, &advice);
+        Ok(Lasting { compose_services, ..found })
+    }
+}
