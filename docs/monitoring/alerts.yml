@@ -25,6 +25,22 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The runs of {{ $labels.service }} fail; see `renew status`"
+      # Unlike the health itself, this leaves out a check that has never passed, and one that is acknowledged.
+      - alert: RenewUnhealthy
+        expr: renew_needs_human{reason="stays_unhealthy"}
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} stays unhealthy; see `renew why {{ $labels.service }}`"
+      - alert: RenewContainerDown
+        expr: >-
+          max without (health) (renew_compose_service_health{health=~"down|crashing"})
+          and ignoring (git) renew_compose_service_git{git="matches"}
+          unless ignoring (project, compose_service, state) renew_service_state{state="paused"} == 1
+          unless ignoring (project, compose_service) renew_service_failing == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.compose_service }} of {{ $labels.service }} does not run; see `renew status`"
       - alert: RenewQuarantined
         expr: renew_quarantined > 0
         for: 10m

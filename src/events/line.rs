@@ -182,7 +182,7 @@ named_enum! {
         /// service could not be checked (reason `image_unknown`). Also a tag that moves too often for
         /// `image_min_age` (reason `image_too_new`).
         Stale = "stale",
-        /// A pull would go below `disk_floor`, or docker's disk is full.
+        /// A disk has less free than `disk_floor`, a pull would go below that, or docker's disk is full.
         DiskLow = "disk_low",
         /// `renew.json` does not load; the message leaves out quoted values.
         ConfigRejected = "config_rejected",

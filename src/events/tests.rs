@@ -110,7 +110,7 @@ fn a_change_comes_before_the_restarts_that_it_causes() {
     (db.compose_service, db.reason) = ("db".into(), "dependent".into());
     change.actions.insert(0, db);
     let said = super::transitions::describe(Outcome::Changed, &change);
-    assert_eq!(said, "changed: web (recreate, image), with a restart of db");
+    assert_eq!(said, "changed: web was recreated with another image, with a restart of db");
 }
 
 #[test]
@@ -258,6 +258,7 @@ fn the_formats_are_pinned() {
     assert_eq!(json!(serde_json::from_value::<EventLine>(line.clone()).unwrap()), line);
     for golden in [
         include_str!("../../tests/golden/events-summary-v1.json"),
+        include_str!("../../tests/golden/events-summary-v1-watched.json"),
         include_str!("../../tests/golden/events-summary-v1-faults.json"),
     ] {
         let summary: Value = golden.parse().unwrap();

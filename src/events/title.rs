@@ -1,12 +1,16 @@
 //! The few words after the name of a service that say what happened, as a locked phone shows them.
 
 use super::line::EventName;
+use crate::decide::plan::{Reason, Step};
+use crate::problem::Cause;
+use crate::state::StoredKey::Known;
+use crate::state::history::PastAction;
 
 /// What a run has done, if it did not fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Deed {
-    /// New images run, with these versions.
-    Updated(Option<String>),
+    /// New images run, with these versions. The `parts` are named unless they stand for the whole service.
+    Updated { parts: Option<String>, versions: Option<String> },
     /// The same images run with other settings or files.
     Reconfigured,
     /// The first good start of a stack.
@@ -71,13 +75,19 @@ impl Ending {
 }
 
 impl Deed {
-    pub(super) fn title(&self) -> String {
+    /// The words after the name of its `service`, which a compose service often has too.
+    pub(super) fn title(&self, service: &str) -> String {
         let to = |versions: &Option<String>| {
             versions.iter().map(|it| format!(" to {it}")).collect::<String>()
         };
         match self {
-            Deed::Updated(None) => "updated to a new image".to_owned(),
-            Deed::Updated(versions) => format!("updated{}", to(versions)),
+            Deed::Updated { parts, versions } => {
+                let parts = parts.iter().map(|it| format!(" {it}")).collect::<String>();
+                format!("updated{parts} to {}", versions.as_deref().unwrap_or("a new image"))
+            }
+            Deed::Added(names) if names == service => "started a container".to_owned(),
+            Deed::Removed(names) if names == service => "removed a container".to_owned(),
+            Deed::Healed(names) if names == service => "runs again".to_owned(),
             Deed::Reconfigured => "reconfigured".to_owned(),
             Deed::Started => "started".to_owned(),
             Deed::Added(names) => format!("started {names}"),
@@ -123,4 +133,36 @@ pub(super) fn of_problem(name: EventName, serving: &Serving) -> Option<String> {
         Serving::AllBut(names) => format!("{what}, with {names} down"),
         Serving::NotYet => what.to_owned(),
     })
+}
+
+/// The title of a failure of the host, where "failed" would blame renew.
+pub(super) fn of_host(cause: &Cause) -> Option<&'static str> {
+    match cause {
+        Cause::GitFetch | Cause::GitTimeout => Some("cannot fetch from the git server"),
+        Cause::EngineNotRunning | Cause::EngineDenied => Some("cannot reach docker"),
+        _ => None,
+    }
+}
+
+/// Says in a clause what was done to a compose service, and why.
+pub(super) fn of_action(PastAction { compose_service, action, reason, .. }: &PastAction) -> String {
+    let done = match action {
+        Known(Step::Start) => "started".to_owned(),
+        Known(Step::Recreate) => "recreated".to_owned(),
+        Known(Step::Remove) => "removed".to_owned(),
+        Known(Step::Signal) => "sent a signal".to_owned(),
+        other => format!("changed by a {other}"),
+    };
+    let why = match reason {
+        Known(Reason::Image | Reason::Build) => "with another image",
+        Known(Reason::Config | Reason::Env) => "with other settings",
+        Known(Reason::Files) => "for its changed files",
+        Known(Reason::Missing) => "as it lacked a container",
+        Known(Reason::Stopped) => "as it was down",
+        Known(Reason::Unhealthy) => "as it was unhealthy",
+        Known(Reason::Orphan) => "as git has dropped it",
+        Known(Reason::Dependent) => "after what it depends on",
+        other => return format!("{compose_service} was {done} for the reason `{other}`"),
+    };
+    format!("{compose_service} was {done} {why}")
 }

@@ -21,7 +21,7 @@ use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::event_summary::{Concern, OpenProblem};
-use crate::state::history::{HistoryEntry, PastAction, UncheckedImage};
+use crate::state::history::{HistoryEntry, UncheckedImage};
 use crate::state::reported::ReportedProblem;
 
 /// Time for which the repository or a registry may be unusable before that counts as stale. Most
@@ -110,6 +110,7 @@ impl<'a> News<'a> {
             }
             Event::Delivery { receiver, failure } => self.delivery(receiver, failure),
         }
+        self.lines.iter_mut().chain(&mut self.repeated).for_each(polish);
     }
 
     fn run(&mut self, run: &RunEvent<'_>) {
@@ -193,7 +194,7 @@ impl<'a> News<'a> {
         let line = self.add(EventName::Changed, Some(run.service), &message);
         // Nothing is known to work before the verdict.
         let caveat = if run.result == Outcome::Unverified { ", not verified yet" } else { "" };
-        line.title = deed.map(|it| hide(&it.title()) + caveat);
+        line.title = deed.map(|it| hide(&it.title(run.service)) + caveat);
         if matches!(deed, Some(Deed::WentBack { is_held: true, .. })) {
             line.resolution =
                 format!("push a fix, and then run {}", WayOn::Follow.command(run.service));
@@ -431,6 +432,19 @@ impl<'a> News<'a> {
     }
 }
 
+/// Words a line for its reader. The words by which a problem is known stay as they are.
+fn polish(line: &mut EventLine) {
+    let Some(service) = &line.service else {
+        let title =
+            title::of_host(&Cause::from_key(&line.reason)).filter(|_| line.is(EventName::Failed));
+        line.title = line.title.take().or(title.map(str::to_owned));
+        return;
+    };
+    for way in WayOn::ALL.iter().filter(|way| line.resolution.contains(&way.command(service))) {
+        line.msg = way.leave_out(&line.msg, service);
+    }
+}
+
 /// Returns true if the run did nothing because the engine is unusable. All services share that
 /// problem, and it says nothing about their own.
 fn lacks_engine(run: &RunEvent<'_>) -> bool {
@@ -471,20 +485,21 @@ pub(super) fn describe(result: Outcome, change: &HistoryEntry) -> String {
     // Those that only follow another must not hide the change.
     let has_lead = change.actions.iter().any(|it| it.reason != Known(Reason::Dependent));
     let (mut actions, mut followers) = (Vec::new(), Vec::new());
-    for PastAction { compose_service, action, reason, .. } in &change.actions {
-        if has_lead && *reason == Known(Reason::Dependent) {
-            followers.push(compose_service.as_str());
+    for done in &change.actions {
+        if has_lead && done.reason == Known(Reason::Dependent) {
+            followers.push(done.compose_service.as_str());
         } else {
-            actions.push(format!("{compose_service} ({action}, {reason})"));
+            actions.push(title::of_action(done));
         }
     }
     if !followers.is_empty() {
         actions.push(format!("with a restart of {}", followers.join(", ")));
     }
+    let actions = actions.join(", ");
     match result {
-        Outcome::Refused | Outcome::Deferred | Outcome::Quarantined => {
-            format!("done: {}; another change is {result}", actions.join(", "))
-        }
-        _ => format!("{result}: {}", actions.join(", ")),
+        Outcome::Quarantined => format!("{actions}; a version that failed earlier stays out"),
+        Outcome::Deferred => format!("{actions}; another change still waits"),
+        Outcome::Refused => format!("{actions}; another change is refused"),
+        _ => format!("{result}: {actions}"),
     }
 }

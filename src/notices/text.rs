@@ -190,6 +190,9 @@ fn quote_output(name: &str, evidence: &ContainerEvidence, markup: Markup, lines:
 
 fn image_change(image: &ImageChange) -> Option<String> {
     let (before, declared) = (image.before.as_ref()?, image.declared.as_ref()?);
+    if image.tried.is_none() && image.now.is_some() && image.now == image.running {
+        return None;
+    }
     if before != declared {
         return Some(format!("{before} → {declared}"));
     }

@@ -6,7 +6,7 @@
 //! - `operator`: the commands accept, follow, retry and rollback.
 //! - `engine_events`: reports containers that may need healing.
 //! - `pass`: fetches once, then gives each service a run.
-//! - `run`: one run of one service, step by step.
+//! - `run`, `watch`: one run of one service, step by step; the outages that fail no run.
 //! - `handover`, `takeover`: ports and names that change service; containers that others created.
 //! - `data`: snapshots of users' data, and their restore.
 //! - `scripts`: runs `pre_script` and `clean_script`.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::decide::outcome::{Gate, Outcome};
 use chrono::{DateTime, Utc};
 
-use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
+use crate::decide::plan::{Action, DangerKind, Gist, ImagePair, ServiceKey};
 use crate::events::{Aside, EventName, Findings, Lasting};
 use crate::lease::SlotOutlook;
 use crate::maps::IntoMap;
@@ -285,7 +285,14 @@ impl ServiceReport {
             let restless = self.warnings.iter().find(|it| it.cause == Cause::ImageTooNew)?;
             return Some(Lasting { name: EventName::Stale, ..Lasting::of(restless, result) });
         }
-        let mut advice = format!("see `renew plan --service {}`", self.name);
+        let moves_mount = Gist::Obstacle(DangerKind::MountMoved.name().to_owned());
+        let mut advice = match self.actions.iter().any(|action| action.gist == moves_mount) {
+            true => {
+                "the new place lacks the data, and a new folder or volume is empty; ".to_owned()
+            }
+            false => String::new(),
+        };
+        advice += &format!("see `renew plan --service {}`", self.name);
         advice.extend(consent.map(|request| format!("; {}", request.advice(&self.name))));
         let refusal = Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice);
         // The same words are news if they come with another line to commit.

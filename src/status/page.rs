@@ -15,13 +15,15 @@ use super::time::{ago, minute};
 use super::{Attention, Conditions, HeadPart, HostStatus, Kind, Urgency};
 use crate::config::Config;
 use crate::sys::env::hostname;
-use markup::{Aside, commit, escape, with_code, with_commands, with_links};
+use markup::{Aside, commit, escape, in_the_past, with_code, with_commands, with_links};
 
 /// The media type of the page.
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
 /// With more services than this, those that are not green come first.
 const IN_ORDER_MAX: usize = 12;
+/// The most services that the card of those which do not work names.
+const FAILING_MAX: usize = 4;
 const TEMPLATE: &str = include_str!("page/page.html");
 
 /// The content security policy, which allows exactly the style and the script of the template.
@@ -45,23 +47,62 @@ pub fn html(config: &Config, status: &HostStatus) -> String {
 
 /// The same with the conditions that the lists of the `status` leave out.
 pub(crate) fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String {
-    let with = |urgency| Vec::from_iter(all.with(urgency).map(|it| &it.words));
-    let (later, urgent): (Vec<_>, Vec<_>) =
-        status.needs_human.iter().partition(|it| it.meanwhile.is_some());
-    let (urgent, asking) = ([with(Urgency::Unknown), urgent].concat(), with(Urgency::Decision));
-    let headline = headline(config, status, all, (urgent.len(), later.len() + asking.len()));
-    let host = escape(&hostname());
+    let (cards, host) = (Cards::of(status, all), escape(&hostname()));
+    let (headline, aside) =
+        (headline(config, status, all, &cards), Aside { config, conditions: all });
     let mut main = format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
-    let aside = Aside { config, conditions: all };
+    main += &conditions(config, "Needs a human", "bad", &cards.urgent, status.at);
+    main += &failing(&cards.failing);
     main += &head(aside, status);
-    main += &conditions(config, "Needs a human", "bad", &urgent, status.at);
-    main += &conditions(config, "Can wait", "wait", &later, status.at);
-    main += &conditions(config, "Waits for your approval", "wait", &asking, status.at);
     main += "<h2>Services</h2>\n";
     main += &services(aside, status);
+    let asking = Vec::from_iter(all.with(Urgency::Decision).map(|it| &it.words));
+    main += &conditions(config, "Waits for your approval", "wait", &asking, status.at);
     main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
     main += &footer(status);
     TEMPLATE.replacen("{main}", &main, 1).replacen("{title}", &format!("{host}: {headline}"), 1)
+}
+
+/// What stands above the services. A failure that was undone is only a line in its row.
+struct Cards<'a> {
+    /// What needs a human. That of a service which is down comes first.
+    urgent: Vec<&'a Attention>,
+    /// The services that do not work, and have no other card. A deployment shows in its row.
+    failing: Vec<&'a Attention>,
+}
+
+impl<'a> Cards<'a> {
+    fn of(status: &'a HostStatus, all: &'a Conditions) -> Cards<'a> {
+        let bad = all.with(Urgency::Shown).filter(|it| it.kind == Kind::BadHealth);
+        let mut failing = Vec::from_iter(bad.map(|it| &it.words));
+        let mut urgent = Vec::from_iter(all.with(Urgency::Unknown).map(|it| &it.words));
+        urgent.extend(status.needs_human.iter().filter(|it| it.meanwhile.is_none()));
+        urgent.sort_by_key(|it| failing.iter().all(|down| down.service != it.service));
+        failing.retain(|it| {
+            !is_deployed(status, it) && urgent.iter().all(|card| card.service != it.service)
+        });
+        Cards { urgent, failing }
+    }
+}
+
+fn is_deployed(status: &HostStatus, condition: &Attention) -> bool {
+    let mut deployed = status.services.iter().filter(|it| it.answers.is_deploying());
+    deployed.any(|it| condition.service.as_ref() == Some(&it.name))
+}
+
+/// One card for all services that do not work.
+fn failing(items: &[&Attention]) -> String {
+    if items.is_empty() {
+        return String::new();
+    }
+    let mut html = String::new();
+    for item in items.iter().take(FAILING_MAX) {
+        let name = escape(item.service.as_deref().unwrap_or_default());
+        html += &format!("<p><b>{name}</b>: {}</p>", escape(&item.message));
+    }
+    let more = items.len().checked_sub(FAILING_MAX).filter(|more| *more > 0);
+    html.extend(more.map(|more| format!("<p>and {more} more</p>")));
+    format!("<h2>Not working</h2>\n<article class=\"bad\">{html}</article>\n")
 }
 
 /// The newest commit, and whether it runs.
@@ -75,7 +116,9 @@ fn head(aside: Aside<'_>, status: &HostStatus) -> String {
         let (id, subject) = (commit(&id, url), escape(&subject));
         html += &format!("<p>{id} <b>{subject}</b> <small>{origin}</small></p>");
     }
-    let message = aside.html(&answer.message);
+    let is_undone = aside.conditions.with(Urgency::CanWait).next().is_some();
+    let message =
+        aside.html(&if is_undone { in_the_past(&answer.message) } else { answer.message });
     html += &format!("<p><strong>{}</strong> {message}</p>", answer.result);
     if let Some(push) = &status.pushed {
         let text = format!("The target is {} ({}).", push.message, ago(push.at, status.at));
@@ -99,30 +142,29 @@ fn services(aside: Aside<'_>, status: &HostStatus) -> String {
         let details = details::list(aside, &service, status, stored);
         html += &format!("<details id=\"service-{name}\">{row}\n<dl>{details}</dl></details>\n");
     }
-    html
+    html + row::LEGEND
 }
 
-fn headline(
-    config: &Config,
-    status: &HostStatus,
-    all: &Conditions,
-    (urgent, later): (usize, usize),
-) -> String {
+/// Counts the services that are well, and names the gravest thing.
+fn headline(config: &Config, status: &HostStatus, all: &Conditions, cards: &Cards<'_>) -> String {
     let answers = || status.services.iter().map(|stored| &stored.answers);
     let good = answers().filter(|it| it.is_green()).count();
     let deploying = answers().filter(|it| it.is_deploying()).count();
-    let failing = all.with(Urgency::Shown).filter(|it| it.kind == Kind::BadHealth).count();
+    let urgent = cards.urgent.iter().filter(|it| !is_deployed(status, it)).count();
+    let later = all.with(Urgency::CanWait).chain(all.with(Urgency::Decision)).count();
+    let is_unknown = all.with(Urgency::Shown).any(|it| it.kind == Kind::UnknownHealth);
     let total = config.here().count();
     let services = if total == 1 { "service" } else { "services" };
-    let needs = match (urgent, later) {
-        _ if deploying > 0 => format!("{deploying} being deployed"),
-        (0, _) if failing > 0 => format!("{failing} not working"),
-        (0, 0) if all.is_all_clear() => "nothing needs you".to_owned(),
-        (0, 0) => "a change waits for you".to_owned(),
-        (0, 1) => "1 thing can wait".to_owned(),
-        (0, count) => format!("{count} things can wait"),
-        (1, _) => "1 thing needs you".to_owned(),
-        (count, _) => format!("{count} things need you"),
+    let needs = match (urgent, cards.failing.len(), deploying, later) {
+        (1, ..) => "1 thing needs you".to_owned(),
+        (count @ 2.., ..) => format!("{count} things need you"),
+        (0, count @ 1.., ..) => format!("{count} not working"),
+        (0, 0, count @ 1.., _) => format!("{count} being deployed"),
+        _ if is_unknown => "health not known".to_owned(),
+        (.., 1) => "1 thing can wait".to_owned(),
+        (.., count @ 2..) => format!("{count} things can wait"),
+        _ if all.is_all_clear() => "nothing needs you".to_owned(),
+        _ => "a change waits for you".to_owned(),
     };
     format!("{good} of {total} {services} as declared, {needs}")
 }

@@ -162,11 +162,14 @@ mod push {
 }
 mod reporting {
     mod answers;
+    mod histories;
     mod host_status;
     pub mod many_stacks;
+    mod outages;
     mod second_failure;
     #[allow(dead_code, reason = "as above")]
     mod shop_and_blog;
+    mod sick_host;
     pub mod status_after_failure;
 }
 mod rollback {

@@ -200,10 +200,13 @@ mod reporting {
     pub mod history;
     mod live_page;
     pub mod monitoring;
+    mod night_watch;
     pub mod output;
     mod phone;
     #[allow(dead_code, reason = "the other suite uses the rest")]
     pub mod shop_and_blog;
+    #[allow(dead_code, reason = "the other suite uses the rest")]
+    mod sick_host;
     pub mod status;
     pub mod status_page;
     mod titles;

@@ -23,6 +23,11 @@ pub fn lines(status: &HostStatus) -> Vec<String> {
         Some(LastRun { at, by }) if now - at >= LONG_AGO => {
             format!("No run for {}{runner}; the last was by {}.", rounded(now - at), name(by))
         }
+        Some(LastRun { at, by: Runner::Daemon }) if status.live.is_none() => {
+            let timer =
+                status.timer.as_ref().map_or("no timer".to_owned(), |it| format!("timer: {it}"));
+            format!("Last run {} by the daemon, which has stopped since; {timer}.", ago(at, now))
+        }
         Some(LastRun { at, by }) => format!("Last run {} by {}{runner}.", ago(at, now), name(by)),
         None => {
             match status.services.iter().filter_map(|s| Some(s.history.last.as_ref()?.since)).max()

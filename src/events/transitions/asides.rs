@@ -31,6 +31,7 @@ impl News<'_> {
         } else if let Some(first) = untold.first() {
             let line = self.add(EventName::Deferred, Some(service), "");
             line.reason.clone_from(&first.reason);
+            line.title = first.told_by.map(|_| "has a new change that waits".to_owned());
             append(line, &untold);
         }
     }

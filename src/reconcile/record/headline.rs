@@ -40,7 +40,13 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
     } else if !removed.is_empty() && record.services().next().is_none() {
         Deed::TakenDown
     } else if !with_new_image.is_empty() {
-        Deed::Updated(versions_of(&with_new_image))
+        let (versions, names) = (versions_of(&with_new_image), with_new_image.iter());
+        let names = Vec::from_iter(names.map(|it| it.compose_service.clone()));
+        let is_whole = names.contains(&report.name) || names.len() >= record.services().count();
+        // Versions that differ come with their names.
+        let is_named =
+            versions.iter().any(|it| names.iter().any(|name| it.starts_with(&format!("{name} "))));
+        Deed::Updated { parts: (!is_whole && !is_named).then(|| listed(names)), versions }
     } else if !added.is_empty() && baseline.images.is_empty() {
         Deed::Started
     } else if !removed.is_empty() && added.is_empty() {

@@ -370,6 +370,10 @@ fn past_action(
     let is_named = action.image.declared.as_ref().is_some_and(|it| !it.starts_with("sha256:"));
     let left = report.baseline.left_by_order.get(&key).filter(|_| is_named);
     let outage = report.outages.get_key_value(&key).filter(|_| record.attempt(&key).is_none());
+    let now = containers.iter().find(|it| it.belongs_to(&key)).map(|it| it.image_id.0.clone());
+    let tried = quarantined_image(record, action, began);
+    // The versions are those of the tag, which may have moved on without the container.
+    let has_stayed = tried.is_none() && now.is_some() && now == action.image.running;
     PastAction {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
@@ -386,9 +390,9 @@ fn past_action(
             before: left.or(report.baseline.images.get(&key)).cloned(),
             running: action.image.running.clone(),
             declared: action.image.declared.clone(),
-            now: containers.iter().find(|it| it.belongs_to(&key)).map(|it| it.image_id.0.clone()),
-            tried: quarantined_image(record, action, began),
-            versions: action.image.versions.clone().filter(|_| action.makes()),
+            now,
+            tried,
+            versions: action.image.versions.clone().filter(|_| action.makes() && !has_stayed),
         },
         down_ms: match order {
             Some(Order::StartFirst) => report.error.is_none().then_some(0),

@@ -22,6 +22,7 @@ use crate::problem::{Cause, Problem, Trouble, ask_for_output};
 use crate::reconcile::data::moves;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::run::targets::waits::way_to_mend;
 use crate::reconcile::verify::Verdict;
 use crate::secrets::hide;
 use crate::state::{CopyStage, Forward, Quarantine, Record, ServiceRecord};
@@ -201,7 +202,8 @@ fn conclude(
         // The failed container is gone, so `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(
-            "push a fix, or {} tries this one again; {}",
+            "{}, or {} tries this one again; {}",
+            way_to_mend(record, failure.culprits.keys()),
             WayOn::Retry.command(name),
             ask_for_output(name)
         );

@@ -105,6 +105,7 @@ kinds! {
     StaysUnhealthy: Urgent, Service(of_containers::stays_unhealthy);
     WasUnhealthy: Warning, Service(of_containers::was_unhealthy);
     BadHealth: Shown, Service(of_containers::bad_health);
+    UnknownHealth: Shown, Service(of_containers::unknown_health);
 
     NoEngine: Urgent, Host(of_host::no_engine);
     SilentEngine: Warning, Host(of_host::silent_engine);

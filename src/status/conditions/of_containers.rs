@@ -65,8 +65,17 @@ fn is_still_unhealthy(service: &ServiceStatus, open: &OpenProblem) -> bool {
 }
 
 pub(super) fn bad_health(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
-    let health = service.answers.health();
-    health.is_bad().then(|| service.attention(health.name(), format!("it is {health}"), ""))
+    let health = Some(service.answers.health()).filter(|it| it.is_bad())?;
+    let bad = service.answers.all().into_iter().filter(|it| it.health.is_bad());
+    let parts = bad.filter_map(|it| Some(format!("{} is {}", it.key?.service, it.health)));
+    let resolution = format!("`renew why {}` says more", service.name);
+    Some(service.attention(health.name(), Vec::from_iter(parts).join(", "), resolution))
+}
+
+/// The engine has not said how the containers of a release fare.
+pub(super) fn unknown_health(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let is_unknown = service.record.is_release() && service.answers.health() == Health::Unknown;
+    is_unknown.then(|| service.attention(Health::Unknown.name(), "its health is not known", ""))
 }
 
 pub(super) fn overdue_backups(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {

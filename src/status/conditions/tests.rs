@@ -22,6 +22,7 @@ use crate::status::{Live, ServiceStatus};
 
 const RELEASED: &str = include_str!("../../../tests/golden/service-record-v1.json");
 const ORDERED: &str = include_str!("../../../tests/golden/service-record-v1-order.json");
+const WATCHED: &str = include_str!("../../../tests/golden/events-summary-v1-watched.json");
 const LONG_AGO: &str = "1970-01-01T00:00:00Z";
 
 /// A host with the service `shop`, whose `web` runs as git declares.
@@ -83,6 +84,11 @@ const CASES: &[Case] = &[
     (|it| { it.sees(Health::Down, IncidentKind::Gone); it.status.timer = Some("cron".to_owned()) },
         &[(Stopped, Warning), (BadHealth, Shown)]),
     (|it| { it.sees(Health::Down, IncidentKind::Gone); it.daemon(); }, &[(BadHealth, Shown)]),
+    (Host::hang, &[(StaysUnhealthy, Urgent), (BadHealth, Shown)]),
+    (|it| { it.hang(); it.pause(Some(LONG_AGO)) }, &[(PausedForATime, Intended), (BadHealth, Shown)]),
+    (|it| { it.hang(); it.shop().answers.sight = None }, &[(StaysUnhealthy, Urgent), (UnknownHealth, Shown)]),
+    (|it| { it.hang(); it.shop().answers.sight = Host::well().shop().answers.sight.take() },
+        &[(WasUnhealthy, Warning)]),
     (|it| it.silence = Some(problem(Cause::EngineNotRunning)), &[(NoEngine, Urgent)]),
     (|it| { it.silence = Some(problem(Cause::EngineNotRunning)); it.daemon(); }, &[]),
     (|it| {
@@ -98,7 +104,7 @@ const CASES: &[Case] = &[
 /// The kinds that are read as they are.
 #[rustfmt::skip] // A table.
 const STORED: &[(Urgency, &[Kind])] = &[
-    (Urgent, &[NotRunning, TimeZone, Disk, Pass, SelfUpdate, KeptSlot, Removed, SilentDaemon]),
+    (Urgent, &[NotRunning, TimeZone, Disk, DiskLow, Pass, SelfUpdate, KeptSlot, Removed, SilentDaemon]),
     (Warning, &[Risk, Delivery, Download, OpenSlot, SharedTag, Unmanaged]),
 ];
 
@@ -157,7 +163,9 @@ impl Host {
     fn well() -> Host {
         let mut shop = ServiceStatus::default();
         shop.name = "shop".to_owned();
-        shop.record.projects = record(RELEASED).projects;
+        let Record { projects, commit, release, .. } = record(RELEASED);
+        (shop.record.projects, shop.record.commit, shop.record.release) =
+            (projects, commit, release);
         shop.record.projects.retain(|name, _| *name == web().project);
         for project in shop.record.projects.values_mut() {
             project.services.retain(|name, _| *name == web().service);
@@ -216,6 +224,13 @@ impl Host {
         let sight = self.shop().answers.sight.get_or_insert_default();
         sight.health.insert(web(), health);
         sight.incidents.push((web(), Incident { compose_service: web().service, what, at: None }));
+    }
+
+    fn hang(&mut self) {
+        self.sees(Health::Unhealthy, IncidentKind::Unhealthy);
+        let summary: Value = serde_json::from_str(WATCHED).unwrap();
+        self.shop().unhealthy = of(summary["open"][0].clone());
+        self.shop().unhealthy.as_mut().unwrap().well_since = None;
     }
 
     fn leaves_down(&mut self, tool: Value) {

@@ -2,12 +2,15 @@
 
 use chrono::Local;
 
-use super::markup::{Aside, commit, escape, link, term, with_code};
+use super::markup::{Aside, commit, escape, in_the_past, link, term, with_code, with_commands};
 use super::tone::badges;
 use crate::config::Service;
+use crate::decide::plan::Reason;
 use crate::decide::window::{Opening, opening};
 use crate::state::DataCopy;
-use crate::state::history::{HistoryEntry, PastAction};
+use crate::state::StoredKey::Known;
+use crate::state::compared::Position;
+use crate::state::history::{ContainerEvidence, HistoryEntry, PastAction};
 use crate::status::time::{ago, ahead, minute, took};
 use crate::status::{HostStatus, ServiceStatus};
 use crate::text::sanitize::short_id;
@@ -25,7 +28,12 @@ pub(super) fn list(
 ) -> String {
     let now = status.at;
     let mut html = term("Now", compose_services(aside, stored));
-    html += &term("Reason", stored.error().map(|error| aside.html(&error.message)));
+    // Any other failure has a card, and a line in the row.
+    if let Some((undone, error)) = aside.undone(&stored.name).zip(stored.error()) {
+        html += &term("Reason", [aside.html(&in_the_past(&error.message))]);
+        html += &term("What to do", [with_commands(aside.config, &undone.resolution)]);
+    }
+    html += &quotes(&stored.history.output);
     if let Some(pause) = &stored.paused {
         let until = pause.until.map_or("it is resumed".to_owned(), minute);
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
@@ -33,6 +41,7 @@ pub(super) fn list(
     }
     let waits = stored
         .waits_beside_approval()
+        .filter(|wait| wait.reason != Known(Reason::Quarantined) || stored.error().is_none())
         .map(|wait| aside.html(&format!("{}: {}", wait.compose_service, wait.detail)));
     html += &term("Pending", waits);
     html += &term("Down", stored.record.left_down.iter().map(|entry| escape(&entry.describe())));
@@ -69,7 +78,12 @@ pub(super) fn list(
 /// Both answers for each compose service.
 fn compose_services(aside: Aside<'_>, stored: &ServiceStatus) -> Vec<String> {
     let answers = stored.answers.all().into_iter().filter_map(|answer| {
-        let detail = aside.html(&answer.detail(&stored.name).unwrap_or_default());
+        let has_failed =
+            matches!(answer.position, Some(Position::Failed(..) | Position::Broken(_)))
+                || stored.error().is_some()
+                    && matches!(answer.position, Some(Position::LacksUpdate(_)));
+        let detail =
+            aside.html(&answer.detail(&stored.name).filter(|_| !has_failed).unwrap_or_default());
         let (name, badges) = (escape(&answer.key?.service), badges(answer.git, answer.health));
         Some(format!("<b>{name}</b> {badges} {detail}"))
     });
@@ -85,9 +99,17 @@ fn with_commit(status: &HostStatus, entry: &HistoryEntry) -> String {
 
 fn last_change(status: &HostStatus, entry: &HistoryEntry) -> String {
     let actions = entry.actions.iter().map(action);
-    let mut html = term("Last change", [with_commit(status, entry)].into_iter().chain(actions));
-    for evidence in &entry.evidence {
-        for (name, lines) in [("Output", &evidence.output), ("Health check", &evidence.health)] {
+    term("Last change", [with_commit(status, entry)].into_iter().chain(actions))
+        + &quotes(&entry.evidence)
+}
+
+/// The last output of containers, without its repetitions.
+fn quotes(all: &[ContainerEvidence]) -> String {
+    let mut html = String::new();
+    for evidence in all {
+        for (name, lines) in
+            [("Output", evidence.output_once()), ("Health check", &evidence.health)]
+        {
             let text = lines.iter().map(|line| escape(line)).collect::<Vec<_>>().join("\n");
             let name = format!("{name} of {}", escape(&evidence.compose_service));
             html += &term(&name, (!text.is_empty()).then(|| format!("<pre>{text}</pre>")));

@@ -3,7 +3,7 @@
 use crate::config::{Config, hints};
 use crate::decide::version::is_releases;
 use crate::secrets::hide;
-use crate::status::conditions::Conditions;
+use crate::status::conditions::{Condition, Conditions, Urgency};
 use crate::status::time::localize;
 use crate::text::sanitize::{one_line, short_id};
 
@@ -14,10 +14,26 @@ pub(super) struct Aside<'a> {
     pub conditions: &'a Conditions,
 }
 
-impl Aside<'_> {
+impl<'a> Aside<'a> {
+    /// The failure of a service that a rollback has undone.
+    pub fn undone(self, service: &'a str) -> Option<&'a Condition> {
+        self.conditions.about(service).find(|it| it.urgency == Urgency::CanWait)
+    }
+
     pub fn html(self, text: &str) -> String {
         with_commands(self.config, &self.conditions.beside(text))
     }
+}
+
+/// Words the failure of a container that is gone by now.
+pub(super) fn in_the_past(message: &str) -> String {
+    const TENSES: [(&str, &str); 4] = [
+        (" restarts over and over", " kept restarting"),
+        (" runs and its health check fails", " ran and failed its health check"),
+        (" runs and does not listen", " ran and did not listen"),
+        (" cannot be started", " could not be started"),
+    ];
+    TENSES.iter().fold(message.to_owned(), |text, (now, then)| text.replace(now, then))
 }
 
 /// The short id of a commit, as a link if it has a `page`.

@@ -14,6 +14,10 @@ const STRIP_MAX: usize = 10;
 pub(super) const HEADINGS: &str = "<div class=\"columns\"><span>Service</span><span>Git</span>\
     <span>Health</span><span>Version</span><span>Recent changes</span></div>\n";
 
+pub(super) const LEGEND: &str = "<p class=\"legend\"><small>Recent changes, the newest last: \
+    <span class=\"tick good\"></span>went well, <span class=\"tick wait\"></span>was not \
+    verified or is held, <span class=\"tick bad\"></span>failed</small></p>\n";
+
 pub(super) fn summary(aside: Aside<'_>, stored: &ServiceStatus) -> String {
     let answers = &stored.answers;
     let went_back = stored.record.data.listed().any(|it| it.set_aside_at().is_some());
@@ -21,7 +25,7 @@ pub(super) fn summary(aside: Aside<'_>, stored: &ServiceStatus) -> String {
     let paused = if stored.paused.is_some() { " <small>paused</small>" } else { "" };
     let below = match &answers.change {
         Some(change) => steps(answers, change),
-        None => note(aside, answers).unwrap_or_default(),
+        None => undone(aside, stored).or_else(|| note(aside, answers)).unwrap_or_default(),
     };
     format!(
         "<summary><b>{}{paused}{data}</b>{}<span class=\"version\">{}</span>\
@@ -38,7 +42,7 @@ fn strip(stored: &ServiceStatus) -> String {
     let entries = &stored.history.entries;
     let mut html = String::new();
     for entry in entries.iter().skip(entries.len().saturating_sub(STRIP_MAX)) {
-        let (class, title) = (tone::of_change(&entry.result), details::summary(entry));
+        let (class, title) = (tone::of_change(entry), details::summary(entry));
         html += &format!("<span class=\"tick {class}\" role=\"img\" title=\"{title}\"></span>");
     }
     let last = entries.back().map(|entry| ago(entry.last_at, stored.answers.at));
@@ -57,6 +61,15 @@ fn steps(answers: &ServiceAnswers, change: &RunningChange) -> String {
         html += &format!("<span class=\"step {class}\">{words} <small>({time})</small></span>");
     }
     format!("<span class=\"below\">{html}</span>")
+}
+
+/// Tells of a failure that is over.
+fn undone(aside: Aside<'_>, stored: &ServiceStatus) -> Option<String> {
+    let runs = aside.undone(&stored.name)?.meanwhile.as_deref()?;
+    let failed = stored.history.entries.iter().rfind(|entry| !entry.quarantined.is_empty());
+    let when = failed.map(|entry| format!(" {}", ago(entry.last_at, stored.answers.at)));
+    let text = format!("A change failed{} and was rolled back; {runs}.", when.unwrap_or_default());
+    Some(format!("<small class=\"below\">{}</small>", escape(&text)))
 }
 
 /// Explains the gravest answer among the compose services.

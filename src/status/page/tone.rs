@@ -2,7 +2,8 @@
 
 use crate::decide::answers::{AgainstGit, CommitResult, Health};
 use crate::decide::outcome::Outcome;
-use crate::state::StoredKey::{self, Known};
+use crate::state::StoredKey::Known;
+use crate::state::history::HistoryEntry;
 
 /// Both answers, each in its colour.
 pub(super) fn badges(git: AgainstGit, health: Health) -> String {
@@ -34,10 +35,12 @@ pub(super) fn of_commit(result: CommitResult) -> &'static str {
     }
 }
 
-pub(super) fn of_change(result: &StoredKey<Outcome>) -> &'static str {
-    use Outcome::{Changed, Failed, Ok, Panicked, Quarantined, Refused, RolledBack};
-    match result {
+pub(super) fn of_change(entry: &HistoryEntry) -> &'static str {
+    use Outcome::{Changed, Deferred, Failed, Ok, Panicked, Quarantined, Refused, RolledBack};
+    match entry.result {
         Known(Ok | Changed) => "good",
+        // Such a result is about another change, beside which this one went ahead.
+        Known(Quarantined | Refused | Deferred) if entry.quarantined.is_empty() => "good",
         Known(Failed | Refused | RolledBack | Quarantined | Panicked) => "bad",
         _ => "wait",
     }

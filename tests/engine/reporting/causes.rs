@@ -149,7 +149,9 @@ fn a_crash_loop_without_a_change_is_reported_with_its_output() {
     std::fs::remove_file(sandbox.root().join("flag/up")).expect("a file");
     let restarts = || sandbox.container("web")["RestartCount"].as_u64().filter(|count| *count > 3);
     wait_for("a crash loop", 300, restarts);
-    let run = sandbox.renew(["sync", "--json"]).expect(2);
+    // renew excuses a crash loop in the first two minutes of an engine.
+    let failed = || Some(sandbox.renew(["sync", "--json"])).filter(|run| run.code == 2);
+    let run = wait_for("a sync to see it", 300, failed);
     assert_eq!(run.json()["services"][0]["error"]["reason"], "restarting", "{run}");
     assert!(run.stdout.contains("no books"), "{run}");
 }

@@ -11,15 +11,16 @@ use super::status_page::browse;
 use crate::support::http::ask;
 use crate::support::{Sandbox, wait_for};
 
-/// Opens all rows, and counts the elements that stick out of the window or out of their row.
+/// Says if the first service is on the first screen of a phone. Then it opens all rows, and counts the elements that stick out of the window or out of their row.
 const MEASURE: &str = r#"<script>
+const first = document.querySelector("summary").getBoundingClientRect().bottom <= 640 ? "in sight" : "below";
 document.querySelectorAll("details").forEach(row => row.open = true);
 const isTooWide = it => it.getBoundingClientRect().right > innerWidth || it.scrollWidth > it.clientWidth + 1;
-document.title = `${[...document.querySelectorAll("main *")].filter(isTooWide).length} too wide at ${innerWidth}`;
+document.title = `${[...document.querySelectorAll("main *")].filter(isTooWide).length} too wide at ${innerWidth}, ${first}`;
 </script>"#;
 
 /// Waits until the page has these `parts` in their order, and lays it out at both widths.
-fn shows(sandbox: &Sandbox, address: SocketAddrV4, moment: &str, parts: &[&str]) {
+pub fn shows(sandbox: &Sandbox, address: SocketAddrV4, moment: &str, parts: &[&str]) {
     let html = wait_for(&format!("{parts:?}"), 300, || {
         let html = ask(address, "GET /", "", "").body;
         parts.iter().try_fold(&*html, |rest, part| Some(rest.split_once(part)?.1))?;
@@ -28,12 +29,13 @@ fn shows(sandbox: &Sandbox, address: SocketAddrV4, moment: &str, parts: &[&str])
     // The pictures show the commands as they are with renew.json in its usual place.
     let config = format!(" --config {}/renew.json", sandbox.root().display());
     sandbox.write("page.html", &html.replace(&config, ""));
+    let first = if html.contains("<h2>Needs a human") { "" } else { "in sight" };
     sandbox.write("measured.html", &(html + MEASURE));
     let url = |name: &str| format!("file://{}", sandbox.root().join(name).display());
     for width in [390, 1280] {
         let size = format!("--window-size={width},800");
         browse(sandbox, &url("measured.html"), &[&size, "--dump-dom"])
-            .shows(&[&format!(">0 too wide at {width}<")]);
+            .shows(&[&format!(">0 too wide at {width}, {first}")]);
         let Some(folder) = std::env::var_os("SCREENSHOTS") else { continue };
         // The numbers are those of Blink's `PreferredColorScheme`.
         for (name, scheme) in [("dark", 0), ("light", 1)] {
@@ -121,13 +123,13 @@ fn a_deployment_shows_beside_an_earlier_failure() {
         address,
         "mixed",
         &[
-            "Can wait",
             "service-blog",
             ">matches<",
             ">starting<",
             "verifying shop",
             "service-wiki",
             ">failed<",
+            "and was rolled back",
         ],
     );
 }

@@ -160,7 +160,6 @@ fn a_long_run_does_not_hide_a_fetch_that_failed_meanwhile() {
 
 #[test]
 fn a_quarantine_does_not_hide_runs_that_fail() {
-    let dir = tempfile::tempdir().expect("a folder");
     let mut tests = Vec::new();
     for (state, alerts) in [("quarantined", 0), ("rolled_back", 0), ("failed", 1)] {
         let series = ["failing{service='a'}", &format!("state{{service='a',state='{state}'}}")];
@@ -174,6 +173,47 @@ fn a_quarantine_does_not_hide_runs_that_fail() {
             "promql_expr_test": [{ "expr": expr, "eval_time": "20m", "exp_samples": samples }],
         }));
     }
+    test_rules(&tests);
+}
+
+#[test]
+fn an_outage_fires_an_alert_and_a_check_that_has_never_passed_does_not() {
+    let web = "service='a',project='a',compose_service='web'";
+    let mut tests = Vec::new();
+    for (health, git, further, alert) in [
+        ("unhealthy", "matches", "up", None),
+        (
+            "unhealthy",
+            "matches",
+            "needs_human{service='a',reason='stays_unhealthy'}",
+            Some("Unhealthy"),
+        ),
+        ("crashing", "matches", "up", Some("ContainerDown")),
+        ("down", "matches", "up", Some("ContainerDown")),
+        ("down", "waiting", "up", None),
+        ("down", "matches", "service_state{service='a',state='paused'}", None),
+        ("down", "matches", "service_failing{service='a'}", Some("ServiceFailing")),
+        ("stopped", "matches", "up", None),
+    ] {
+        let input = [
+            format!("renew_compose_service_health{{{web},health='{health}'}}"),
+            format!("renew_compose_service_git{{{web},git='{git}'}}"),
+            format!("renew_{further}"),
+        ];
+        let input = input.map(|series| json!({ "series": series, "values": "1x20" }));
+        let firing = alert
+            .map(|name| json!({ "labels": format!("{{alertname='Renew{name}'}}"), "value": 1 }));
+        let expr = "count by (alertname) (ALERTS{alertstate='firing'})";
+        tests.push(json!({
+            "interval": "1m", "input_series": input,
+            "promql_expr_test": [{ "expr": expr, "eval_time": "20m", "exp_samples": Vec::from_iter(firing) }],
+        }));
+    }
+    test_rules(&tests);
+}
+
+fn test_rules(tests: &[Value]) {
+    let dir = tempfile::tempdir().expect("a folder");
     let file = json!({ "rule_files": ["alerts.yml"], "tests": tests }).to_string();
     for (name, text) in [("alerts.yml", ALERTS), ("tests.yml", &file)] {
         std::fs::write(dir.path().join(name), text).expect("a file");

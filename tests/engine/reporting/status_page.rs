@@ -39,19 +39,24 @@ fn the_page_puts_problems_first_escapes_markup_and_hides_secrets() {
     let mut rest = html.as_str();
     for next in [
         "<h1>0 of 1 service as declared, 1 thing can wait",
-        "<h2>Can wait",
+        "<h2>Services",
+        "and was rolled back",
         "runs (release 1)",
         "<code>renew retry app --config /",
-        "<h2>Services",
         "rolled back",
         "&quot;&gt;&lt;img src=x&gt; {title}",
         "&rarr;",
         "&lt;script&gt;alert(1)&lt;/script&gt; cannot log in with ***",
+        "went well",
         "listener: running",
     ] {
         rest = rest.split_once(next).unwrap_or_else(|| panic!("no {next} in {rest}")).1;
     }
-    assert!(!html.contains("Needs a human"), "{html}");
+    assert!(!html.contains("Needs a human") && !html.contains("restarts over"), "{html}");
+    let row = html.split_once("<details").expect("a row").1;
+    for once in ["kept restarting", "cannot log in", "renew retry"] {
+        assert_eq!(row.matches(once).count(), 1, "{once} in {row}");
+    }
     for absent in ["c4nary", "<img", "<form", "<button", " style=", "src=\"", "url(", "@import"] {
         assert!(!html.contains(absent), "{absent}");
     }

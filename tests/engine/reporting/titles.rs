@@ -180,3 +180,30 @@ fn a_notice_names_the_new_compose_service_that_the_old_version_lacks() {
     let told = ["failed", "rolled_back"].map(|name| events(&sandbox, name)).concat();
     assert_eq!(told[0]["runs_now"], "The old version serves, without db.");
 }
+
+#[test]
+fn a_failed_tag_is_waited_for_and_an_image_that_stays_is_no_change() {
+    let stack = |level: &str, db: &str| {
+        let command = "cp -n /VERSION /data/; cmp /VERSION /data/VERSION && sleep 999";
+        let more = format!(
+            "    restart: always\n    stop_grace_period: 0s\n    volumes: ['data:/data']\n    \
+             command: [sh, -c, '{command}']\n    environment: {{LEVEL: {level}}}\n  \
+             db:\n    image: IMAGES/web:{db}\n{VOLUMES}"
+        );
+        web("latest", &more)
+    };
+    let Some(sandbox) = running(json!({ "verify": { "soak": "2s" } }), &stack("a", "1")) else {
+        return;
+    };
+    listen(&sandbox);
+    deploy(&sandbox, &stack("a", "1.1"), 0, &["app updated db to 1.1"]);
+
+    sandbox.publish_version("web:latest", "1.5");
+    sandbox.renew(["sync"]).expect(2);
+    let failed = expect(&sandbox, &["app rolled back, the old version serves"]);
+    assert!(failed.contains("wait for the next image") && !failed.contains("push a"), "{failed}");
+
+    let rotated = deploy(&sandbox, &stack("b", "1.1"), 2, &["app reconfigured"]);
+    assert!(rotated.contains("with other settings") && !rotated.contains("1.5"), "{rotated}");
+    sandbox.renew(["status"]).shows(&["or pin a good version"]);
+}

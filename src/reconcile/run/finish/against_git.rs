@@ -190,12 +190,22 @@ impl Ending<'_> {
         let has_update = self.decision.pending.contains(&key)
             || self.decision.failures().any(|(failed, _)| *failed == key);
         let is_down = action.step == Step::Start && self.applied.action(&key).is_none();
+        let entry = self.record.last_quarantine(&key).filter(|entry| entry.holds());
+        let culprit = entry.and_then(|entry| Some(entry.with.as_ref()?.service.as_str()));
         match position {
             Position::Failed(why, _) if is_down => Position::Broken(why),
             Position::Failed(why, _) if has_update => {
                 Position::LacksUpdate(format!("its new image has failed: {why}"))
             }
             Position::Waits(StoredKey::Known(WaitsFor::Verification)) => position,
+            Position::Waits(StoredKey::Known(WaitsFor::OtherChange))
+                if has_update && culprit.is_some() =>
+            {
+                Position::LacksUpdate(format!(
+                    "its new image went back with {}",
+                    culprit.unwrap_or_default()
+                ))
+            }
             Position::Waits(StoredKey::Known(WaitsFor::Image)) if has_update => {
                 Position::LacksUpdate("its tag has a newer image".to_owned())
             }

@@ -39,7 +39,7 @@ pub fn record(
             report.still_deferred.remove(&action.key());
         }
     }
-    let quarantined = waits::problem(scope.name(), &decision);
+    let quarantined = waits::problem(scope.name(), record, &decision);
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
     let stored = release::store(scope, plan, record, (applied, &decision), report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());

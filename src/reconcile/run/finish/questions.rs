@@ -36,7 +36,11 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
             _ if applied.blocked.contains_key(&action.key()) => EventName::Failed,
             _ => EventName::Deferred,
         };
-        let message = format!("a new change of {compose_service}{image_step} waits too: {detail}");
+        let change = format!("a new change of {compose_service}{image_step}");
+        let message = match new.hold {
+            Some(_) => format!("{change} has arrived, and waits until the hold is ended: {detail}"),
+            None => format!("{change} waits too: {detail}"),
+        };
         tell(Reason::Deferred.name(), &message, Some(told_by));
     }
     // A run has only one problem, so the failure of a neighbour would hide the line to commit.

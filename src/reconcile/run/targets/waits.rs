@@ -151,20 +151,23 @@ fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Why)> {
 
 /// The error of every run of `service` for as long as a failed target keeps a compose service
 /// waiting.
-pub fn problem(service: &str, decision: &Decision) -> Option<Problem> {
+pub fn problem(service: &str, record: &Record, decision: &Decision) -> Option<Problem> {
     let retry = WayOn::Retry.advice(service);
     let mut failed = Vec::new();
     for (ServiceKey { service: name, .. }, why) in decision.failures() {
         if let Why::Quarantine(what) = why {
-            failed.push(format!("the new version of {name} is not tried again: it {what}"));
+            failed.push(format!("the new version of {name} {what}; it is not tried again"));
         }
     }
     if !failed.is_empty() {
         let more = failed.len().saturating_sub(FAILURES_NAMED);
         failed.truncate(FAILURES_NAMED);
-        failed.extend((more > 0).then(|| format!("nor are those of {more} more compose services")));
+        failed.extend(
+            (more > 0).then(|| format!("neither are those of {more} more compose services")),
+        );
         let message = failed.join("\n");
-        let resolution = format!("push a fix; {retry}; `renew why {service}` shows what happened");
+        let mend = way_to_mend(record, decision.failures().map(|(key, _)| key));
+        let resolution = format!("{mend}; {retry}; `renew why {service}` shows what happened");
         return Some(Problem::engine(Cause::Quarantined, message, resolution));
     }
     if let Some((key, why)) = decision.failures().find(|(_, why)| matches!(why, Why::Retry(_))) {
@@ -175,6 +178,24 @@ pub fn problem(service: &str, decision: &Decision) -> Option<Problem> {
     let (key, why) = decision.failures().next()?;
     let message = format!("the new version of {} {why}", key.service);
     Some(Problem::engine(Cause::Quarantined, message, "`renew status` shows the failure"))
+}
+
+/// The advice after these compose services have `failed`. No commit can mend the image behind a moved tag.
+pub fn way_to_mend<'k>(
+    record: &Record,
+    failed: impl Iterator<Item = &'k ServiceKey>,
+) -> &'static str {
+    let entries = failed.filter_map(|key| Some((key, record.last_quarantine(key)?)));
+    let by_tag = Vec::from_iter(entries.map(|(key, entry)| is_moved_tag(entry, record, key)));
+    match by_tag.contains(&true) && !by_tag.contains(&false) {
+        true => "wait for the next image of the tag, or pin a good version in git",
+        false => "push a fix",
+    }
+}
+
+fn is_moved_tag(entry: &Quarantine, record: &Record, key: &ServiceKey) -> bool {
+    let good = record.service(key).filter(|good| !record.images.built.contains_key(&good.image));
+    good.is_some_and(|good| entry.is_moved_tag(good))
 }
 
 /// The quarantine with its definitions as the installed compose reads them, so that an upgrade of
@@ -239,12 +260,11 @@ fn follow_renames(failed: &mut quarantine::AllFailed, record: &Record, desired: 
 
 /// Describes an entry of the quarantine to the operator.
 fn describe(entry: &Quarantine, record: &Record, key: &ServiceKey) -> String {
-    let good = record.service(key).filter(|good| !record.images.built.contains_key(&good.image));
     let since = entry.since.format("%Y-%m-%d %H:%M UTC");
     // A commit that merely happened to be the newest is not blamed.
-    let commit = match good.filter(|good| entry.is_moved_tag(good)) {
-        Some(_) => format!("its tag moved to image {}", short_id(&entry.target.image_id)),
-        None => short(&entry.commit).to_owned(),
+    let commit = match is_moved_tag(entry, record, key) {
+        true => format!("its tag moved to image {}", short_id(&entry.target.image_id)),
+        false => short(&entry.commit).to_owned(),
     };
     match (&entry.with, entry.until) {
         (Some(ServiceKey { service: other, .. }), _) => {
