@@ -14,7 +14,7 @@ fn the_daemon_tells_of_a_hang_after_two_minutes_and_starts_no_run_for_that() {
     let Some(host) = SickHost::open() else { return };
     let (daemon, address) = host.sandbox.start_listening();
     host.sandbox.amend_config(|config| config["heal_on_events"] = json!(true));
-    host.sandbox.wait_for_runs(2);
+    std::thread::sleep(Duration::from_secs(5));
     // Its neighbours have only just started, which is an excuse for as long.
     host.set("wiki-web", "unhealthy");
     let began = Instant::now();
