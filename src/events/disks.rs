@@ -11,7 +11,8 @@ use crate::state::event_summary::{Concern, OpenProblem};
 use crate::sys::fs::{free_bytes, is_full, total_bytes};
 use crate::text::size::bytes;
 
-/// A disk that was low must have this part of the floor to spare, and at least so many bytes.
+/// A disk that was low must have this part of the floor to spare, and at least so many bytes. On a small disk
+/// this part of what it can have to spare is enough.
 const MARGIN_PARTS: u64 = 4;
 const MARGIN_BYTES_MIN: u64 = 4 << 20;
 
@@ -21,6 +22,7 @@ pub(crate) struct Disk {
     /// `None` if it has room.
     pub shortage: Option<Lasting>,
     pub is_full: bool,
+    pub has_images: bool,
 }
 
 /// Looks at the disks of the engine's `images`, of the state and of the clone, each once. One that cannot be
@@ -36,15 +38,18 @@ pub(crate) fn disks(config: &Config, images: Option<&Path>, open: &[OpenProblem]
         let has_images =
             images.and_then(|it| it.metadata().ok()).is_some_and(|it| it.dev() == meta.dev());
         // The floor is meant for images. A small disk of renew's own could never keep it.
-        let can_keep = has_images || total_bytes(folder) > config.disk_floor_bytes;
+        let total = total_bytes(folder);
+        let can_keep = has_images || total > config.disk_floor_bytes;
         let floor = if can_keep { config.disk_floor_bytes } else { 0 };
         let concern = Concern::of_disk(folder);
         let was_low = open.iter().any(|it| it.concern == concern);
-        let margin = if was_low { (floor / MARGIN_PARTS).max(MARGIN_BYTES_MIN) } else { 0 };
+        let margin = (floor / MARGIN_PARTS).max(MARGIN_BYTES_MIN);
+        let margin =
+            if was_low { margin.min(total.saturating_sub(floor) / MARGIN_PARTS) } else { 0 };
         let (enough, is_full) = (floor.saturating_add(margin), is_full(folder));
         let shortage =
             (is_full || free < enough).then(|| describe(folder, free, floor, has_images));
-        found.push(Disk { concern, shortage, is_full });
+        found.push(Disk { concern, shortage, is_full, has_images });
     }
     found
 }

@@ -109,7 +109,7 @@ fn a_change_comes_before_the_restarts_that_it_causes() {
     let mut db = change.actions[0].clone();
     (db.compose_service, db.reason) = ("db".into(), "dependent".into());
     change.actions.insert(0, db);
-    let said = super::transitions::describe(Outcome::Changed, &change);
+    let said = super::title::of_change(Outcome::Changed, &change);
     assert_eq!(said, "changed: web was recreated with another image, with a restart of db");
 }
 

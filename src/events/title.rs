@@ -1,10 +1,11 @@
 //! The few words after the name of a service that say what happened, as a locked phone shows them.
 
 use super::line::EventName;
+use crate::decide::outcome::Outcome;
 use crate::decide::plan::{Reason, Step};
 use crate::problem::Cause;
 use crate::state::StoredKey::Known;
-use crate::state::history::PastAction;
+use crate::state::history::{HistoryEntry, PastAction};
 
 /// What a run has done, if it did not fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -165,4 +166,28 @@ pub(super) fn of_action(PastAction { compose_service, action, reason, .. }: &Pas
         other => return format!("{compose_service} was {done} for the reason `{other}`"),
     };
     format!("{compose_service} was {done} {why}")
+}
+
+/// Says what the actions of a run have done.
+pub(super) fn of_change(result: Outcome, change: &HistoryEntry) -> String {
+    // Those that only follow another must not hide the change.
+    let has_lead = change.actions.iter().any(|it| it.reason != Known(Reason::Dependent));
+    let (mut actions, mut followers) = (Vec::new(), Vec::new());
+    for done in &change.actions {
+        if has_lead && done.reason == Known(Reason::Dependent) {
+            followers.push(done.compose_service.as_str());
+        } else {
+            actions.push(of_action(done));
+        }
+    }
+    if !followers.is_empty() {
+        actions.push(format!("with a restart of {}", followers.join(", ")));
+    }
+    let actions = actions.join(", ");
+    match result {
+        Outcome::Quarantined => format!("{actions}; a version that failed earlier stays out"),
+        Outcome::Deferred => format!("{actions}; another change still waits"),
+        Outcome::Refused => format!("{actions}; another change is refused"),
+        _ => format!("{result}: {actions}"),
+    }
 }

@@ -150,7 +150,11 @@ impl<'a> News<'a> {
         }
         if let Some(change) = run.change {
             if self.lines.is_empty() {
-                self.add(EventName::Attempted, Some(run.service), &describe(run.result, change));
+                self.add(
+                    EventName::Attempted,
+                    Some(run.service),
+                    &title::of_change(run.result, change),
+                );
             }
             self.lines[0].change = Some(change.clone());
         }
@@ -187,7 +191,7 @@ impl<'a> News<'a> {
 
     fn changed(&mut self, run: &RunEvent<'_>, change: &HistoryEntry, deed: Option<&Deed>) {
         let message = deed.and_then(Deed::message).map(str::to_owned);
-        let mut message = message.unwrap_or_else(|| describe(run.result, change));
+        let mut message = message.unwrap_or_else(|| title::of_change(run.result, change));
         for gap in run.details.iter().flat_map(|details| &details.unverified) {
             message = format!("{message}; {gap}");
         }
@@ -479,27 +483,4 @@ fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
     let message = format!("{} pending: {}", waits.len(), waits.collect::<Vec<_>>().join("; "));
     let advice = format!("see `renew plan {}`", run.service);
     Some(Lasting::new(EventName::Deferred, run.result.name(), &message, &advice))
-}
-
-pub(super) fn describe(result: Outcome, change: &HistoryEntry) -> String {
-    // Those that only follow another must not hide the change.
-    let has_lead = change.actions.iter().any(|it| it.reason != Known(Reason::Dependent));
-    let (mut actions, mut followers) = (Vec::new(), Vec::new());
-    for done in &change.actions {
-        if has_lead && done.reason == Known(Reason::Dependent) {
-            followers.push(done.compose_service.as_str());
-        } else {
-            actions.push(title::of_action(done));
-        }
-    }
-    if !followers.is_empty() {
-        actions.push(format!("with a restart of {}", followers.join(", ")));
-    }
-    let actions = actions.join(", ");
-    match result {
-        Outcome::Quarantined => format!("{actions}; a version that failed earlier stays out"),
-        Outcome::Deferred => format!("{actions}; another change still waits"),
-        Outcome::Refused => format!("{actions}; another change is refused"),
-        _ => format!("{result}: {actions}"),
-    }
 }

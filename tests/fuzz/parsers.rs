@@ -117,7 +117,10 @@ const OTHERS: &[(&str, &[&str])] = &[
     ("hands on the end of a file, to be searched for a mark", &["git/ending.rs"]),
     ("takes the target of a link as it is", &["git/write_out.rs"]),
     ("cuts a file out of an archive, with checked arithmetic", &["docker/engine/archive.rs"]),
-    ("drops entries from a JSON list of the engine", &["docker/engine/view.rs"]),
+    (
+        "drops entries from a JSON list of the engine",
+        &["docker/engine/view.rs", "docker/engine/written.rs"],
+    ),
     (
         "takes or edits keys of the JSON that compose writes",
         &["docker/compose.rs", "docker/compose/build.rs", "docker/engine/hooks.rs"],

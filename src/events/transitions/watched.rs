@@ -8,7 +8,8 @@ use crate::events::condition::Lasting;
 use crate::events::disks::Disk;
 use crate::events::line::{EventLine, EventName};
 use crate::events::title::Ending;
-use crate::state::event_summary::Concern;
+use crate::problem::Cause;
+use crate::state::event_summary::{Concern, OpenProblem};
 
 /// The time for which a service must be well before its problem ends, so that a check which flaps is one problem.
 const WELL_FOR: TimeDelta = TimeDelta::minutes(10);
@@ -69,10 +70,19 @@ impl News<'_> {
                 self.close(&concern, Ending::HasRoom);
             }
         }
-        for Disk { concern, shortage, .. } in disks {
+        let refuses_pull = |open: &OpenProblem| {
+            open.concern.service().is_some()
+                && Cause::from_key(&open.problem.reason) == Cause::DiskLow
+        };
+        for Disk { concern, shortage, has_images, .. } in disks {
             match shortage {
                 Some(_) if self.open.iter().any(|it| it.concern == *concern) => {
                     self.repeat(concern)
+                }
+                // The notice of the service has said it.
+                Some(found) if *has_images && self.open.iter().any(refuses_pull) => {
+                    self.set(concern.clone(), Some(found));
+                    self.lines.pop();
                 }
                 Some(found) => self.begin(concern.clone(), found, "is short of disk space"),
                 None => {}

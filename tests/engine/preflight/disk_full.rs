@@ -81,7 +81,8 @@ fn a_change_without_a_pull_succeeds_while_the_engine_can_still_write() {
     sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
     sandbox.fill_engine_disk(256 << 10);
     sandbox.plan_then_sync(0).assert_actions("web start missing");
-    sandbox.settled();
+    sandbox.forget_reported();
+    sandbox.renew(["sync"]).expect(0).shows(&["app: ok", "engine/data is full"]);
 
     // With no space left, the running container is not stopped for one that cannot be created.
     let before = sandbox.ids();

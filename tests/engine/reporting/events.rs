@@ -225,11 +225,11 @@ fn a_full_disk_neither_silences_nor_repeats_a_notice() {
         cp state/events.jsonl after; cp state/events-summary.json summary"#;
     sandbox.write("script", script);
     sandbox.renew_by_shell("unshare -m sh script \"$@\"", []).expect(0);
-    expect_notices(&sandbox, &["changed", "config_rejected"]);
+    expect_notices(&sandbox, &["changed", "disk_low", "config_rejected"]);
     let read = |name| fs::read_to_string(sandbox.root().join(name)).expect("a copy");
     assert!(read("while-full").ends_with("}\n") && read("summary").contains("\"events_lost\": 1,"));
     let numbers: Vec<_> = lines(&sandbox, "after").iter().map(|line| line["seq"].clone()).collect();
-    assert_eq!(numbers, [1, 2, 4], "the lost event leaves a gap");
+    assert_eq!(numbers, [1, 2, 3, 5], "the lost event leaves a gap");
 }
 
 #[test]
