@@ -17,6 +17,7 @@ pub mod outcome;
 pub mod plan;
 pub mod quarantine;
 pub mod repeat;
+pub(crate) mod restarts;
 pub(crate) mod rollback;
 pub mod schedule;
 pub mod scheduler;

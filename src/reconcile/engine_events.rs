@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::decide::debounce::{Debounce, Lifecycle, QUIET};
 use crate::decide::plan::ServiceKey;
+use crate::decide::restarts::Restarts;
 use crate::docker::compose_process::ComposeProcess;
 use crate::docker::engine::{EngineSubscription, LiveEvent, State};
 use crate::problem::{Cause, Problem};
@@ -40,10 +41,15 @@ pub(crate) fn listen_and_watch(
     watch: &dyn Fn() -> Option<Duration>,
 ) -> Result<(), Problem> {
     let mut subscription = EngineSubscription::open(clients.engine()?)?;
-    let (mut debounce, clock) = (Debounce::default(), clients.clock);
-    let mut next_look = Some(clock.monotonic());
+    let clock = clients.clock;
+    let mut hints = Hints { next_look: Some(clock.monotonic()), ..Hints::default() };
+    let containers = clients.engine()?.all_compose_containers()?;
+    for container in containers.iter().filter(|it| it.state == State::Restarting) {
+        hints.restarts.note_row(container.id.as_str(), &container.key(), clock.monotonic());
+    }
     loop {
-        let due = debounce.next_due().into_iter().chain(next_look).min();
+        let due = [hints.debounce.next_due(), hints.restarts.next_due(), hints.next_look];
+        let due = due.into_iter().flatten().min();
         let limit = due.map(|due| due.saturating_sub(clock.monotonic()));
         let woken = listener.ending.wait(Some(subscription.as_fd()), limit).map_err(|cause| {
             let message = format!("cannot wait for the engine's events: {cause}");
@@ -52,48 +58,63 @@ pub(crate) fn listen_and_watch(
         if woken == Woken::End {
             return Ok(());
         }
-        note_arrived(clients, &mut subscription, &mut debounce, &mut next_look)?;
-        if debounce.next_due().is_some_and(|due| due <= clock.monotonic()) {
-            let faulty = confirm(clients, &mut subscription, &mut debounce, &mut next_look)?;
-            if !faulty.is_empty() {
-                (listener.wake)(&faulty);
-            }
+        hints.note_arrived(clients, &mut subscription)?;
+        let mut faulty = hints.restarts.take_due(clock.monotonic());
+        if hints.debounce.next_due().is_some_and(|due| due <= clock.monotonic()) {
+            faulty.extend(confirm(clients, &mut subscription, &mut hints)?);
         }
-        if next_look.is_some_and(|due| due <= clock.monotonic()) {
-            next_look = watch().map(|pause| clock.monotonic() + pause);
+        if !faulty.is_empty() {
+            (listener.wake)(&faulty);
+        }
+        if hints.next_look.is_some_and(|due| due <= clock.monotonic()) {
+            hints.next_look = watch().map(|pause| clock.monotonic() + pause);
         }
     }
 }
 
-fn note_arrived(
-    clients: &Clients<'_>,
-    subscription: &mut EngineSubscription<'_>,
-    debounce: &mut Debounce<LiveEvent>,
-    next_look: &mut Option<Duration>,
-) -> Result<(), Problem> {
-    for event in subscription.take()? {
-        if event.change == Lifecycle::Unhealthy {
-            let soon = clients.clock.monotonic() + QUIET;
-            *next_look = Some(next_look.map_or(soon, |due| due.min(soon)));
+/// What the events so far ask for.
+#[derive(Default)]
+struct Hints {
+    debounce: Debounce<LiveEvent>,
+    restarts: Restarts,
+    /// The time of the next look at the health checks.
+    next_look: Option<Duration>,
+}
+
+impl Hints {
+    fn note_arrived(
+        &mut self,
+        clients: &Clients<'_>,
+        subscription: &mut EngineSubscription<'_>,
+    ) -> Result<(), Problem> {
+        for event in subscription.take()? {
+            let (id, now) = (event.id.as_str(), clients.clock.monotonic());
+            match event.change {
+                Lifecycle::Unhealthy => {
+                    self.next_look = self.next_look.into_iter().chain([now + QUIET]).min();
+                }
+                Lifecycle::Died => self.restarts.note_exit(id, &event.replica.key, now),
+                Lifecycle::Removed => self.restarts.note_removal(id),
+                _ => {}
+            }
+            self.debounce.note(event.replica.clone(), event.change, event, now);
         }
-        debounce.note(event.replica.clone(), event.change, event, clients.clock.monotonic());
+        Ok(())
     }
-    Ok(())
 }
 
 /// Returns the due faults that neither docker nor a compose command is dealing with.
 fn confirm(
     clients: &Clients<'_>,
     subscription: &mut EngineSubscription<'_>,
-    debounce: &mut Debounce<LiveEvent>,
-    next_look: &mut Option<Duration>,
+    hints: &mut Hints,
 ) -> Result<BTreeSet<ServiceKey>, Problem> {
     // An engine that stops its containers because it is shutting down accepts no new connection.
     let engine = clients.connect_engine()?;
     let commands = ComposeProcess::all();
     // A compose that ended meanwhile has started its containers, and those events are still unread.
-    note_arrived(clients, subscription, debounce, next_look)?;
-    let now = clients.clock.monotonic();
+    hints.note_arrived(clients, subscription)?;
+    let (debounce, now) = (&mut hints.debounce, clients.clock.monotonic());
     let mut faulty = BTreeSet::new();
     for fault in debounce.take_due(now) {
         let (key, event) = (&fault.replica.key, &fault.details);

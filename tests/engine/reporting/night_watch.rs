@@ -6,8 +6,9 @@ use serde_json::json;
 
 use super::live_page::shows;
 use super::sick_host::SickHost;
+use crate::fixtures::shell;
 use crate::support::http::ask;
-use crate::support::{Front, Turn, needs, wait_for};
+use crate::support::{Front, Sandbox, Turn, needs, wait_for};
 
 #[test]
 fn the_daemon_tells_of_a_hang_after_two_minutes_and_starts_no_run_for_that() {
@@ -33,6 +34,39 @@ fn the_daemon_tells_of_a_hang_after_two_minutes_and_starts_no_run_for_that() {
     assert!(ask(address, "GET /summary", "", "").body.contains(r#""state":"needs_human""#));
     shows(&host.sandbox, address, "hang", &["1 thing needs you", "no answer", "id=\"head\""]);
     daemon.wait_for_log("wiki: web was healthy");
+}
+
+#[test]
+fn the_daemon_tells_of_a_crash_loop_and_of_its_end_also_after_a_kill() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let lives = "while [ -e /flags/up ]; do sleep 0.2; done; echo the books are damaged; exit 3";
+    let web = json!({
+        "image": "IMAGES/web:1", "network_mode": "none", "restart": "always",
+        "volumes": ["../flags:/flags"], "command": ["sh", "-c", lives], "stop_grace_period": "0s",
+    });
+    let verify = json!({ "probation": "0s" });
+    sandbox.config(json!([
+        { "name": "app", "compose_files": ["compose.yaml"], "schedule": "@every 365d", "verify": verify }
+    ]));
+    shell(&sandbox, "mkdir flags; touch flags/up");
+    sandbox.publish("web:1");
+    sandbox.commit(&[("compose.yaml", &json!({ "services": { "web": web } }).to_string())], "Add");
+    let count = |words: &str| {
+        let events = std::fs::read_to_string(sandbox.state().join("events.jsonl"));
+        events.unwrap_or_default().matches(words).count()
+    };
+    let daemon = sandbox.start_renew(["run"]);
+    wait_for("the start", 300, || (count(r#""event":"changed""#) == 1).then_some(()));
+    shell(&sandbox, "rm flags/up");
+    wait_for("the notice", 400, || (count("the books are damaged") > 0).then_some(()));
+    sandbox.renew(["status", "--check"]).expect(2);
+
+    daemon.kill_alone();
+    let _daemon = sandbox.start_renew(["run"]);
+    std::thread::sleep(Duration::from_secs(5));
+    shell(&sandbox, "touch flags/up");
+    wait_for("its end", 600, || (count(r#""event":"recovered""#) == 1).then_some(()));
+    assert_eq!(count(r#""event":"failed""#), 1);
 }
 
 #[test]
