@@ -163,7 +163,8 @@ fn add(
 fn obstacle(tree: &Tree, service: &mut DraftService, draft: &mut Draft) -> Option<String> {
     // A stack that has its project from doco-cd has been running from its own folder.
     if service.compose_project_name.is_none()
-        && let Some(why) = parts::examine(tree, service)
+        && let Some(why) =
+            parts::amends(tree, service, &draft.selection).or_else(|| parts::examine(tree, service))
     {
         if !draft.selection.names(tree, service.folder()) {
             return Some(why);

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use super::entry::DraftService;
+use super::selection::Selection;
 use super::tree::{Tree, is_called, is_hidden};
 use crate::reconcile::with_included;
 use crate::sys::files::Files;
@@ -17,6 +18,21 @@ const NOT_FOR_MOUNTS: &[&str] = &["compose", "env", "md"];
 pub fn documents(tree: &Tree, service: &DraftService) -> Vec<Yaml> {
     let files = with_included(&service.compose_files.concat(), &|file| tree.text(file));
     files.iter().map(|(_, text)| Yaml::read(text)).collect()
+}
+
+/// Returns the reason to leave a stack out, if it lies below another and cannot run without that one's images.
+pub fn amends(tree: &Tree, service: &DraftService, selection: &Selection) -> Option<String> {
+    let mut above = service.folder().ancestors().skip(1);
+    let whole = above.find_map(|folder| tree.default_files(folder).into_iter().next())?;
+    let documents = documents(tree, service);
+    let mut names = documents.iter().flat_map(|yaml| yaml.keys(&["services"]));
+    let name =
+        names.find(|name| *name != "<<" && !documents.iter().any(|it| it.has_image(name)))?;
+    Some(format!(
+        "{name} has no image there, so it may only amend {}. To lay it over that file, start over with {}",
+        whole.display(),
+        selection.offer("--file", &[&service.main().to_string_lossy()])
+    ))
 }
 
 /// Returns the reason to leave a stack out, if it mounts a path that git has only when it is read from the

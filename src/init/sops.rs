@@ -102,7 +102,7 @@ pub fn is_sealed(tree: &Tree, file: &Path) -> bool {
 }
 
 /// Lets one of the `unread` files stand for the `.env` of each stack: the most common name by
-/// default. Returns the others that lie in or above the folder of a stack.
+/// default. A folder with several gets none, since they may be those of different hosts. Returns the others that lie in or above the folder of a stack.
 fn stand_in<'t>(tree: &Tree, mut unread: Vec<&'t PathBuf>, draft: &mut Draft) -> Vec<&'t PathBuf> {
     let mut usable = unread.clone();
     usable.retain(|file| {
@@ -110,22 +110,27 @@ fn stand_in<'t>(tree: &Tree, mut unread: Vec<&'t PathBuf>, draft: &mut Draft) ->
             && !tree.files.contains(&file.with_file_name(".env"))
             && draft.services.iter().any(|it| it.folder() == folder_of(file))
     });
+    let has_rival =
+        |file: &&PathBuf| usable.iter().any(|it| it != file && it.parent() == file.parent());
+    let (rivals, usable): (Vec<&PathBuf>, Vec<&PathBuf>) =
+        usable.iter().copied().partition(has_rival);
     let rank = |file: &&&PathBuf| {
         let count = usable.iter().filter(|other| name_of(other) == name_of(file)).count();
         (Reverse(count), name_of(file).len(), name_of(file).to_owned())
     };
     let common = usable.iter().min_by_key(rank).map(|file| name_of(file));
-    // As the default it would also hide the `.env` of a folder that uses both files.
+    // As the default it would also decide among rivals, or hide the `.env` of a folder that uses both files.
     let common = common.filter(|name| {
         let mut files = draft.services.iter().map(|service| service.folder().join(name));
         !files.any(|file| {
             let has_own = tree.top.join(&file).with_file_name(".env").exists();
-            has_own && tree.files.contains(&file) && !usable.contains(&&file)
+            rivals.contains(&&file)
+                || has_own && tree.files.contains(&file) && !usable.contains(&&file)
         })
     });
     draft.defaults.extend(common.map(|name| ("encrypted_env", name.into())));
     for service in &mut draft.services {
-        let own = usable.iter().filter(|file| folder_of(file) == service.folder()).min_by_key(rank);
+        let own = usable.iter().find(|file| folder_of(file) == service.folder());
         let name = own.map(|file| name_of(file));
         service.encrypted_env = name.filter(|name| Some(*name) != common).map(str::to_owned);
         unread.retain(|file| Some(file) != own);

@@ -9,6 +9,7 @@ use super::entry::DraftService;
 use super::sops::{self, NOT_FOR_USE};
 use super::tree::{PRODUCTION, SAMPLES, Tree, folder_of, is_called, listed, name_of};
 use crate::config::value::path::FOLDER;
+use crate::problem::foreign::decrypt::is_locked;
 use crate::sys::path::is_yaml;
 use crate::text::dotenv::assignments;
 
@@ -21,6 +22,13 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
         .iter()
         .filter(|it| is_called(it, &["env"]) && !is_yaml(it) && !is_called(it, &["sh", "md", "py"]))
         .collect();
+    let locked = Vec::from_iter(candidates.iter().copied().filter(|it| is_locked(&tree.text(it))));
+    if !locked.is_empty() {
+        draft.notes.push(format!(
+            "locked by git-crypt: {}. Run `git-crypt unlock` in the clone before the first sync",
+            sops::some_of(&locked)
+        ));
+    }
     let is_open =
         |service: &DraftService| service.variable_files.is_empty() && service.env_file.is_none();
     let (mut shared, mut own) = (BTreeSet::new(), BTreeSet::new());
@@ -72,8 +80,8 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
     });
     if !unread.is_empty() {
         draft.notes.push(format!(
-            "no stack reads {}. For variables in such a file, see variable_files",
-            sops::some_of(&unread)
+            "no stack reads {}. If a stack needs such a file, name it in its encrypted_env or variable_files",
+            listed(unread)
         ));
     }
 }

@@ -5,8 +5,9 @@ use std::path::Path;
 
 use super::options::Scope;
 use crate::problem::foreign::compose::{
-    beside_required, is_about_env_line, is_beyond_schema, is_remote_refused, lacks_required,
-    missing_env_file, missing_file, required_variables, unset_variable, without_warnings,
+    beside_required, in_plain_words, is_about_env_line, is_about_locked_file, is_beyond_schema,
+    is_remote_refused, lacks_required, missing_env_file, missing_file, required_variables,
+    unset_variable, without_warnings,
 };
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::sys::fs::text_or_empty;
@@ -36,7 +37,7 @@ pub(crate) fn problem(scope: &Scope, output: &str) -> Problem {
              deployed has to be in the commit; until then the running version stays",
         );
     }
-    let message = format!("compose cannot resolve {files}: {complaint}");
+    let message = format!("compose cannot resolve {files}: {}", in_plain_words(complaint));
     // A name that no compose file has may be a part of a password.
     let text = text_of_files(scope);
     let mut unset: BTreeSet<&str> = output.lines().filter_map(unset_variable).collect();
@@ -55,6 +56,11 @@ pub(crate) fn problem(scope: &Scope, output: &str) -> Problem {
     }
     match missing_env_file(complaint) {
         Some(path) => Problem::setup(Cause::ComposeEnvFile, message, how_to_provide(path)),
+        None if is_about_locked_file(complaint) => Problem::setup(
+            Cause::ComposeConfig,
+            message,
+            "run `git-crypt unlock` in the clone; until then the running version stays",
+        ),
         None if is_about_env_line(complaint) => Problem::setup(
             Cause::ComposeConfig,
             message,

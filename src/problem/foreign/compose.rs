@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use super::decrypt::GIT_CRYPT;
+
 const REQUIRED: &str = "required variable ";
 const WARNING: &str = "level=warning";
 const UNSET: &str = "variable is not set";
+/// What compose says of an unknown key since 5.6.
+const FALSE_SCHEMA: &str = "false schema";
 
 /// Returns true if compose was not allowed to fetch a remote file, or took its URL for a path.
 pub fn is_remote_refused(output: &str) -> bool {
@@ -15,9 +19,19 @@ pub fn is_remote_refused(output: &str) -> bool {
 
 /// Returns true if a key or a value is not one that this version of compose knows.
 pub(crate) fn is_beyond_schema(output: &str) -> bool {
-    ["dditional propert", "must be one of the following", "unsupported env_file format"]
-        .iter()
-        .any(|phrase| output.contains(phrase))
+    [
+        "dditional propert",
+        FALSE_SCHEMA,
+        "must be one of the following",
+        "unsupported env_file format",
+    ]
+    .iter()
+    .any(|phrase| output.contains(phrase))
+}
+
+/// Explains the words of an error that tell nobody anything.
+pub(crate) fn in_plain_words(error: &str) -> String {
+    error.replace(FALSE_SCHEMA, &format!("is an unknown key ({FALSE_SCHEMA})"))
 }
 
 /// Returns the path in `env file PATH not found` or `Couldn't find env file: PATH`.
@@ -89,6 +103,14 @@ const SIGNS_OF_UTF16: [&str; 4] = ["\\x00", "\0", "[255 254 ", "[254 255 "];
 /// What renew says in place of such a quotation.
 pub(crate) const IS_UTF16: &str = "; an env file is in UTF-16, and has to be saved as UTF-8";
 
+/// The same for a file that begins with the mark of git-crypt.
+pub(crate) const IS_LOCKED: &str = "; an env file is encrypted, since git-crypt has locked it";
+
+/// Returns true if an error is about such a file.
+pub(crate) fn is_about_locked_file(error: &str) -> bool {
+    error.contains(IS_LOCKED)
+}
+
 /// Cuts each error where it begins to quote from an env file. A search for the values would miss those
 /// that compose spells in its own way.
 pub(crate) fn without_env_text(output: &str) -> String {
@@ -96,6 +118,7 @@ pub(crate) fn without_env_text(output: &str) -> String {
     for line in output.lines() {
         let ends = BEFORE_ENV_TEXT.iter().filter_map(|words| Some(line.find(words)? + words.len()));
         lines.push(match ends.min().map(|end| line.split_at(end)) {
+            Some((error, text)) if text.contains(GIT_CRYPT) => format!("{error} ***{IS_LOCKED}"),
             Some((error, text)) if SIGNS_OF_UTF16.iter().any(|sign| text.contains(sign)) => {
                 format!("{error} ***{IS_UTF16}")
             }
@@ -196,7 +219,7 @@ const FAULTS: &[(Fault, &[&str])] = &[
     (Fault::Shape, &[
         "dditional propert", "must be a list", "must be a array", "must be a mapping",
         "unexpected type", "invalid interpolation format", "on-string key",
-        "too many colons",
+        "too many colons", FALSE_SCHEMA,
     ]),
     (Fault::Incomplete, &[" undefined ", "has neither an image", "no such service"]),
     (Fault::SameName, &["is already in use by"]),

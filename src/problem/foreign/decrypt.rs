@@ -73,17 +73,19 @@ pub(crate) fn sops_ending(text: &str) -> Option<&'static str> {
     }
 }
 
+/// The word that follows the first byte of a file which git-crypt has encrypted.
+pub(super) const GIT_CRYPT: &str = "GITCRYPT";
+
+/// Returns true for such a file.
+pub(crate) fn is_locked(text: &str) -> bool {
+    text.strip_prefix('\0').is_some_and(|rest| rest.starts_with(GIT_CRYPT))
+}
+
 /// Returns true for a file that age, git-crypt, gpg, transcrypt or ansible-vault has encrypted as a whole.
 pub(crate) fn is_opaque(text: &str) -> bool {
-    let marks = [
-        "age-encryption.org/",
-        "-----BEGIN AGE",
-        "\0GITCRYPT",
-        "-----BEGIN PGP",
-        "U2FsdGVk",
-        "$ANSIBLE_VAULT",
-    ];
-    marks.iter().any(|mark| text.starts_with(mark))
+    let marks =
+        ["age-encryption.org/", "-----BEGIN AGE", "-----BEGIN PGP", "U2FsdGVk", "$ANSIBLE_VAULT"];
+    is_locked(text) || marks.iter().any(|mark| text.starts_with(mark))
 }
 
 #[cfg(test)]

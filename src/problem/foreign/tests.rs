@@ -144,6 +144,7 @@ fn an_error_ends_where_it_would_quote_an_env_file() {
     for (said, shown) in [
         (r#"line 1: unexpected character "$" in variable name "a$b=c""#, "in variable name ***"),
         (r#"unexpected character "\x00" in variable name "P\x00W\x00""#, "saved as UTF-8"),
+        (r#"character "\x00" in variable name "\x00GITCRYPT\x00\xe1""#, "git-crypt has locked it"),
         ("/a/.env: line 2: unterminated quoted value 'plum", "unterminated quoted value ***"),
         (r#"failed to read /a/.env: Invalid template: "${plum""#, "Invalid template ***"),
         ("invalid env file: invalid utf8 bytes at line 1: [255 254 80 0]", "saved as UTF-8"),

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::problem::foreign::compose::{IS_UTF16, NO_SUCH_FILE, missing_env_file, missing_file};
+use crate::problem::foreign::compose::{
+    IS_LOCKED, IS_UTF16, NO_SUCH_FILE, missing_env_file, missing_file,
+};
 use crate::reconcile::model::Model;
 use crate::reconcile::model::dollars::plain;
 use crate::reconcile::model::privileges::all_asked_paths;
@@ -60,7 +62,7 @@ pub fn hide_in_error(message: &str, env_files: &[(PathBuf, String)], written: &s
     if let Some(path) = missing.filter(|it| it.starts_with('/') && values.may_show(it)) {
         values.spare_place(path);
     }
-    let public = [written, OWN_WORDS, NO_SUCH_FILE, IS_UTF16].concat();
+    let public = [written, OWN_WORDS, NO_SUCH_FILE, IS_UTF16, IS_LOCKED].concat();
     let hidden = values.hide_all_pieces(message, &public);
     secrets::know(values);
     hidden

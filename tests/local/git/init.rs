@@ -194,6 +194,40 @@ fn a_file_counts_as_encrypted_if_a_sync_would_decrypt_it() {
 }
 
 #[test]
+fn of_several_sealed_files_none_is_taken() {
+    let files = ["a/attic.enc.env", "a/cellar.enc.env", "a/garage.enc.env", "a/shed.enc.env"];
+    let mut sealed = Vec::from(files.map(|file| (file, SEALED)));
+    sealed.push(("b/attic.enc.env", SEALED));
+    let Drafted { config, said, .. } = init(&repository(&["a", "b"], &sealed), &[]);
+    let services = config["services"].as_array().unwrap().iter();
+    let chosen = Vec::from_iter(services.filter(|it| !it["encrypted_env"].is_null()));
+    assert!(config["defaults"]["encrypted_env"].is_null(), "{config}");
+    assert!(matches!(chosen[..], [only] if only["name"] == "b"), "{config}");
+    assert!(said.contains(&format!("no stack reads {}", files.join(", "))), "{said}");
+}
+
+#[test]
+fn a_file_that_only_amends_the_stack_above_is_left_out() {
+    let port = "services:\n  web:\n    ports: ['80:80']\n";
+    let world = repository(&["proxy", "proxy/own"], &[("proxy/lake/compose.yaml", port)]);
+    let drafted = init(&world, &[]);
+    assert!(drafted.said.contains("left out proxy/lake: web has no image"), "{}", drafted.said);
+    assert!(
+        !drafted.valid.contains("lake") && drafted.valid.contains("proxy/own"),
+        "{}",
+        drafted.valid
+    );
+    let merged = drafted.follow(&world, "--file").to_string();
+    assert!(merged.contains(r#""proxy/compose.yaml","proxy/lake/compose.yaml""#), "{merged}");
+}
+
+#[test]
+fn an_env_file_that_git_crypt_has_locked_is_called_so() {
+    let said = init(&repository(&["a"], &[("a/.env", "\0GITCRYPT\0\u{1}\u{7f}")]), &[]).said;
+    assert!(said.contains("locked by git-crypt: a/.env"), "{said}");
+}
+
+#[test]
 fn the_parts_of_an_include_are_no_stacks_whether_on_or_off() {
     let whole = "include:\n  - parts/db/compose.yaml\n  - path: ./parts/tower/compose.yaml\n  \
                  # - extra/chat/compose.yaml\n";
