@@ -31,7 +31,10 @@ pub(crate) fn commit_pages(remote: &str) -> Option<String> {
 
 fn web_host(host: &str) -> Option<String> {
     let host = host.strip_prefix("ssh.").unwrap_or(host);
-    (host.contains('.') && !host.contains('/')).then(|| format!("https://{host}"))
+    // An alias such as `github.com-stacks` ends in no top-level domain.
+    let ending = host.rsplit_once('.')?.1.trim_start_matches("xn--");
+    (ending.chars().all(char::is_alphanumeric) && !host.contains('/'))
+        .then(|| format!("https://{host}"))
 }
 
 #[cfg(test)]
@@ -51,6 +54,8 @@ mod tests {
             ("https://git.example/\"><b>", None),
             ("javascript://git.example/a", None),
             ("work:ops/a.git", None),
+            ("git@github.com-stacks:ops/a.git", None),
+            ("ssh://git@github.com_stacks/ops/a.git", None),
             ("../a.b:c", None),
             ("/srv/a.git", None),
         ] {

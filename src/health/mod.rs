@@ -144,10 +144,7 @@ impl Prober<'_> {
             if !failures.is_empty() {
                 self.clock.sleep(LOCAL_PAUSE);
             }
-            self.check_cancelled()?;
-            let ProbeResult::Unhealthy(why) = self.probe(target, timeout).verdict else {
-                return Ok(LocalUrl::Answers);
-            };
+            let Some(why) = self.failure_of(target, timeout)? else { return Ok(LocalUrl::Answers) };
             match history {
                 UrlHistory::NeverAnswered => return Ok(LocalUrl::NeverAnswered),
                 UrlHistory::Answered => failures.push(why.to_string()),
@@ -157,6 +154,19 @@ impl Prober<'_> {
         failures.dedup();
         let why = failures.join(", then ");
         Ok(LocalUrl::Fails(format!("{target} failed {LOCAL_PROBES} probes in a row: {why}")))
+    }
+
+    /// Probes the local URL once. Returns `None` if it answers well.
+    pub(crate) fn failure_of(
+        &self,
+        target: &HealthUrl,
+        timeout: Duration,
+    ) -> Result<Option<ProbeFailure>, Problem> {
+        self.check_cancelled()?;
+        let ProbeResult::Unhealthy(why) = self.probe(target, timeout).verdict else {
+            return Ok(None);
+        };
+        Ok(Some(why))
     }
 
     /// Probes one URL once, even if it points to this host.

@@ -9,7 +9,7 @@ use crate::decide::answers::Phase;
 use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use crate::decide::plan::{Action, Gist, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
-use crate::health::{GateQuery, HealthUrl, Prober, UrlHistory, with_prober};
+use crate::health::{GateQuery, HealthUrl, ProbeFailure, Prober, UrlHistory, with_prober};
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::clients::tracker::Doing;
@@ -228,16 +228,17 @@ impl<'a> QuorumGate<'a> {
     /// # Errors
     /// When renew is asked to stop, or TLS cannot be set up.
     pub fn answers(&self) -> Result<bool, Problem> {
-        let health = &self.service.health;
-        let Some(url) = &health.local_url else { return Ok(false) };
-        let target = HealthUrl::new(url.as_str());
-        let reply = self.with_prober(|prober| {
-            prober.local(&target, UrlHistory::NeverAnswered, health.timeout)
-        })?;
-        if reply == LocalUrl::Answers {
+        let Some(url) = &self.service.health.local_url else { return Ok(false) };
+        Ok(self.failure_of(&HealthUrl::new(url.as_str()))?.is_none())
+    }
+
+    fn failure_of(&self, target: &HealthUrl) -> Result<Option<ProbeFailure>, Problem> {
+        let timeout = self.service.health.timeout;
+        let failure = self.with_prober(|prober| prober.failure_of(target, timeout))?;
+        if failure.is_none() {
             self.note_answer();
         }
-        Ok(reply == LocalUrl::Answers)
+        Ok(failure)
     }
 
     /// Probes `local_url` after a change: until it answers if it did before, else once. The probing
@@ -253,9 +254,7 @@ impl<'a> QuorumGate<'a> {
             self.memory.own_url_silent.get() || self.memory.decision.get() == Gate::Bypassed;
         let known = self.answered().is_some() && (!silent || self.memory.is_expected.get());
         let waited = self.clients.clock.monotonic() - began;
-        if self.answers()? {
-            return Ok(OwnUrl::Answers);
-        }
+        let Some(failure) = self.failure_of(&target)? else { return Ok(OwnUrl::Answers) };
         if !known {
             return Ok(OwnUrl::Unknown);
         }
@@ -264,10 +263,13 @@ impl<'a> QuorumGate<'a> {
             return Err(Halt::wait(self.clients.clock, ASK_EVERY, WaitReason::Watch));
         }
         let waited_s = patience.as_secs();
-        let message = format!(
-            "{target} answered before the change and not within {waited_s} s after it; if it \
-             needs longer, raise verify.timeout, or give it a health check with a start_period"
+        let mut message = format!(
+            "{target} answered before the change, and still fails {waited_s} s after it: {failure}"
         );
+        // A program that is still starting does not listen, or says so through a proxy.
+        if !matches!(failure, ProbeFailure::Status(..502) | ProbeFailure::Redirect(_)) {
+            message += "; if it needs longer, raise verify.timeout, or give it a health check with a start_period";
+        }
         Ok(OwnUrl::Silent(message))
     }
 
