@@ -26,7 +26,7 @@ use super::untrusted_text::one_line;
 use crate::cli::output;
 use crate::config::value::{ValueError, warning};
 use crate::config::{self, ConfigFile, Diagnostic, LoadError, Loaded, Service, disk};
-use crate::reconcile::folders_in_working_tree;
+use crate::reconcile::{Trial, folders_in_working_tree};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 use crate::sys::{env, zone};
@@ -169,6 +169,8 @@ fn run_compose(layout: Layout, names: &[String], options: &ValidateOptions) -> u
                 .screen
                 .item("", &format!("in no stack, so checked only for their form: {files}"));
         }
+        let stand_ins = Trial::take_stand_ins(&mut report.warnings);
+        text.extend(stand_ins.map(|line| one_line(&line) + "\n"));
         text += &format!("read by compose {version}\n\n");
     }
     text += &findings(&report, layout);

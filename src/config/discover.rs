@@ -214,7 +214,8 @@ impl Config {
     fn omissions(&self, catalogue: &Catalogue) -> Vec<Omission> {
         let claimed = self.written_folders();
         let mut found = Vec::new();
-        for (path, warning) in omissions::warnings(catalogue, &|folder| self.project_for(folder)) {
+        let project_for = |folder: &str| self.project_for(folder);
+        for (path, warning) in omissions::warnings(&self.repo.dir, catalogue, &project_for) {
             let Some(entry) = self.entry_of(path) else { continue };
             let template = &self.discovery.entries[entry].template;
             if claimed.contains(Path::new(path))
@@ -248,7 +249,7 @@ impl Config {
         let mut found = Matches::default();
         for (folder, stack) in folders {
             let name = name_of(folder);
-            match self.obstacle(&name, &found) {
+            match self.obstacle(&name, found.members.get(&name)) {
                 Some(why) => found.clashes.push(unnamed(folder, &why)),
                 None => drop(found.members.insert(name, Member::new(folder, stack))),
             }
@@ -269,7 +270,7 @@ impl Config {
                     it.on_removed == OnRemoved::Down || renamed.contains(&member.folder)
                 })
                 && !continued.contains(&member.folder)
-                && self.obstacle(name, &found).is_none()
+                && self.obstacle(name, found.members.get(name)).is_none()
             {
                 found.members.insert(name.clone(), member.clone());
             }
@@ -284,13 +285,15 @@ impl Config {
         files.flat_map(|file| file.ancestors().take(2)).collect()
     }
 
-    /// Says why a match cannot have this name.
-    fn obstacle(&self, name: &str, found: &Matches) -> Option<String> {
+    /// Says why a match cannot have this name, which another `member` may have.
+    fn obstacle(&self, name: &str, member: Option<&Member>) -> Option<String> {
         let mut written = self.services.iter().take_while(|service| service.discovered.is_none());
-        if let Some(other) = found.members.get(name) {
+        if let Some(other) = member {
             Some(format!("the name {name} is that of the folder {}", other.folder))
         } else if name == SELF_LEASE || written.any(|service| service.name.as_str() == name) {
             Some(format!("the name {name} is taken in {}", self.path.display()))
+        } else if name.is_empty() {
+            Some("its name has no Latin letter or digit".to_owned())
         } else {
             ServiceName::parse(name).err().map(|error| error.message)
         }

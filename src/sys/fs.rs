@@ -63,6 +63,13 @@ pub fn text_or_empty(path: &Path, limit: u64) -> String {
     String::from_utf8_lossy(&read_bounded(path, limit).unwrap_or_default()).into_owned()
 }
 
+/// The entries of a `folder` below `root`, as paths from there. Those that are no text are left out.
+pub(crate) fn paths_in(root: &Path, folder: &str) -> Vec<String> {
+    let entries = std::fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
+    let paths = entries.map(|entry| Path::new(folder).join(entry.file_name()));
+    paths.filter_map(|path| path.to_str().map(str::to_owned)).collect()
+}
+
 /// Reads the last so many `bytes` of a regular file.
 pub(super) fn read_end(path: &Path, bytes: u64) -> io::Result<Vec<u8>> {
     let mut file = open_regular(&handle_of(path)?, path)?;

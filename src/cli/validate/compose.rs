@@ -74,6 +74,10 @@ fn check_clone(
         Some(loaded) => {
             let stacks = AllStacks::of(&loaded.config);
             checked.warnings.clone_from(&loaded.warnings);
+            let left_out = stacks.left_out.iter();
+            checked
+                .warnings
+                .extend(left_out.map(|it| Diagnostic::of_problem(&loaded.config.path, it)));
             checked.errors = missing_files(loaded, &stacks.services);
             checked.errors.iter_mut().for_each(|it| it.message = copy.shown(&it.message));
             (stacks, &loaded.config.repo.dir)

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use super::catalogue::{Catalogue, Member, StackFolder};
 use super::choice::{Folder, Rules};
 use super::entry::Entry;
-use super::name_of;
+use super::omissions::misnamed;
 use super::working_tree::{as_if_committed, reached};
+use super::{name_of, unnamed};
 use crate::config::{Config, FILE_BYTES_MAX, HostGlob, Service, ServiceName};
+use crate::problem::{Cause, Problem};
 use crate::sys::fs::read_bounded;
 
 /// In place of `{host}`, this fits every name.
@@ -21,6 +23,8 @@ pub(crate) struct AllStacks {
     pub services: Vec<Service>,
     /// The files that may be meant as compose files, whether or not a service has them.
     pub candidates: BTreeSet<PathBuf>,
+    /// A warning for each folder that a host would not deploy.
+    pub left_out: Vec<Problem>,
 }
 
 impl AllStacks {
@@ -37,8 +41,14 @@ impl AllStacks {
             if entry.pattern.is_of_files() {
                 all.candidates.extend(paths.iter().map(PathBuf::from));
             }
-            for (path, stack) in catalogue(root, entry, paths).folders {
+            let Catalogue { folders, choices, .. } = catalogue(root, entry, paths);
+            if !config.acknowledges(Some(&entry.template), &Cause::NoEffect) {
+                let empty = choices.iter().filter_map(|(path, it)| misnamed(root, path, it));
+                all.left_out.extend(empty);
+            }
+            for (path, stack) in folders {
                 let Ok(name) = ServiceName::parse(&name_of(&path)) else {
+                    all.note_name(config, &path, None);
                     all.candidates.extend(Member::new(&path, &stack).files());
                     continue;
                 };
@@ -46,12 +56,27 @@ impl AllStacks {
                 if let Some(Ok(host)) = entry.pattern.host_in(&path).map(HostGlob::parse) {
                     service.hosts = vec![host];
                 }
-                if seen.insert((path, hosts.clone())) {
+                if seen.insert((path.clone(), hosts.clone())) {
+                    all.note_name(config, &path, Some(&service));
                     all.services.push(service);
                 }
             }
         }
         all
+    }
+
+    /// Warns if a `folder` cannot have its name on the hosts of its `service`.
+    fn note_name(&mut self, config: &Config, folder: &str, service: Option<&Service>) {
+        let is_rival = |other: &&Service| {
+            service.is_some_and(|own| {
+                own.name == other.name
+                    && (own.hosts == other.hosts || own.hosts.is_empty() || other.hosts.is_empty())
+            })
+        };
+        let mut rivals = self.services.iter().filter(is_rival).flat_map(|it| &it.discovered);
+        let rival = rivals.find(|member| member.folder != folder);
+        let why = config.obstacle(&name_of(folder), rival);
+        self.left_out.extend(why.map(|why| unnamed(folder, &why)));
     }
 }
 

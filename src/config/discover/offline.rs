@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{Catalogue, Entry, Omission, working_tree};
+use super::{Catalogue, Entry, Omission};
 use crate::config::diagnostic::Sink;
 use crate::config::stack::Mark;
 use crate::config::value::ValueError;
@@ -38,7 +38,7 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path, folders: &Catal
     }
     for (entry, is_idle) in config.discovery.entries.iter().zip(is_idle) {
         let mut sink = Sink::default();
-        for problem in doubts(config, entry, is_idle) {
+        if is_idle && let Some(problem) = doubt(config, entry) {
             sink.warning(entry.position.1, &entry.position.0, problem);
         }
         let (warnings, pattern) = (sink.finish(file, &loaded.text).1, entry.pattern.to_string());
@@ -62,20 +62,9 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path, folders: &Catal
     loaded
 }
 
-/// Says which stacks an entry may be meant to find, and does not.
-fn doubts(config: &Config, entry: &Entry, is_idle: bool) -> Vec<ValueError> {
-    let (claimed, mut doubts) = (config.written_folders(), Vec::new());
-    for file in working_tree::misnamed(config, entry) {
-        if Path::new(&file).parent().is_some_and(|folder| !claimed.contains(folder)) {
-            doubts.push(ValueError::new(
-                format!("compose does not find {file} by that name, so its folder is no stack"),
-                "call the file compose.yaml, list its name in `files`, write an entry for it, or add the folder to `exclude`",
-            ));
-        }
-    }
-    if is_idle && config.repo.dir.is_dir() && entry.template.runs_on(&[env::hostname()]) {
-        let hint = "a match is a folder with a compose.yaml; \"apps/*\" are those in apps";
-        doubts.push(ValueError::new("finds no stack for this host", hint));
-    }
-    doubts
+/// Warns of an entry that has made no service.
+fn doubt(config: &Config, entry: &Entry) -> Option<ValueError> {
+    let hint = "a match is a folder with a compose.yaml; \"apps/*\" are those in apps";
+    (config.repo.dir.is_dir() && entry.template.runs_on(&[env::hostname()]))
+        .then(|| ValueError::new("finds no stack for this host", hint))
 }

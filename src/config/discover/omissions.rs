@@ -1,8 +1,12 @@
 //! Lists what `discover` leaves out, for the warnings of `validate`, `doctor` and `status`.
 
+use std::path::Path;
+
 use super::catalogue::Catalogue;
+use super::choice::Choice;
 use super::reasons;
-use crate::problem::Problem;
+use crate::problem::{Cause, Problem};
+use crate::sys::fs::paths_in;
 
 /// A file or a `COMPOSE_FILE` that compose would take, and renew does not.
 #[derive(Debug, Clone)]
@@ -14,8 +18,9 @@ pub(crate) struct Omission {
     pub warning: Problem,
 }
 
-/// The warnings of a catalogue, each with its folder or file. `project_for` gives a folder's project.
+/// The warnings of the catalogue of `root`, each with its folder or file. `project_for` gives a folder's project.
 pub(super) fn warnings<'c>(
+    root: &Path,
     catalogue: &'c Catalogue,
     project_for: &dyn Fn(&str) -> Option<String>,
 ) -> Vec<(&'c String, Problem)> {
@@ -33,7 +38,29 @@ pub(super) fn warnings<'c>(
         if let (Some(flaw), []) = (&choice.flaw, &choice.files[..]) {
             warnings.push((folder, flaw.problem(folder)));
         }
+        warnings.extend(misnamed(root, folder, choice).map(|warning| (folder, warning)));
     }
     warnings.extend(catalogue.skipped.iter().map(|file| (file, reasons::skipped(file))));
     warnings
+}
+
+/// Warns of a file that looks like a compose file in a `folder` for which `choice` has found none.
+pub(super) fn misnamed(root: &Path, folder: &str, choice: &Choice) -> Option<Problem> {
+    let is_meant = |path: &String| {
+        let name = path.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
+        let ending = name.rsplit('.').next().unwrap_or_default();
+        name.contains("compose") && (ending.starts_with('y') || ending == "txt")
+    };
+    if !choice.files.is_empty() {
+        return None;
+    }
+    let file = paths_in(root, folder).into_iter().filter(is_meant).min()?;
+    Some(Problem::setup(
+        Cause::NoEffect,
+        format!(
+            "compose does not find {} by that name, so its folder is no stack",
+            file.escape_debug()
+        ),
+        "call the file compose.yaml, list its name in `files`, write an entry for it, or add the folder to `exclude`",
+    ))
 }

@@ -7,7 +7,7 @@ use super::choice::{Choice, Folder, NoEvidence};
 use super::entry::Entry;
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::sys::env;
-use crate::sys::fs::read_bounded;
+use crate::sys::fs::{paths_in, read_bounded};
 
 impl Config {
     /// Lists the stacks that a pattern reaches. `choose` has the facts for [`Folder::choose`].
@@ -36,26 +36,6 @@ pub(crate) fn as_if_committed(folder: Folder<'_>) -> Choice {
     folder.choose(&folder.as_checked_out(&|_| true), &Choice::default(), &NoEvidence)
 }
 
-/// Lists a file that looks like a compose file for each folder that an entry selects, and in which
-/// compose finds none.
-pub(super) fn misnamed(config: &Config, entry: &Entry) -> Vec<String> {
-    let root = &config.repo.dir;
-    let is_meant = |path: &String| {
-        let name = path.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
-        let ending = name.rsplit('.').next().unwrap_or_default();
-        name.contains("compose") && (ending.starts_with('y') || ending == "txt")
-    };
-    let host = env::hostname();
-    let mut folders = reached(root, entry, &host);
-    folders.retain(|it| {
-        entry.selects(it, &host)
-            && entry.files.is_empty()
-            && config.folder(it).is_some_and(|folder| as_if_committed(folder).files.is_empty())
-    });
-    folders.sort();
-    folders.iter().filter_map(|it| paths_in(root, it).into_iter().filter(is_meant).min()).collect()
-}
-
 /// The paths that fit the pattern of an entry.
 pub(super) fn reached(root: &Path, Entry { pattern, .. }: &Entry, host: &str) -> Vec<String> {
     let mut folders = vec![String::new()];
@@ -64,10 +44,4 @@ pub(super) fn reached(root: &Path, Entry { pattern, .. }: &Entry, host: &str) ->
         folders.retain(|folder| pattern.fits_so_far(folder, host));
     }
     folders
-}
-
-fn paths_in(root: &Path, folder: &str) -> Vec<String> {
-    let entries = std::fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
-    let paths = entries.map(|entry| Path::new(folder).join(entry.file_name()));
-    paths.filter_map(|path| path.to_str().map(str::to_owned)).collect()
 }

@@ -29,6 +29,9 @@ use claims::Claims;
 use copy::CloneCopy;
 use reading::{Reading, Rejection};
 
+/// The beginning of the warning that names the stand-ins of a stack.
+const STAND_INS: &str = "checked with stand-ins for ";
+
 /// The check of one clone.
 pub(crate) struct Trial<'a> {
     pub compose: &'a Compose<'a>,
@@ -59,6 +62,14 @@ struct Tried<'a> {
 }
 
 impl<'a> Trial<'a> {
+    /// Takes the `warnings` that only name stand-ins away, and sums them up. A clone can never clear them.
+    pub fn take_stand_ins(warnings: &mut Vec<Diagnostic>) -> Option<String> {
+        let taken = Vec::from_iter(warnings.extract_if(.., |it| it.message.starts_with(STAND_INS)));
+        let names = taken.iter().flat_map(|it| it.message[STAND_INS.len()..].split(", "));
+        let names = Vec::from_iter(BTreeSet::from_iter(names)).join(", ");
+        (!taken.is_empty()).then(|| format!("{STAND_INS}what a host has to supply: {names}"))
+    }
+
     /// Checks the stacks of a service and their `x-renew`. Returns their compose projects.
     pub fn check(&mut self, service: &Service) -> Vec<String> {
         let (errors, warnings) = (self.found.errors.len(), self.found.warnings.len());
@@ -180,7 +191,7 @@ impl<'a> Trial<'a> {
         let files = reading.absent.iter().map(|it| self.copy.shown(it));
         let mut all = Vec::from_iter(names.map(str::to_owned));
         all.extend(BTreeSet::from_iter(files.filter(|it| !reading.stand_ins.occur_in(it))));
-        let message = format!("checked with stand-ins for {}", all.join(", "));
+        let message = format!("{STAND_INS}{}", all.join(", "));
         let problem = ValueError::new(message, "the host has to supply or decrypt these");
         (!all.is_empty())
             .then(|| Diagnostic::of_file(reading.main(), problem).because(&Cause::UnsetVariable))

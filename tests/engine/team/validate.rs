@@ -72,6 +72,8 @@ fn a_broken_file_is_an_error_with_its_line() {
         (&[("a/one.yaml", "+"), ("a/two.yaml", "services:\n  web:\n    imgae: web")], "a/two.yaml:3", ""),
         (&[(A, "+x-renew:\n  snapshots: all")], "a/compose.yaml:5", ""),
         (&[(A, "+x-renew:\n  per_service:\n    wbe: {heal: crashed}")], "a/compose.yaml:6", ""),
+        (&[(A, "+"), ("a/.env", &"# A comment.\n".repeat(90_000))], "a/compose.yaml:1", ""),
+        (&[(A, &format!("+{}", "# A comment.\n".repeat(90_000)))], "a/compose.yaml:1", ""),
         (&[(A, "+    ports: ['${KEY}:80']"), ("a/.env", "KEY=hunter2hunter2")], "a/compose.yaml:1", ""),
     ]);
 }
@@ -88,6 +90,7 @@ fn what_only_a_host_has_neither_fails_nor_hides_an_error() {
         (&[(A, &format!("{needs}\n    depends_on: [db]"))], "a/compose.yaml:12", "unset_variable"),
         (&[(A, "+    ports: ['${PORT:?}:80x']")], "a/compose.yaml:4", "unset_variable"),
         (&[(A, "+    ports: ${PORT}:80")], "a/compose.yaml:4", "unset_variable"),
+        (&[(A, "+    enviroment: ['TOKEN=${TOKEN}']")], "a/compose.yaml:4", "unset_variable"),
         (&[(A, "+    secrets: ['${NAME}']")], "", "compose_config unset_variable"),
         (&[(A, "+x-renew:\n  heal: ${HEAL}\n  snapshots: ${ALL}")], "a/compose.yaml:6", "unset_variable stack_settings"),
         (&[(A, "+    env_file: a.env"), ("a/a.env", "A=${B:?}\nKEY=a$hunter2hunter2")], "", ""),
@@ -119,13 +122,30 @@ fn the_configuration_of_a_host_chooses_the_stacks() {
     let config = |dir, entry| json!({ "repo": { "dir": dir }, "services": [entry] }).to_string();
     let by_host = config("/none-such/hosts", json!({ "discover": "{host}/*" }));
     let by_file = config("/none-such/a", json!({ "discover": "a/*.yaml", "hosts": ["other"] }));
+    let everywhere = config("/none-such", json!({ "discover": "hosts/*/*" }));
+    let (one, two) = ("hosts/one/a/compose.yaml", "hosts/two/a/compose.yaml");
     let written = config("/none-such", json!({ "name": "a", "compose_files": ["a"], "env_command": ["false"] }));
     check(&[
         (&[("renew.json", &by_host), ("hosts/two/a/compose.yaml", "+    prots: []")], "hosts/two/a/compose.yaml:4", ""),
         (&[("renew.json", &by_file), ("a/one.yaml", "+"), ("a/two.yaml", "some words")], "a/two.yaml:1", ""),
         (&[("renew.json", &written), ("a/docker-compose.yml", "+"), (B, "some words")], "", ""),
         (&[("renew.json", &by_host), (A, "+")], "no_stacks", ""),
+        (&[("renew.json", &by_host), (one, "+"), (two, "+")], "", ""),
+        (&[("renew.json", &everywhere), (one, "+"), (two, "+")], "", "folder_name"),
+        (&[("renew.json", &everywhere), (one, "+"), ("hosts/two/a/compose.prod.yaml", "+")], "", "no_effect"),
     ]);
+}
+
+#[test]
+fn stand_ins_are_one_line_and_no_warning() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    as_author(&sandbox, "mkdir a b").expect(0);
+    for (file, name) in [(A, "ONE"), (B, "TWO")] {
+        sandbox.write(&format!("author/{file}"), &format!("{WEB}    user: ${{{name}}}\n"));
+    }
+    as_author(&sandbox, "renew validate --compose")
+        .expect(0)
+        .shows(&["supply: ONE, TWO", "0 warnings"]);
 }
 
 #[test]

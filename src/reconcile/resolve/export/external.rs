@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::Export;
-use super::selection::FILE_BYTES_MAX;
+use super::selection::check_size;
 use crate::git::{self, EntryKind, Git, POINTER_BYTES_MAX, TreeEntry, Unsupported, is_pointer};
-use crate::problem::{Cause, Problem};
+use crate::problem::Problem;
 use crate::sys::fs::read_bounded;
 
 impl Export {
@@ -109,15 +109,7 @@ impl Export {
 
     /// Refuses a file that compose reads, if it is too large or not available.
     pub(super) fn check_readable(&self, path: &str) -> Result<(), Problem> {
-        if let Some(size) = self.entry(path).map(|entry| entry.size)
-            && size > FILE_BYTES_MAX
-        {
-            return Err(Problem::setup(
-                Cause::InputTooLarge,
-                format!("compose reads {path}, which has {size} bytes; the limit is 1 MiB"),
-                "split the file, or keep it outside git; the last good target stays in use",
-            ));
-        }
+        check_size(path, self.entry(path).map_or(0, |entry| entry.size))?;
         self.check_available(path)
     }
 

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::config::{Service, default_files};
 use crate::git::{EntryKind, TreeEntry};
+use crate::problem::{Cause, Problem};
 use crate::sys::fs::text_or_empty;
 use crate::sys::path::is_yaml;
 
@@ -20,6 +21,18 @@ const IMPLICIT: &[&str] = &[".env", ".gitattributes"];
 
 /// Larger files are not exported: no compose, env or include file comes near this size.
 pub const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Refuses a file of the repository that compose reads, if it is too large.
+pub(crate) fn check_size(path: &str, size: u64) -> Result<(), Problem> {
+    if size <= FILE_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Problem::setup(
+        Cause::InputTooLarge,
+        format!("compose reads {path}, which has {size} bytes; the limit is 1 MiB"),
+        "split the file, or keep it outside git; the last good target stays in use",
+    ))
+}
 
 /// With more patterns than this, every file is selected.
 const PATTERNS_MAX: usize = 1_000;

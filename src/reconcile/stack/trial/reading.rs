@@ -13,8 +13,10 @@ use crate::docker::compose::{Compose, Scope, rejection};
 use crate::problem::foreign::compose::{self as foreign, Fault};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::model::parse;
+use crate::reconcile::resolve::export::selection::check_size;
 use crate::reconcile::resolve::inputs::survey::{Authors, Survey};
 use crate::reconcile::resolve::spec::DEADLINE;
+use crate::sys::path::normal;
 use crate::text::yaml::lines;
 
 /// Compose reads one stack no more often. Each missing env file takes a try.
@@ -114,6 +116,13 @@ impl<'a> Reading<'a> {
         let mut files = self.survey.checked_files(Authors::Trusted)?;
         files.extend(scope.env_files.iter().filter(|it| **it != own).cloned());
         self.sources = Sources::read(&scope.files, files.into_iter());
+        for (file, _) in &self.sources.texts {
+            if let (Ok(inside), Ok(meta)) =
+                (normal(file).strip_prefix(&self.copy.root), file.metadata())
+            {
+                check_size(&inside.to_string_lossy(), meta.len())?;
+            }
+        }
         Ok(())
     }
 
@@ -158,7 +167,8 @@ impl<'a> Reading<'a> {
         if foreign::is_remote_refused(error) {
             return Diagnostic::of_problem(self.main(), &rejection(&self.survey.scope, error));
         }
-        let mut message = Vec::from_iter(error.split_whitespace()).join(" ");
+        let mut message =
+            foreign::in_plain_words(&Vec::from_iter(error.split_whitespace()).join(" "));
         let mut file = self.sources.blamed(error);
         let mut line = foreign::line_number(error);
         if Fault::of(error) == Fault::Syntax {
