@@ -1,20 +1,22 @@
 //! Sums the answers of the services up for the newest commit. It judges only what git declares.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 
 use super::service::{ComposeAnswer, ServiceAnswers};
 use crate::decide::answers::{AgainstGit, CommitResult, Health, WaitsFor};
+use crate::decide::way_on::WayOn;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::compared::{Position, Prospect};
-use crate::state::head::{Duty, Head};
+use crate::state::head::{Duty, Head, Unnamed};
 use crate::state::running_change::RunningChange;
 
 /// The most services that a message names.
 const NAMED_MAX: usize = 3;
+const IS_OLDER: &str = "that is older than this commit, and a revert ends it";
 
 /// The question that is asked about a commit.
 #[derive(Clone, Copy, PartialEq)]
@@ -31,10 +33,21 @@ pub(crate) enum Scope {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct CommitAnswer {
     pub result: CommitResult,
-    /// Names what has failed, or else what waits. It has no times, so it changes rarely.
+    /// Names what has failed, or else what waits, and then the `caveats`. It has no times, so it changes rarely.
     pub message: String,
-    /// True if it cannot become a success without a person, and no run is at work.
+    /// What is not as git says, and does not change the result.
+    pub caveats: Vec<String>,
+    /// True if it cannot become a success without a person, and no run has news for it.
     pub needs_person: bool,
+}
+
+/// The answers for [`Scope::Verified`].
+pub(crate) struct Verified {
+    pub host: CommitAnswer,
+    /// That of each service by itself.
+    pub services: BTreeMap<String, CommitAnswer>,
+    /// The services that the commit changes, or that fail or wait.
+    pub concerned: BTreeSet<String>,
 }
 
 /// What keeps a compose service from being a success, the gravest first.
@@ -44,14 +57,19 @@ enum Lack {
     /// It has failed, but that may pass.
     Failing,
     Person,
+    /// This and the next were there before the commit.
+    OlderFailure,
+    OlderWait,
     Run,
     Time,
     Comparison,
 }
 
-impl CommitAnswer {
-    /// Reads the answer for [`Scope::Verified`]. It needs no configuration, which may be older than the head.
-    pub fn read(state: &StateDir, head: &Arc<Head>, now: DateTime<Utc>) -> CommitAnswer {
+type Lacks = Vec<(Lack, String)>;
+
+impl Verified {
+    /// Needs no configuration, which may be older than the head.
+    pub fn read(state: &StateDir, head: &Arc<Head>, now: DateTime<Utc>) -> Verified {
         let mut services = Vec::new();
         for (name, service) in &head.services {
             let read = ServiceAnswers::read(state, name, Some(Arc::clone(head)), now);
@@ -61,62 +79,126 @@ impl CommitAnswer {
                 services.push(answers);
             }
         }
-        CommitAnswer::of(Some(head), &Vec::from_iter(&services), Scope::Verified)
+        let host = CommitAnswer::of(Some(head), &Vec::from_iter(&services), Scope::Verified);
+        services.retain(|it| !head.observes(&it.name));
+        let alone = |it: &ServiceAnswers| CommitAnswer::sum(&[it], Lacks::new(), Scope::Verified);
+        let concerned = services.iter().filter(|it| it.is_concerned());
+        Verified {
+            host,
+            services: services.iter().map(|it| (it.name.clone(), alone(it))).collect(),
+            concerned: concerned.map(|it| it.name.clone()).collect(),
+        }
     }
+}
 
+impl CommitAnswer {
     /// Judges a `head` by its `services`.
     pub fn of(head: Option<&Head>, services: &[&ServiceAnswers], scope: Scope) -> CommitAnswer {
         let Some(head) = head else { return CommitAnswer::pending("no run has seen a commit yet") };
-        if let Some(message) = head.failure().cloned() {
-            return CommitAnswer { result: CommitResult::Failure, message, needs_person: true };
+        if let Some(message) = head.failure() {
+            let result = CommitResult::Failure;
+            return CommitAnswer { result, needs_person: true, ..CommitAnswer::pending(message) };
         }
-        let counted =
-            services.iter().filter(|it| scope == Scope::Named || !head.observes(&it.name));
-        let counted = Vec::from_iter(counted);
+        let mut counted = services.to_vec();
+        counted.retain(|it| scope == Scope::Named || !head.observes(&it.name));
+        let of_head =
+            if scope == Scope::Named { Lacks::new() } else { lacks_beside(head, services) };
+        let mut answer = CommitAnswer::sum(&counted, of_head, scope);
+        answer.caveats = caveats(services, scope);
+        answer.message.extend(answer.caveats.iter().map(|caveat| format!("; {caveat}")));
+        answer
+    }
 
-        let mut lacks = Vec::from_iter(counted.iter().filter_map(|it| gravest_lack(it, scope)));
-        let read = BTreeSet::from_iter(services.iter().map(|it| &it.name));
-        for (name, service) in head.services.iter().filter(|_| scope != Scope::Named) {
-            if service.duty == Duty::Deploy && !read.contains(name) {
-                lacks.push((Lack::Comparison, format!("the state of {name} is not known")));
-            }
+    /// Adds what the `services` lack to other `lacks`.
+    ///
+    /// What this commit has brought ends a wait at once. What is older ends it only when nothing is on its way,
+    /// since the fate of this commit's own changes is still news.
+    fn sum(services: &[&ServiceAnswers], mut lacks: Lacks, scope: Scope) -> CommitAnswer {
+        use Lack::{Comparison, Failed, Failing, OlderFailure, OlderWait, Person};
+        let has = |lacks: &Lacks, kinds: &[Lack]| lacks.iter().any(|(it, _)| kinds.contains(it));
+        let mut is_stuck = has(&lacks, &[Failed]);
+        let mut is_on_its_way = has(&lacks, &[Comparison]);
+        for service in services {
+            let mut own = lacks_of(service, scope);
+            is_stuck |= has(&own, &[Failed, Person]) && !service.is_deploying();
+            is_on_its_way |= has(&own, &[Comparison]) || service.is_deploying();
+            let gravest = own.first().map(|(lack, _)| *lack);
+            own.retain(|(lack, _)| Some(*lack) == gravest || *lack <= OlderFailure);
+            lacks.extend(own);
         }
         lacks.sort_by_key(|(lack, _)| *lack);
-
-        let result = match lacks.first() {
-            None => CommitResult::Success,
-            Some((Lack::Failed | Lack::Failing, _)) => CommitResult::Failure,
-            Some(_) => CommitResult::Pending,
+        let needs_person = is_stuck || has(&lacks, &[OlderFailure, OlderWait]) && !is_on_its_way;
+        let result = match lacks[..] {
+            [] => CommitResult::Success,
+            _ if has(&lacks, &[Failed, Failing, OlderFailure]) => CommitResult::Failure,
+            _ => CommitResult::Pending,
         };
-        let is_stuck = lacks.iter().any(|(lack, _)| matches!(lack, Lack::Failed | Lack::Person));
-        let needs_person = is_stuck && !counted.iter().any(|it| it.is_deploying());
-        let mut message = match (&counted[..], result) {
+        let message = match (services, result) {
             ([], CommitResult::Success) => "this host has nothing to deploy".to_owned(),
             ([one], CommitResult::Success) => format!("{} runs this commit", one.name),
             ([_, _], CommitResult::Success) => "both services run this commit".to_owned(),
             (all, CommitResult::Success) => format!("all {} services run this commit", all.len()),
             _ => list(&Vec::from_iter(lacks.into_iter().map(|(_, words)| words))),
         };
-        if result == CommitResult::Success && scope == Scope::Host {
-            let observed = Vec::from_iter(counted.iter().flat_map(|it| exceptions(it)));
-            message.extend((!observed.is_empty()).then(|| format!("; {}", list(&observed))));
-        }
-        CommitAnswer { result, message, needs_person }
+        CommitAnswer { result, needs_person, ..CommitAnswer::pending(message) }
     }
 
     /// An answer that may yet become a success by itself.
     pub fn pending(message: impl Into<String>) -> CommitAnswer {
-        CommitAnswer { result: CommitResult::Pending, message: message.into(), needs_person: false }
+        let (result, message) = (CommitResult::Pending, message.into());
+        CommitAnswer { result, message, caveats: Vec::new(), needs_person: false }
     }
 }
 
-/// Names the compose services that differ from git, and do not count because they are only observed.
-fn exceptions(service: &ServiceAnswers) -> impl Iterator<Item = String> {
-    let observed =
-        service.all().into_iter().filter(|it| it.waits_for() == Some(&Known(WaitsFor::Mode)));
-    observed.map(|it| {
-        format!("{} is only observed, differs and is {}", it.name_in(&service.name), it.health)
-    })
+/// What a `head` lacks that none of the `services` can tell.
+fn lacks_beside(head: &Head, services: &[&ServiceAnswers]) -> Lacks {
+    let mut lacks = Lacks::new();
+    for Unnamed { message, since } in &head.unnamed {
+        lacks.push(match *since == head.commit {
+            true => (Lack::Failed, message.clone()),
+            false => (Lack::OlderFailure, format!("{message} ({IS_OLDER})")),
+        });
+    }
+    let read = BTreeSet::from_iter(services.iter().map(|it| &it.name));
+    for (name, service) in &head.services {
+        if service.duty == Duty::Deploy && !read.contains(name) {
+            lacks.push((Lack::Comparison, format!("the state of {name} is not known")));
+        }
+    }
+    lacks
+}
+
+/// Names the overrides, the checks that have never passed, and what differs from git and is only observed.
+fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
+    let (mut caveats, mut observed) = (Vec::new(), Vec::new());
+    for service in services {
+        for file in &service.overrides {
+            caveats.push(format!("{} is overridden by {file}, which is not in git", service.name));
+        }
+        for answer in service.all() {
+            let name = || answer.name_in(&service.name);
+            caveats.extend(answer.waived_check.map(|check| {
+                format!(
+                    "{} is unhealthy, since its check ({check}) has never passed: mend its \
+                     `healthcheck` in git, or set `disable: true` there",
+                    name()
+                )
+            }));
+            if answer.waits_for() == Some(&Known(WaitsFor::Mode)) {
+                observed.extend(match scope {
+                    Scope::Verified => Some(format!("{} is only observed, and differs", name())),
+                    Scope::Host => Some(format!(
+                        "{} is only observed, differs and is {}",
+                        name(),
+                        answer.health
+                    )),
+                    Scope::Named => None,
+                });
+            }
+        }
+    }
+    caveats.extend((!observed.is_empty()).then(|| list(&observed)));
+    caveats
 }
 
 fn list(clauses: &[String]) -> String {
@@ -127,9 +209,13 @@ fn list(clauses: &[String]) -> String {
     }
 }
 
-fn gravest_lack(service: &ServiceAnswers, scope: Scope) -> Option<(Lack, String)> {
-    let lacks = service.all().into_iter().filter_map(|answer| lack_of(service, &answer, scope));
-    lacks.min_by_key(|(lack, _)| *lack)
+/// One lack of each kind, the gravest first.
+fn lacks_of(service: &ServiceAnswers, scope: Scope) -> Lacks {
+    let all = service.all();
+    let mut lacks = Lacks::from_iter(all.iter().filter_map(|it| lack_of(service, it, scope)));
+    lacks.sort_by_key(|(lack, _)| *lack);
+    lacks.dedup_by_key(|(lack, _)| *lack);
+    lacks
 }
 
 fn lack_of(
@@ -145,6 +231,9 @@ fn lack_of(
         Some(Position::Failed(why, Prospect::Retried) | Position::Broken(why)) => {
             (Lack::Failing, format!("{name} fails: {why}"))
         }
+        Some(Position::Failed(why, _)) if service.is_older(answer.key) => {
+            (Lack::OlderFailure, format!("{name} has failed ({IS_OLDER}): {why}"))
+        }
         Some(Position::Failed(why, _)) => (Lack::Failed, format!("{name} has failed: {why}")),
         Some(Position::Waits(Known(WaitsFor::Mode))) if scope != Scope::Named => return None,
         // Each run asks them again, which is no news either.
@@ -152,11 +241,18 @@ fn lack_of(
             (Lack::Time, format!("{name} waits for {}", what.words(name)))
         }
         None | Some(Position::Waits(_)) if answer.git == AgainstGit::Deploying => deploying(),
+        None if answer.is_unseen => (Lack::Comparison, format!("{name} {}", answer.detail(name)?)),
         None => (Lack::Comparison, format!("{name} has not been compared with it yet")),
         Some(Position::Waits(what)) => {
-            let needs_person = matches!(what, Known(what) if what.needs_person());
-            let words = format!("{name} {}", answer.detail(name)?);
-            (if needs_person { Lack::Person } else { Lack::Time }, words)
+            let lack = match matches!(what, Known(what) if what.needs_person()) {
+                true if service.is_older(answer.key) => Lack::OlderWait,
+                true => Lack::Person,
+                false => Lack::Time,
+            };
+            match what {
+                Known(WaitsFor::Accept) => (lack, refusal(service, answer)),
+                _ => (lack, format!("{name} {}", answer.detail(name)?)),
+            }
         }
         Some(Position::Matches | Position::LacksUpdate(_)) => match answer.health {
             _ if scope == Scope::Verified => return None,
@@ -170,4 +266,11 @@ fn lack_of(
             }
         },
     })
+}
+
+/// A consent may do harm, so it is never offered without the cause.
+fn refusal(service: &ServiceAnswers, answer: &ComposeAnswer<'_>) -> String {
+    let (name, accept) = (&service.name, WayOn::Accept.command(&service.name));
+    let cause = service.refusal_of(answer.key).map_or("it is not as git declares", String::as_str);
+    format!("{} is refused: {cause}; read `renew why {name}` before {accept}", answer.name_in(name))
 }

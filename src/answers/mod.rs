@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 
 use crate::config::Config;
 
-pub(crate) use commit::{CommitAnswer, Scope};
+pub(crate) use commit::{CommitAnswer, Scope, Verified};
 pub use incident::{Incident, IncidentKind};
 pub(crate) use service::{ComposeAnswer, EngineSight, ServiceAnswers, ServiceSight};
 

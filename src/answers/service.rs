@@ -27,6 +27,10 @@ pub(crate) struct ServiceSight {
     pub incidents: Vec<(ServiceKey, Incident)>,
     /// The volumes that were made otherwise than they are declared, each with the keys that differ.
     pub volumes: BTreeMap<String, Vec<String>>,
+    /// The image and compose hash of each running container that is unlike the release.
+    pub strangers: Vec<(ServiceKey, String)>,
+    /// The names of the checks that fail, and that do not count in `health` since they have never passed.
+    pub waived: BTreeMap<ServiceKey, String>,
 }
 
 /// The answers for one service.
@@ -47,6 +51,17 @@ pub(crate) struct ServiceAnswers {
     pub orphans_with_volume: BTreeSet<ServiceKey>,
     /// The networks that a rollback has left otherwise than git declares them.
     pub left_networks: BTreeSet<String>,
+    /// The compose files in use that only this host has.
+    pub overrides: BTreeSet<String>,
+    /// True if a run has changed it for the head.
+    is_changed: bool,
+    refusals: Vec<(ServiceKey, String)>,
+    /// The obstacles that were there before the head, each with the commit that brought it, if that is known.
+    older: BTreeMap<Option<ServiceKey>, String>,
+    /// The [`ServiceSight::strangers`] that the last run has seen.
+    seen: BTreeSet<String>,
+    /// What holds for a compose service whose containers no run has seen.
+    of_unseen: Option<Position>,
     /// The compose services that may stay stopped.
     may_rest: BTreeSet<ServiceKey>,
     /// What holds for each compose service that has no entry of its own; `None` if it is not compared.
@@ -65,6 +80,10 @@ pub(crate) struct ComposeAnswer<'a> {
     pub works: bool,
     /// What is true apart from a running change; `None` if it is not compared.
     pub position: Option<&'a Position>,
+    /// True if somebody has started something else than was verified, and no run has seen that.
+    pub is_unseen: bool,
+    /// The name of the check for which alone it is unhealthy, and which has never passed.
+    pub waived_check: Option<&'a str>,
 }
 
 /// What is stored about a service.
@@ -129,12 +148,17 @@ impl ServiceAnswers {
         for key in change.iter().flat_map(|change| &change.changing) {
             positions.entry(key.clone()).or_default();
         }
-        let (name, orphans) = (name.to_owned(), compared.orphans);
         ServiceAnswers {
-            name,
+            name: name.to_owned(),
+            older: valid_at.map(|head| older_than(head, &compared)).unwrap_or_default(),
+            is_changed: head.as_ref().is_some_and(|head| head.commit == compared.changed_by),
+            of_unseen: paused(None, pause.as_ref()),
             head,
             change,
-            orphans,
+            overrides: compared.overrides,
+            refusals: compared.refusals,
+            seen: compared.strangers,
+            orphans: compared.orphans,
             orphans_with_volume: compared.orphans_with_volume,
             left_networks: compared.left_networks,
             may_rest: compared.may_rest,
@@ -152,14 +176,22 @@ impl ServiceAnswers {
     }
 
     fn answer<'a>(
-        &self,
+        &'a self,
         key: Option<&'a ServiceKey>,
         position: Option<&'a Position>,
     ) -> ComposeAnswer<'a> {
         let is_changing =
             |change: &RunningChange| key.is_some_and(|it| change.changing.contains(it));
+        let is_changing = self.change.as_ref().is_some_and(is_changing);
+        let is_open = matches!(
+            position,
+            Some(Position::Failed(..) | Position::Waits(Known(WaitsFor::Verification)))
+        );
+        let is_unseen = !is_changing && !is_open && key.is_some_and(|it| self.runs_unseen(it));
+        let position = if is_unseen { self.of_unseen.as_ref() } else { position };
         let git = match position {
-            _ if self.change.as_ref().is_some_and(is_changing) => AgainstGit::Deploying,
+            _ if is_changing => AgainstGit::Deploying,
+            _ if is_unseen => AgainstGit::NotCompared,
             None if self.is_deploying() => AgainstGit::Deploying,
             None => AgainstGit::NotCompared,
             Some(Position::Waits(_)) => AgainstGit::Waiting,
@@ -174,7 +206,41 @@ impl ServiceAnswers {
         };
         let is_missed =
             health == Health::Stopped && key.is_some_and(|it| !self.may_rest.contains(it));
-        ComposeAnswer { key, git, health, works: health.is_well() && !is_missed, position }
+        let works = health.is_well() && !is_missed;
+        let waived = self.sight.as_ref().zip(key).and_then(|(sight, key)| sight.waived.get(key));
+        let waived_check = waived.filter(|_| works).map(String::as_str);
+        let health = waived_check.map_or(health, |_| Health::Unhealthy);
+        ComposeAnswer { key, git, health, works, position, is_unseen, waived_check }
+    }
+
+    fn runs_unseen(&self, key: &ServiceKey) -> bool {
+        let mut strangers = self.sight.iter().flat_map(|sight| &sight.strangers);
+        strangers.any(|(own, identity)| own == key && !self.seen.contains(identity))
+    }
+
+    /// Returns true if the obstacle of a compose service was there before the head.
+    pub(super) fn is_older(&self, key: Option<&ServiceKey>) -> bool {
+        self.older.contains_key(&key.cloned()) || self.older.contains_key(&None)
+    }
+
+    /// Counts what came with an earlier `commit` as the head's own, for somebody who asks about that one.
+    pub fn answer_for(&mut self, commit: &str) {
+        self.older.retain(|_, origin| !origin.starts_with(commit));
+    }
+
+    /// The cause for which the change of a compose service is refused.
+    pub(super) fn refusal_of(&self, key: Option<&ServiceKey>) -> Option<&String> {
+        self.refusals.iter().find(|(own, _)| Some(own) == key).map(|(_, cause)| cause)
+    }
+
+    /// Returns true if the head changes it, or if what git declares of it fails or waits.
+    pub(super) fn is_concerned(&self) -> bool {
+        let is_concerned = |answer: &ComposeAnswer<'_>| match answer.position {
+            Some(Position::Waits(what)) => *what != Known(WaitsFor::Mode),
+            Some(other) => matches!(other, Position::Failed(..)),
+            None => answer.git == AgainstGit::Deploying,
+        };
+        self.is_changed || self.all().iter().any(is_concerned)
     }
 
     /// Returns true if a run is changing it, and not merely healing.
@@ -194,6 +260,15 @@ impl ServiceAnswers {
 
     /// The health that stands for the service. Nobody misses a compose service that has never run.
     pub fn health(&self) -> Health {
+        self.gravest(|answer| answer.health)
+    }
+
+    /// Returns true if its users are hurt. A check that has never passed is no sign of that.
+    pub fn is_ailing(&self) -> bool {
+        self.gravest(|it| it.waived_check.map_or(it.health, |_| Health::Running)).is_bad()
+    }
+
+    fn gravest(&self, health_of: fn(&ComposeAnswer<'_>) -> Health) -> Health {
         let all = self.all();
         let has_run = |it: &&ComposeAnswer<'_>| {
             self.sight
@@ -201,7 +276,7 @@ impl ServiceAnswers {
                 .zip(it.key)
                 .is_none_or(|(sight, key)| sight.health.contains_key(key))
         };
-        Health::gravest(all.iter().filter(has_run).map(|it| it.health)).unwrap_or(Health::Down)
+        Health::gravest(all.iter().filter(has_run).map(health_of)).unwrap_or(Health::Down)
     }
 
     /// Returns true if it runs the commit, and works.
@@ -229,6 +304,11 @@ impl ComposeAnswer<'_> {
         self.git == AgainstGit::Matches && self.works && !is_broken
     }
 
+    /// The same as [`ServiceAnswers::is_ailing`].
+    pub fn is_ailing(&self) -> bool {
+        self.health.is_bad() && self.waived_check.is_none()
+    }
+
     /// Its name with that of its `service`, as in `shop/web`.
     pub fn name_in(&self, service: &str) -> String {
         self.key.map_or_else(|| service.to_owned(), |key| format!("{service}/{}", key.service))
@@ -243,8 +323,17 @@ impl ComposeAnswer<'_> {
 
     /// Explains the answer against git, if that needs it.
     pub fn detail(&self, service: &str) -> Option<String> {
-        match self.position.filter(|_| self.git != AgainstGit::Deploying)? {
-            Position::Matches => None,
+        const UNSEEN: &str = "runs another image or definition than was verified";
+        if self.is_unseen {
+            let wait = self.position.and_then(|it| self.explain(it, service));
+            return Some(wait.map_or(UNSEEN.to_owned(), |wait| format!("{UNSEEN}, and {wait}")));
+        }
+        self.explain(self.position.filter(|_| self.git != AgainstGit::Deploying)?, service)
+    }
+
+    fn explain(&self, position: &Position, service: &str) -> Option<String> {
+        match position {
+            Position::Matches => self.waived_check.map(|_| "its check has never passed".to_owned()),
             Position::Waits(Known(what)) => Some(format!("waits for {}", what.words(service))),
             Position::Waits(what) => Some(format!("waits for {what}")),
             Position::LacksUpdate(text) | Position::Broken(text) | Position::Failed(text, _) => {
@@ -268,6 +357,16 @@ fn at(head: &Head, compared: &Compared, record: &Record, position: &Position) ->
         _ => false,
     };
     if is_answered { Position::waits(WaitsFor::NextRun) } else { position.clone() }
+}
+
+/// The obstacles that were `compared` before a `head`, with their commits.
+fn older_than(head: &Head, compared: &Compared) -> BTreeMap<Option<ServiceKey>, String> {
+    let older = compared.obstacles().filter_map(|(key, _)| {
+        let origin = compared.origin_of(key);
+        let is_older = origin.map_or(compared.tree != head.tree, |it| *it != head.commit);
+        is_older.then(|| (key.cloned(), origin.cloned().unwrap_or_default()))
+    });
+    older.collect()
 }
 
 /// Whatever is still to come waits for the end of a `pause` first.

@@ -9,7 +9,7 @@ use super::{CommitAnswer, Scope, ServiceAnswers, ServiceSight};
 use crate::decide::answers::{Health, WaitsFor};
 use crate::decide::plan::ServiceKey;
 use crate::state::compared::{Basis, Compared, Position, Prospect, declarations};
-use crate::state::head::{Duty, Head, HeadService};
+use crate::state::head::{Duty, Head, HeadService, Unnamed};
 use crate::state::running_change::RunningChange;
 use crate::state::{Attempt, Pause, Record};
 use crate::sys::child_record::ChildRecord;
@@ -21,7 +21,15 @@ struct Host {
     compared: Compared,
     pause: Option<Pause>,
     change: Option<RunningChange>,
-    health: Health,
+    sight: ServiceSight,
+    /// What a second service is doing, for which no comparison is stored.
+    neighbour: Option<Option<RunningChange>>,
+}
+
+fn deployment(head: &Head) -> RunningChange {
+    let (steps, detail, until) = Default::default();
+    let (by, changing) = (ChildRecord::own(), [web()].into());
+    RunningChange { by, tree: head.tree.clone(), changing, steps, detail, until }
 }
 
 fn web() -> ServiceKey {
@@ -33,6 +41,7 @@ impl Host {
         let (layout, footprints) = ("layout".to_owned(), ["files".to_owned()]);
         let shop = HeadService { duty: Duty::Deploy, layout: layout.clone() };
         let head = Head {
+            commit: "new".to_owned(),
             tree: "new".to_owned(),
             services: [("shop".to_owned(), shop)].into(),
             unchanged: footprints.clone().into(),
@@ -45,7 +54,9 @@ impl Host {
             ..Compared::default()
         };
         let record = Record::default();
-        Host { head, record, compared, pause: None, change: None, health: Health::Healthy }
+        let sight =
+            ServiceSight { health: [(web(), Health::Healthy)].into(), ..ServiceSight::default() };
+        Host { head, record, compared, pause: None, change: None, sight, neighbour: None }
     }
 
     fn shop(&mut self) -> &mut HeadService {
@@ -54,13 +65,17 @@ impl Host {
 
     /// The answer against git, then the results for the forge and for `wait`. A `!` asks for a person.
     fn answers(self) -> String {
-        let Host { head, record, compared, pause, change, health } = self;
+        let Host { head, record, compared, pause, change, sight, neighbour } = self;
         let stored = Stored { record: &record, pause, compared: Some(compared), change };
         let mut shop = ServiceAnswers::of("shop", Some(Arc::new(head.clone())), stored);
-        shop.sight =
-            Some(ServiceSight { health: [(web(), health)].into(), ..ServiceSight::default() });
+        shop.sight = Some(sight);
+        let blog = neighbour.map(|change| {
+            let stored = Stored { record: &record, pause: None, compared: None, change };
+            ServiceAnswers::of("blog", shop.head.clone(), stored)
+        });
+        let all = Vec::from_iter([&shop].into_iter().chain(&blog));
         let [forge, now] =
-            [Scope::Verified, Scope::Host].map(|it| CommitAnswer::of(Some(&head), &[&shop], it));
+            [Scope::Verified, Scope::Host].map(|it| CommitAnswer::of(Some(&head), &all, it));
         format!(
             "{} {} {}{}",
             shop.git(),
@@ -88,6 +103,14 @@ enum Event {
     NoHealing,
     Left(Position),
     Seen(Health),
+    /// The obstacle came with the head.
+    Brought,
+    IdleNeighbour,
+    BusyNeighbour,
+    Hotfix,
+    HotfixSeen,
+    Waived,
+    Unnamed(&'static str),
 }
 
 fn after(events: Vec<Event>) -> String {
@@ -107,18 +130,7 @@ fn after(events: Vec<Event>) -> String {
             Event::Observe => host.shop().duty = Duty::Observe,
             Event::ObservedBefore => host.compared.is_observed = true,
             Event::Pause => host.pause = Some(Pause::new(DateTime::UNIX_EPOCH, None, None)),
-            Event::Run => {
-                let (steps, detail, until) = Default::default();
-                let (by, changing) = (ChildRecord::own(), [web()].into());
-                host.change = Some(RunningChange {
-                    by,
-                    tree: host.head.tree.clone(),
-                    changing,
-                    steps,
-                    detail,
-                    until,
-                });
-            }
+            Event::Run => host.change = Some(deployment(&host.head)),
             Event::Kill => {
                 host.record
                     .attempts
@@ -127,7 +139,19 @@ fn after(events: Vec<Event>) -> String {
             Event::Consent => drop(host.record.accepted.insert("a mount".to_owned())),
             Event::NoHealing => host.compared.may_rest = [web()].into(),
             Event::Left(position) => host.compared.positions[0].1 = position,
-            Event::Seen(health) => host.health = health,
+            Event::Seen(health) => drop(host.sight.health.insert(web(), health)),
+            Event::Brought => {
+                host.compared.found_at = vec![(Some(web()), host.head.commit.clone())]
+            }
+            Event::IdleNeighbour => host.neighbour = Some(None),
+            Event::BusyNeighbour => host.neighbour = Some(Some(deployment(&host.head))),
+            Event::Hotfix => host.sight.strangers = vec![(web(), "other".to_owned())],
+            Event::HotfixSeen => host.compared.strangers = ["other".to_owned()].into(),
+            Event::Waived => host.sight.waived = [(web(), "curl".to_owned())].into(),
+            Event::Unnamed(since) => {
+                host.head.unnamed =
+                    vec![Unnamed { message: String::new(), since: since.to_owned() }];
+            }
         }
     }
     host.answers()
@@ -170,6 +194,22 @@ fn only_what_is_known_to_run_is_a_success() {
         (vec![Seen(Health::Unknown)], "matches success pending"),
         (vec![Seen(Health::Stopped)], "matches success pending"),
         (vec![Seen(Health::Stopped), NoHealing], "matches success success"),
+        (vec![Hotfix], "not_compared pending pending"),
+        (vec![Hotfix, Pause], "not_compared pending pending!"),
+        (vec![Hotfix, HotfixSeen], "matches success success"),
+        (vec![Hotfix, Kill], "waiting pending pending"),
+        (vec![Waived], "matches success success"),
+        (vec![Waived, Seen(Health::Crashing)], "matches success failure"),
+        // Only what the commit has brought ends a wait while something else is on its way.
+        (vec![failed(Prospect::Final), IdleNeighbour], "failed failure failure"),
+        (vec![failed(Prospect::Final), BusyNeighbour], "failed failure failure"),
+        (vec![failed(Prospect::Final), Brought, BusyNeighbour], "failed failure failure!"),
+        (vec![waits(WaitsFor::Accept), BusyNeighbour], "waiting pending pending"),
+        (vec![waits(WaitsFor::Accept), IdleNeighbour], "waiting pending pending"),
+        (vec![waits(WaitsFor::Accept), Brought, BusyNeighbour], "waiting pending pending!"),
+        (vec![Unnamed("new"), BusyNeighbour], "matches failure failure!"),
+        (vec![Unnamed("old"), BusyNeighbour], "matches failure failure"),
+        (vec![Unnamed("old")], "matches failure failure!"),
         // The rollback of a commit, and that of a moved tag.
         (vec![Run, OtherRelease], "deploying pending pending"),
         (vec![Run, OtherRelease, SameDeclarations], "deploying success pending"),

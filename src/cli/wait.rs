@@ -21,9 +21,10 @@ use crate::decide::answers::CommitResult;
 use crate::problem::Problem;
 use crate::reconcile::short;
 use crate::state::StateDir;
+use crate::state::compared::headline;
 use crate::state::head::Head;
 use crate::state::history::StoredProblem;
-use crate::status::{AnswersPart, HeadPart, Overview, ServiceStatus, Survey};
+use crate::status::{AnswersPart, Conditions, HeadPart, Overview, ServiceStatus, Survey};
 use crate::sys::clock::{Clock, SystemClock};
 use awaited::{AwaitedCommit, absence};
 
@@ -56,8 +57,9 @@ const HELP: &str = "Usage: renew [--config PATH] wait [NAME]... [--commit SHA] [
 
 Waits until all services, or the named ones, match a commit, are verified and
 work. Meanwhile it shows what the runs are doing. It changes nothing and starts
-no run: the daemon, a timer or `renew sync` has to deploy the commit. It ends
-early if only a person can help.
+no run: the daemon, a timer or `renew sync` has to deploy the commit. It ends at
+once if the commit fails or needs a person, and for an older failure when
+nothing else is on its way.
 
 {options}
 
@@ -179,12 +181,27 @@ fn look(
     let lacking =
         lacking.map(|name| CommitAnswer::pending(format!("{name} is not on this host yet")));
     survey.select(names);
+    for service in &mut survey.status.services {
+        service.answers.answer_for(commit.id().unwrap_or_default());
+    }
     let host = engine::overview_within(survey, left.clamp(ENGINE_PATIENCE_MIN, engine::DEADLINE));
-    let answer = match has_come {
+    let mut answer = match has_come {
         true => lacking.unwrap_or_else(|| host.answer_for(head.as_ref())),
         false => absence(&config, &host.conditions),
     };
+    add_causes(&mut answer, &host.conditions);
     Ok(Look { status: host, answer })
+}
+
+/// Names the folders that are passed over, and what keeps the host from its work if the commit is no success.
+fn add_causes(answer: &mut CommitAnswer, conditions: &Conditions) {
+    let hindrances = conditions.hindrances().filter(|_| answer.result != CommitResult::Success);
+    for cause in Vec::from_iter(hindrances.chain(conditions.passed_over())) {
+        let words = headline(&cause.message);
+        if !answer.message.contains(&words) {
+            answer.message += &format!("; {words}");
+        }
+    }
 }
 
 fn show(shown: &mut LiveLine, Look { status, answer }: &Look, waited: Duration) {

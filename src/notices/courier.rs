@@ -5,6 +5,7 @@ use std::sync::Mutex;
 
 use super::deliver::{Miss, Post};
 use super::preset::Notice;
+use super::select::is_forge;
 use super::{alerts, forge, host_status};
 use crate::config::notify::HeaderSource;
 use crate::config::{Config, Notify, NotifyKind, NotifyTarget};
@@ -26,7 +27,7 @@ pub(super) enum Keeps {
 pub(super) fn keeps(receiver: &Notify) -> Keeps {
     match receiver.kind {
         NotifyKind::Alertmanager | NotifyKind::Pagerduty => Keeps::Alerts,
-        NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => Keeps::Statuses,
+        _ if is_forge(receiver) => Keeps::Statuses,
         _ => Keeps::Nothing,
     }
 }
@@ -34,11 +35,6 @@ pub(super) fn keeps(receiver: &Notify) -> Keeps {
 /// Returns true if a receiver holds alerts or statuses, which may need a catch-up.
 pub(crate) fn keeps_state(receiver: &Notify) -> bool {
     keeps(receiver) != Keeps::Nothing
-}
-
-/// Returns true if a receiver takes the statuses of commits.
-pub(crate) fn is_forge(receiver: &Notify) -> bool {
-    keeps(receiver) == Keeps::Statuses
 }
 
 /// Returns true if a catch-up has anything to send to a receiver.
@@ -52,35 +48,19 @@ pub(crate) fn is_behind(config: &Config, receiver: &Notify, clock: &dyn Clock) -
         }
         Keeps::Statuses => {
             let own = load(config, receiver);
-            let present = host_status::present(config, clock.now());
-            present.is_some_and(|present| {
-                host_status::is_due(own.host.as_ref(), &present, clock.now())
-            }) || own.pending.iter().any(|it| forge::outcome(it, config).is_some())
+            let present = host_status::present(config, &own, clock.now());
+            host_status::is_due(&own, &present, clock.now())
+                || own.pending.iter().any(|it| forge::outcome(it, config).is_some())
         }
     }
 }
 
-/// Delivers a notice. Returns `None` if it says nothing to this receiver.
-pub(super) fn deliver(
-    config: &Config,
-    post: &Post<'_>,
-    notice: &Notice,
-) -> Option<Result<(), Miss>> {
-    Some(match keeps(post.receiver) {
-        Keeps::Nothing => post.send(&notice.message()),
+/// Delivers a notice. A forge wants none.
+pub(super) fn deliver(config: &Config, post: &Post<'_>, notice: &Notice) -> Result<(), Miss> {
+    match keeps(post.receiver) {
         Keeps::Alerts => send_alerts(config, post, |own| alerts::note(&mut own.alerts, notice)),
-        Keeps::Statuses => {
-            let status = forge::status_of(notice, &StateDir::at(&config.state_dir))?;
-            with_state(config, post, |own| {
-                // The host goes first, or the success of one service would turn the commit green.
-                let of_host = send_host_status(config, post, own);
-                if own.host.is_some() && config.here().count() == 1 {
-                    return of_host;
-                }
-                of_host.and(forge::send(&mut own.pending, post, notice, status))
-            })
-        }
-    })
+        Keeps::Nothing | Keeps::Statuses => post.send(&notice.message()),
+    }
 }
 
 /// Brings a receiver in step with the present state of the host.
@@ -91,15 +71,12 @@ pub(super) fn catch_up(config: &Config, post: &Post<'_>) -> Result<(), Miss> {
             alerts::align(&mut own.alerts, config, post.receiver, post.clock.now());
         }),
         Keeps::Statuses => with_state(config, post, |own| {
-            let of_host = send_host_status(config, post, own);
-            of_host.and(forge::end(&mut own.pending, post, |status| forge::outcome(status, config)))
+            let present = host_status::present(config, own, post.clock.now());
+            let sent =
+                host_status::send(own, post, &present, |own| save(config, post.receiver, own));
+            sent.and(forge::end(&mut own.pending, post, |status| forge::outcome(status, config)))
         }),
     }
-}
-
-fn send_host_status(config: &Config, post: &Post<'_>, own: &mut ReceiverState) -> Result<(), Miss> {
-    let Some(present) = host_status::present(config, post.clock.now()) else { return Ok(()) };
-    host_status::send(own, post, &present, |own| save(config, post.receiver, own))
 }
 
 fn send_alerts(

@@ -4,10 +4,11 @@
 use serde_json::json;
 
 use super::deliver::{Miss, Post};
-use super::preset::{Message, Notice};
+use super::preset::Message;
 use crate::config::{Config, NotifyKind};
 use crate::decide::outcome::Outcome;
 use crate::state::StoredKey::Known;
+use crate::state::head::Head;
 use crate::state::receivers::PendingStatus;
 use crate::state::{History, StateDir, pushed};
 
@@ -21,63 +22,24 @@ pub(super) enum CommitState {
     Overtaken,
 }
 
-/// The commit that an event is about, and its state; `None` if the forge is not to hear of it.
-pub(super) fn status_of<'n>(
-    notice: &'n Notice,
-    state: &StateDir,
-) -> Option<(&'n str, CommitState)> {
-    use CommitState::{Failure, Pending, Success};
-    let (Some(commit), Some(Known(result))) = (&notice.line.commit, &notice.line.result) else {
-        return None;
-    };
-    if is_unknown_to_forge(state, commit) {
-        return None;
-    }
-    let status = match result {
-        Outcome::Ok | Outcome::Changed | Outcome::Unverified => {
-            notice.by_level(Success, Pending, Failure)
-        }
-        Outcome::Refused | Outcome::Deferred | Outcome::Observed => Pending,
-        Outcome::Failed | Outcome::RolledBack | Outcome::Quarantined | Outcome::Panicked => Failure,
-        Outcome::Held | Outcome::Paused | Outcome::Skipped => return None,
-    };
-    Some((commit, status))
-}
-
 /// A forge would reject a commit that came by `renew push`.
 pub(super) fn is_unknown_to_forge(state: &StateDir, commit: &str) -> bool {
     matches!(pushed::load(state), Ok(Some(push)) if !push.in_branch && push.commit == commit)
 }
 
-/// Sends the status of an event, and ends the `pending` ones that it overtakes.
-pub(super) fn send(
-    pending: &mut Vec<PendingStatus>,
-    post: &Post<'_>,
-    notice: &Notice,
-    (commit, state): (&str, CommitState),
-) -> Result<(), Miss> {
-    let service = notice.line.service.clone().unwrap_or_default();
-    let own = PendingStatus { context: notice.context.clone(), commit: commit.to_owned(), service };
-    let result = post.send(&message(post.receiver.kind, &own, state, &notice.text()));
-    if result.is_ok() || state == CommitState::Pending {
-        pending.retain(|other| *other != own);
-    }
-    let is_overtaken = |other: &PendingStatus| other.context == own.context && *other != own;
-    let ended = end(pending, post, |other| is_overtaken(other).then_some(CommitState::Overtaken));
-    pending.extend((state == CommitState::Pending).then_some(own));
-    result.and(ended)
-}
-
-/// The final state of a pending commit whose service waits for nothing any more, as after a revert.
+/// The final state of a pending status, once there is a later head or its service waits for nothing any more.
 pub(super) fn outcome(status: &PendingStatus, config: &Config) -> Option<CommitState> {
     let state = StateDir::at(&config.state_dir);
     if config.service(&status.service).is_none() {
         return Some(CommitState::Overtaken);
     }
-    let last = History::read_status(&state, &status.service).ok()?.last?;
-    let is_deployed = state.record(&status.service).ok()?.commit == status.commit;
-    let end = if is_deployed { CommitState::Success } else { CommitState::Overtaken };
-    (last.result == Known(Outcome::Ok)).then_some(end)
+    let last = History::read_status(&state, &status.service).ok()?.last;
+    let is_settled = last.is_some_and(|last| last.result == Known(Outcome::Ok));
+    if is_settled && state.record(&status.service).ok()?.commit == status.commit {
+        return Some(CommitState::Success);
+    }
+    let is_left = Head::load(&state, &config.path).is_some_and(|head| head.commit != status.commit);
+    (is_settled || is_left).then_some(CommitState::Overtaken)
 }
 
 /// Sends each final state that `state_of` gives. A status that the forge refuses is forgotten.

@@ -19,8 +19,9 @@ mod select;
 mod text;
 mod trial;
 
-pub(crate) use courier::{is_behind, is_forge, keeps_state};
+pub(crate) use courier::{is_behind, keeps_state};
 pub use outbox::Outbox;
+pub(crate) use select::is_forge;
 pub use select::is_wanted;
 pub(crate) use trial::{Trial, test_receivers};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::courier;
 use super::deliver::{PAUSES, Post};
 use super::preset::Notice;
-use super::select::is_wanted;
+use super::select::{is_forge, is_wanted};
 use crate::config::{Config, Notify};
 use crate::events::{self, Concern, Event, EventLine};
 use crate::state::StateDir;
@@ -68,9 +68,8 @@ impl Outbox {
         let mut shared = None;
         for (index, receiver) in config.notify.iter().enumerate() {
             if is_wanted(receiver, line) {
-                let context = status_context(config, line);
                 let (receiver, line) = (receiver.clone(), line.clone());
-                let notice = Notice { receiver, line, context, config: config.path.clone() };
+                let notice = Notice { receiver, line, config: config.path.clone() };
                 self.enqueue(
                     index,
                     shared.get_or_insert_with(|| Arc::new(config.clone())),
@@ -100,7 +99,7 @@ impl Outbox {
 
     /// The same for the forges, whose own threads find out if anything is due.
     pub(crate) fn wake_forges(self: &Arc<Self>, config: &Arc<Config>) {
-        for (index, _) in config.notify.iter().enumerate().filter(|(_, it)| courier::is_forge(it)) {
+        for (index, _) in config.notify.iter().enumerate().filter(|(_, it)| is_forge(it)) {
             self.enqueue(index, config, |queue| queue.catches_up = true);
         }
     }
@@ -165,7 +164,7 @@ impl Outbox {
             self.report(config, index, Some(&why));
         }
         let post = self.post_to(config, &notice.receiver, PAUSES);
-        let Some(result) = courier::deliver(config, &post, notice) else { return };
+        let result = courier::deliver(config, &post, notice);
         let EventLine { seq, event, .. } = &notice.line;
         let failure = result
             .err()
@@ -227,13 +226,5 @@ impl Outbox {
 
     fn report(&self, config: &Config, receiver: usize, failure: Option<&str>) {
         events::publish(config, self.clock.now(), None, Event::Delivery { receiver, failure });
-    }
-}
-
-/// Several services get a status each, or one's success would hide another's failure.
-fn status_context(config: &Config, line: &EventLine) -> String {
-    match line.service.as_ref().filter(|_| config.here().count() > 1) {
-        Some(service) => format!("renew/{}/{service}", line.host),
-        None => format!("renew/{}", line.host),
     }
 }

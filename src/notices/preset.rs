@@ -16,9 +16,6 @@ use crate::text::sanitize::one_line;
 /// The flag of a Discord message that turns the previews of links off.
 const SUPPRESS_EMBEDS: u8 = 4;
 
-/// The longest description of a status that GitHub takes.
-pub(super) const STATUS_BYTES_MAX: usize = 140;
-
 const JSON: &str = "application/json";
 
 /// One line for one receiver.
@@ -26,8 +23,6 @@ const JSON: &str = "application/json";
 pub(super) struct Notice {
     pub receiver: Notify,
     pub line: EventLine,
-    /// The name of the commit status. A forge keeps one status per name.
-    pub context: String,
     /// The configuration file, for the commands in the text.
     pub config: PathBuf,
 }
@@ -180,14 +175,7 @@ impl Notice {
             NotifyKind::Telegram => (headed(&title, "\n", body), 4096),
             NotifyKind::Slack | NotifyKind::Matrix => (headed(&title, "\n", body), 16_000),
             NotifyKind::Pagerduty => (headed(&title, ": ", text::summary(&self.line)), 1024),
-            NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab => {
-                (text::summary(&self.line), STATUS_BYTES_MAX)
-            }
-            NotifyKind::Json
-            | NotifyKind::Gotify
-            | NotifyKind::Teams
-            | NotifyKind::Apprise
-            | NotifyKind::Alertmanager => (body, 8000),
+            _ => (body, 8000),
         };
         let disarm = |value: &str| self.markup().disarm(&hints::for_host(value));
         match &self.receiver.template {

@@ -3,10 +3,10 @@
 use crate::config::{Notify, NotifyKind, NotifyOn};
 use crate::events::{Audience, Concern, EventLevel, EventLine, EventName, OpenProblem};
 
-/// Returns true if the receiver gets a notice of this line.
+/// Returns true if the receiver gets a notice of this line. A forge follows the state instead.
 pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
     let others = if is_for_people(receiver) { Audience::Programs } else { Audience::People };
-    if line.audience == others {
+    if line.audience == others || is_forge(receiver) {
         return false;
     }
     if matches!(receiver.kind, NotifyKind::Alertmanager | NotifyKind::Pagerduty) {
@@ -20,10 +20,15 @@ pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
     subscribes(receiver, line) && !ends_unheard && !is_told
 }
 
+/// Returns true if a receiver takes the statuses of commits.
+pub(crate) fn is_forge(receiver: &Notify) -> bool {
+    matches!(receiver.kind, NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab)
+}
+
 /// Returns true if a person reads what a receiver gets, and no program.
 pub(super) fn is_for_people(receiver: &Notify) -> bool {
-    use NotifyKind::{Alertmanager, Gitea, Github, Gitlab, Json, Pagerduty};
-    !matches!(receiver.kind, Json | Alertmanager | Pagerduty | Github | Gitea | Gitlab)
+    use NotifyKind::{Alertmanager, Json, Pagerduty};
+    !matches!(receiver.kind, Json | Alertmanager | Pagerduty) && !is_forge(receiver)
 }
 
 /// Returns true if the line raises an alert. Good news raises none, since nothing would end it.

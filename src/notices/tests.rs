@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::Outbox;
 
 mod cuts;
+mod forges;
 mod receivers;
 
 use crate::config::{self, Config, NotifyKind};
@@ -124,8 +125,6 @@ fn every_preset_sends_the_request_that_its_service_documents() {
         .into_iter()
         .chain(BODY.lines().map(|line| run(line, "Default")))
         .collect();
-    let status =
-        |state| json!({ "state": state, "context": "renew/alpha", "description": "web exited" });
     #[rustfmt::skip]
     let cases = [
         ("json", "/in?a=b", "POST /in?a=b", json!(failed())),
@@ -155,11 +154,11 @@ fn every_preset_sends_the_request_that_its_service_documents() {
             "payload": { "summary": "alpha: shop rolled back: web exited", "source": "alpha",
                 "component": "shop", "severity": "error", "timestamp": at,
                 "custom_details": { "details": BODY } } })),
-        ("github", "/repos/o/r/statuses/{sha}", "POST /repos/o/r/statuses/ID", status("failure")),
-        ("gitea", "/api/v1/repos/o/r", "POST /api/v1/repos/o/r/statuses/ID", status("failure")),
-        ("gitlab", "/api/v4/projects/7/", "POST /api/v4/projects/7/statuses/ID", status("failed")),
     ];
-    assert_eq!(cases.each_ref().map(|case| case.0), NotifyKind::WORDS);
+    assert_eq!(
+        [&cases.each_ref().map(|case| case.0)[..], &forges::KINDS].concat(),
+        NotifyKind::WORDS
+    );
     for (kind, path, request, expected) in cases {
         let all = received(json!({ "kind": kind }), path, &[failed()]);
         let [asked] = &all[..] else { panic!("{kind}: {all:?}") };
@@ -196,7 +195,6 @@ fn long_texts_are_cut_to_the_limit_of_the_service() {
         ("discord", "/content", 2000),
         ("telegram", "/text", 4096),
         ("pagerduty", "/payload/summary", 1024),
-        ("github", "/description", 140),
     ] {
         let receiver = json!({ "kind": kind, "template": "{detail}" });
         let texts = values(&received(receiver, "/t?chat_id=1&routing_key=k", &long), pointer);
@@ -217,27 +215,6 @@ fn every_alert_that_is_raised_is_resolved() {
         json!(["alpha/shop/exited", "alpha/shop/unhealthy"].repeat(2))
     );
     assert_eq!(body(&all[3])["routing_key"], "tk_9f8e7d");
-}
-
-#[test]
-fn a_forge_hears_only_of_commits() {
-    let lines =
-        [json!({ "commit": null }), json!({ "result": "held" }), json!({ "result": "deferred" })]
-            .map(line);
-    let all = received(json!({ "kind": "github" }), "/r", &[&lines[..], &[changed()]].concat());
-    assert_eq!(values(&all, "/state"), json!(["pending", "success"]));
-}
-
-#[test]
-fn a_forge_gets_no_status_for_a_commit_that_only_this_host_has() {
-    for (in_branch, requests) in [(false, 1), (true, 2)] {
-        let (url, log) = server(200, &[]);
-        let host = Host::new(json!([{ "url": url, "kind": "gitea" }, { "url": url }]));
-        let target = json!({ "format": 1, "push": { "commit": COMMIT, "tree": COMMIT,
-            "operator": "ann", "run": "1", "at": failed().ts, "in_branch": in_branch } });
-        fs::write(host.config.state_dir.join("pushed.json"), target.to_string()).unwrap();
-        assert_eq!((host.send(&[changed()]).len(), log.all().len()), (0, requests));
-    }
 }
 
 #[test]
@@ -372,13 +349,8 @@ fn a_person_hears_of_a_failure_once_and_first_what_runs() {
     (evidence.output, evidence.health) =
         (["too new", "at line 3", "****"].map(String::from).into(), vec!["refused".into()]);
     let body = |line| {
-        super::preset::Notice {
-            receiver: phone.clone(),
-            line,
-            context: Default::default(),
-            config: host.config.path.clone(),
-        }
-        .body()
+        super::preset::Notice { receiver: phone.clone(), line, config: host.config.path.clone() }
+            .body()
     };
     let text = body(failure.clone());
     assert!(

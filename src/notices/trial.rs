@@ -43,7 +43,6 @@ fn test(config: &Config, index: usize, post: &Post<'_>) -> Trial {
     let notice = Notice {
         receiver: post.receiver.clone(),
         line: line(config, index, post.receiver, post.clock),
-        context: String::new(),
         config: config.path.clone(),
     };
     match post.send_once(&notice.message()) {

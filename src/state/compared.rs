@@ -50,6 +50,21 @@ pub(crate) struct Compared {
     /// The compose services that may stay stopped: they have no replicas, or `heal` respects a stop.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub may_rest: BTreeSet<ServiceKey>,
+    /// The image and compose hash of each container that the run has seen, and that is unlike the release.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub strangers: BTreeSet<String>,
+    /// The compose files in use that only this host has.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub overrides: BTreeSet<String>,
+    /// The cause of each refusal.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refusals: Vec<(ServiceKey, String)>,
+    /// The commit that was the target when each of the [`Compared::obstacles`] was first found.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub found_at: Vec<(Option<ServiceKey>, String)>,
+    /// The last commit for which a run has given containers other declarations.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub changed_by: String,
 }
 
 /// What has to be the same in another commit, for a comparison to hold there.
@@ -144,8 +159,21 @@ impl Compared {
 
     /// Returns true if a part of it is [`Prospect::Blocked`].
     pub fn is_blocked(&self) -> bool {
-        let mut all = self.positions.iter().map(|(_, position)| position).chain(&self.of_all);
-        all.any(|position| matches!(position, Position::Failed(_, Prospect::Blocked)))
+        self.obstacles().any(|(_, it)| matches!(it, Position::Failed(_, Prospect::Blocked)))
+    }
+
+    /// The failures, and the waits for a person. One without a key holds for the whole service.
+    pub fn obstacles(&self) -> impl Iterator<Item = (Option<&ServiceKey>, &Position)> {
+        let own = self.positions.iter().map(|(key, position)| (Some(key), position));
+        own.chain(self.of_all.iter().map(|it| (None, it))).filter(|(_, position)| match position {
+            Position::Waits(StoredKey::Known(what)) => what.needs_person(),
+            other => matches!(other, Position::Failed(..)),
+        })
+    }
+
+    /// The commit at which an obstacle was first found. An earlier renew has not noted it.
+    pub fn origin_of(&self, key: Option<&ServiceKey>) -> Option<&String> {
+        self.found_at.iter().find(|(own, _)| own.as_ref() == key).map(|(_, commit)| commit)
     }
 }
 
@@ -156,7 +184,11 @@ mod tests {
 
     #[test]
     fn the_format_is_pinned() {
-        let text = include_bytes!("../../tests/golden/compared-v1.json");
-        assert_eq!(render(&Compared::parse(text, "f".as_ref()).unwrap()), text);
+        for text in [
+            &include_bytes!("../../tests/golden/compared-v1.json")[..],
+            include_bytes!("../../tests/golden/compared-v1-traced.json"),
+        ] {
+            assert_eq!(render(&Compared::parse(text, "f".as_ref()).unwrap()), text);
+        }
     }
 }

@@ -32,10 +32,21 @@ pub(crate) struct Head {
     pub refusal: Option<String>,
     /// Set if the commit has a renew.json that does not load.
     pub config_error: Option<String>,
+    /// The folders that get no service.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unnamed: Vec<Unnamed>,
     /// The services of this host at this commit.
     pub services: BTreeMap<String, HeadService>,
     /// The footprints from other trees that are the same in this one.
     pub unchanged: BTreeSet<String>,
+}
+
+/// A folder that cannot have its name.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Unnamed {
+    pub message: String,
+    /// The first head that had it.
+    pub since: String,
 }
 
 /// One service at the head.
@@ -115,7 +126,11 @@ mod tests {
 
     #[test]
     fn the_format_is_pinned() {
-        let text = include_bytes!("../../tests/golden/newest-v1.json");
-        assert_eq!(render(&File::parse(text, "f".as_ref()).unwrap()), text);
+        for text in [
+            &include_bytes!("../../tests/golden/newest-v1.json")[..],
+            include_bytes!("../../tests/golden/newest-v1-unnamed.json"),
+        ] {
+            assert_eq!(render(&File::parse(text, "f".as_ref()).unwrap()), text);
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! The things that a receiver of notices holds open because renew said so: alerts, and the statuses
 //! of commits. A file exists only while there are any. No run decides by it.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use chrono::{DateTime, Utc};
@@ -26,6 +27,9 @@ pub(crate) struct ReceiverState {
     /// The status of the whole host on the newest commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<SentStatus>,
+    /// The statuses of single services on that commit.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub services: BTreeMap<String, SentStatus>,
 }
 
 /// The status of a commit that was last sent, or is being sent.
@@ -133,6 +137,7 @@ mod tests {
         for text in [
             &include_bytes!("../../tests/golden/receiver-v1.json")[..],
             include_bytes!("../../tests/golden/receiver-v1-host.json"),
+            include_bytes!("../../tests/golden/receiver-v1-services.json"),
         ] {
             assert_eq!(render(&ReceiverState::parse(text, "f".as_ref()).unwrap()), text);
         }

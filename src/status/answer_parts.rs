@@ -1,5 +1,7 @@
 //! The two answers in the JSON documents.
 
+use std::collections::BTreeSet;
+
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
@@ -17,6 +19,9 @@ pub(crate) struct AnswersPart<'s> {
     health: &'static str,
     /// The same for each compose service.
     compose_services: Vec<ComposePart<'s>>,
+    /// The compose files in use that only this host has; absent if there are none.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    overrides: &'s BTreeSet<String>,
     /// What a run is doing now.
     deployment: Option<DeploymentPart<'s>>,
 }
@@ -78,6 +83,7 @@ impl<'s> AnswersPart<'s> {
             git: service.git().name(),
             health: service.health().name(),
             compose_services: service.all().into_iter().filter_map(part).collect(),
+            overrides: &service.overrides,
             deployment: deployment
                 .map(|(it, progress)| DeploymentPart { progress, steps: &it.steps }),
         }

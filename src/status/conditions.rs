@@ -15,7 +15,7 @@ use std::ops::Deref;
 use super::attention::Attention;
 use super::host::HostStatus;
 use crate::decide::way_on::WayOn;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, Owner, Problem};
 use circumstances::Circumstances;
 use kinds::{Finder, Row, TABLE};
 
@@ -114,6 +114,21 @@ impl Conditions {
     /// The key and the metric `needs_human`, and the exit code of `status --check`.
     pub fn needs_human(&self) -> impl Iterator<Item = &Condition> {
         self.0.iter().filter(|it| it.needs_human())
+    }
+
+    /// Those that may keep any commit from arriving: the disks, the repository and the engine.
+    pub fn hindrances(&self) -> impl Iterator<Item = &Condition> {
+        self.0.iter().filter(|it| {
+            let owner = Cause::from_key(&it.reason).owner();
+            matches!(it.kind, Kind::Disk | Kind::DiskLow | Kind::Pass | Kind::SilentEngine)
+                || it.needs_human() && matches!(owner, Owner::Repository | Owner::Engine)
+        })
+    }
+
+    /// The files that a pattern reaches, and that make no stack although they look like one.
+    pub fn passed_over(&self) -> impl Iterator<Item = &Condition> {
+        let unmanaged = self.0.iter().filter(|it| it.kind == Kind::Unmanaged);
+        unmanaged.filter(|it| Cause::from_key(&it.reason) == Cause::NoEffect)
     }
 
     /// Words a `text` that a view shows beside the conditions, without the ways on that their remedies give.

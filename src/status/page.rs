@@ -131,7 +131,7 @@ fn services(aside: Aside<'_>, status: &HostStatus) -> String {
     let mut all = Vec::from_iter(&status.services);
     if all.len() > IN_ORDER_MAX {
         all.sort_by_cached_key(|it| {
-            (it.answers.is_green(), !it.answers.health().is_bad(), it.answers.git())
+            (it.answers.is_green(), !it.answers.is_ailing(), it.answers.git())
         });
     }
     let mut html = row::HEADINGS.to_owned();

@@ -162,6 +162,7 @@ mod push {
 }
 mod reporting {
     mod answers;
+    mod colours;
     mod histories;
     mod host_status;
     pub mod many_stacks;

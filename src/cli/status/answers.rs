@@ -17,9 +17,11 @@ pub fn head(status: &HostStatus, screen: Screen) -> String {
         return String::new();
     };
     let age = at.map(|at| format!(", {}", ago(at, status.at))).unwrap_or_default();
-    let (words, tone) = in_words(status.answer().result);
+    let answer = status.answer();
+    let (words, tone) = in_words(answer.result);
     let line = format!("Commit {} {words}: {subject} ({author}{age})", short(&commit));
     screen.paint(&screen.quote(&[line]), tone)
+        + &screen.paint(&screen.quote(&answer.caveats), Tone::Waiting)
 }
 
 /// Continues the words "the commit".
@@ -44,7 +46,7 @@ pub fn table(services: &[&ServiceStatus], conditions: &Conditions, screen: Scree
                 &[&answer.name_in(name), answer.git.words(), answer.health.name(), &detail]
                     .map(one_line),
             );
-            tones.push(match answer.git == AgainstGit::Failed || answer.health.is_bad() {
+            tones.push(match answer.git == AgainstGit::Failed || answer.is_ailing() {
                 true => Tone::Bad,
                 false if answer.is_green() => Tone::Good,
                 false => Tone::Waiting,

@@ -104,7 +104,7 @@ fn pushed(PushStatus { commit, at, message, .. }: &PushStatus) -> String {
 fn tone(status: &Overview, service: &ServiceStatus) -> Tone {
     let needs_human = status.conditions.about(&service.name).any(Condition::needs_human);
     match service.state().parse() {
-        _ if service.answers.health().is_bad() => Tone::Bad,
+        _ if service.answers.is_ailing() => Tone::Bad,
         Ok(Outcome::Ok) if !needs_human && service.answers.is_green() => Tone::Good,
         _ if service.error().is_some() => Tone::Bad,
         _ => Tone::Waiting,

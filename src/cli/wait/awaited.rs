@@ -10,9 +10,8 @@ use crate::config::{Config, Repo};
 use crate::git::fast_forward::is_ancestor;
 use crate::git::fetch::remote_id;
 use crate::git::{Git, position};
-use crate::problem::{Cause, Owner, Problem};
+use crate::problem::{Cause, Problem};
 use crate::reconcile::{Clients, follows_branch, open_for_plan};
-use crate::state::compared::headline;
 use crate::state::head::Head;
 use crate::state::{StateDir, pushed};
 use crate::status::Conditions;
@@ -87,13 +86,10 @@ impl AwaitedCommit {
     }
 }
 
-/// Says why no run has come to a commit yet.
+/// The answer while no run has come to a commit.
 pub fn absence(config: &Config, conditions: &Conditions) -> CommitAnswer {
-    let mut problems = conditions.needs_human();
-    let cause = problems.find(|it| Cause::from_key(&it.reason).owner() == Owner::Repository);
-    let needs_person = cause.is_some_and(|it| needs_person(&Cause::from_key(&it.reason)));
-    let cause = cause.map(|it| format!(": {}", headline(&it.message))).unwrap_or_default();
-    let message = format!("no run has found it in {} yet{cause}", config.repo.branch);
+    let needs_person = conditions.hindrances().any(|it| needs_person(&Cause::from_key(&it.reason)));
+    let message = format!("no run has found it in {} yet", config.repo.branch);
     CommitAnswer { needs_person, ..CommitAnswer::pending(message) }
 }
 

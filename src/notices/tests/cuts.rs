@@ -14,7 +14,7 @@ const RETRY: &str = "`renew retry shop`";
 fn discord(line: EventLine) -> Notice {
     let host = Host::new(json!([{ "kind": "discord", "command": ["true"] }]));
     let receiver = host.config.notify[0].clone();
-    Notice { receiver, line, context: String::new(), config: config::SYSTEM_FILE.into() }
+    Notice { receiver, line, config: config::SYSTEM_FILE.into() }
 }
 
 /// A failure of two programs with five such lines each.
@@ -64,7 +64,6 @@ fn no_cut_removes_what_to_do() {
         let random = &mut Random::new(seed);
         let kind = NotifyKind::parse(random.pick::<&str>(NotifyKind::WORDS)).unwrap();
         let limit = match kind.word() {
-            "github" | "gitea" | "gitlab" => 140,
             "pagerduty" => 1024,
             "discord" => 2000,
             "ntfy" => 4000,
@@ -79,7 +78,7 @@ fn no_cut_removes_what_to_do() {
             resolution: format!("{} {RETRY} {}.", words(random), words(random)),
             ..with_output(&(words(random) + "\u{1b}a"))
         };
-        // The standard text of a status or a summary is the message alone.
+        // The standard text of a summary is the message alone.
         let has_template = limit < 2000 || random.chance(50);
         let template =
             has_template.then(|| format!("{{title}}\n{{detail}}{}{{remedy}}", words(random)));

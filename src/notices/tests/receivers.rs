@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{COMMIT, Host, body, changed, failed, line, received, server, values};
+use super::{Host, body, failed, received, server};
 use crate::config::{Notify, NotifyKind, NotifyOn};
 use crate::events::{self, Event};
 use crate::notices::is_behind;
@@ -152,7 +152,7 @@ fn foreign_text_mentions_nobody_and_hides_no_link() {
     (change.author, change.subject) = (Some(foreign.into()), Some(foreign.into()));
     change.evidence[0].output = vec![foreign.into()];
     hostile.msg = foreign.into();
-    for kind in NotifyKind::WORDS {
+    for kind in NotifyKind::WORDS.iter().filter(|it| !super::forges::KINDS.contains(it)) {
         for template in [Value::Null, json!("{author} {detail}")] {
             let mut receiver = json!({ "kind": kind, "template": template });
             receiver.as_object_mut().unwrap().retain(|_, value| !value.is_null());
@@ -176,29 +176,14 @@ fn answering(kind: &str, status: u16, lines: &[events::EventLine]) -> (String, L
 
 #[test]
 fn each_service_has_its_own_meaning_of_a_status() {
-    let deferred = line(json!({ "result": "deferred" }));
     for (kind, status, line, tries, words) in [
         ("apprise", 204, failed(), 1, "no configuration for the key"),
         ("apprise", 424, failed(), 3, "behind Apprise"),
         ("slack", 204, failed(), 1, ""),
-        ("gitlab", 409, failed(), 3, "409"),
-        ("gitlab", 400, deferred.clone(), 1, ""),
-        ("gitlab", 400, failed(), 1, "400"),
-        ("github", 400, deferred, 1, "400"),
     ] {
         let (error, log) = answering(kind, status, &[line]);
         assert_eq!(log.all().len(), tries, "{kind} {status}");
         assert!(error.contains(words) && error.is_empty() == words.is_empty(), "{kind}: {error}");
-    }
-}
-
-#[test]
-fn an_overtaken_commit_does_not_stay_pending() {
-    let earlier = line(json!({ "result": "deferred", "commit": "aaaa" }));
-    for (kind, end) in [("gitlab", "canceled"), ("gitea", "warning"), ("github", "error")] {
-        let (_, log) = answering(kind, 200, &[earlier.clone(), changed(), changed()]);
-        assert_eq!(values(&log.all(), "/state"), json!(["pending", "success", end, "success"]));
-        assert_eq!(log.lines()[1..3], [COMMIT, "aaaa"].map(|id| format!("POST /statuses/{id}")));
     }
 }
 

@@ -9,7 +9,7 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Healthcheck, Inspected, State};
 use crate::problem::Problem;
-use crate::problem::foreign::engine::shows_health;
+use crate::problem::foreign::engine::{StatusText, shows_health};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::stack::Stacks;
 use crate::secrets::hide;
@@ -175,7 +175,10 @@ fn command_of(check: &Healthcheck) -> String {
 /// The beginning of the command of a check. A password may stand nowhere else, and so be unknown to renew.
 /// The name therefore ends before the first word that is more than a flag, a path or a local address.
 pub fn name_of(check: &Healthcheck) -> String {
-    let command = command_of(check);
+    name_in(&command_of(check))
+}
+
+fn name_in(command: &str) -> String {
     let words = Vec::from_iter(command.split_whitespace().skip_while(|word| word.contains('=')));
     let is_harmless = |word: &&&str| {
         let beginnings = ["--", "/", "http://localhost", "http://127.0.0.1"];
@@ -200,6 +203,16 @@ pub fn overlook(checks: &Checks, key: &ServiceKey, seen: &mut Inspected) -> Opti
 pub fn runs_unchecked(record: &Record, container: &Container) -> bool {
     let checks = &record.pending.conduct.checks;
     container.state == State::Running && checks.unchecked.contains(&container.id.0)
+}
+
+/// Names the waived check of a listed container that docker calls unhealthy.
+pub(super) fn failing_waiver(record: &Record, container: &Container) -> Option<String> {
+    if !runs_unchecked(record, container) || !StatusText::Unhealthy.is_in(&container.status) {
+        return None;
+    }
+    let (checks, key) = (&record.pending.conduct.checks, container.key());
+    let check = checks.waived(&key, &container.image_id.0).last();
+    Some(check.map(|it| name_in(&it.command)).unwrap_or_default())
 }
 
 /// Names what cannot do without the check of a compose service, which is therefore never waived.

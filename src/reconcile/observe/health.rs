@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::checks::failing_waiver;
 use super::examination::{Depth, as_listed, examine};
 use crate::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
 use crate::config::Config;
@@ -74,10 +75,12 @@ pub(crate) fn of_service<'c>(
 ) -> Result<ServiceSight, Problem> {
     let mut all = record.services().map(|(key, _)| (key, Vec::new())).into_map();
     let is_spare = |it: &Container| is_temporary(&it.name) || Outgoing::of(it).is_some();
+    let mut sight = ServiceSight::default();
     for container in containers.filter(|it| !is_spare(it) || it.state == State::Running) {
         all.entry(container.key()).or_default().extend(examine(clients, record, container, depth)?);
+        sight.strangers.extend(as_stranger(record, container).map(|it| (container.key(), it)));
+        sight.waived.extend(failing_waiver(record, container).map(|it| (container.key(), it)));
     }
-    let mut sight = ServiceSight::default();
     for (key, examined) in all {
         let (past, of_each) =
             (record.service(&key), Vec::from_iter(examined.iter().map(|it| it.health)));
@@ -98,6 +101,17 @@ pub(crate) fn of_service<'c>(
         sight.health.insert(key, health);
     }
     Ok(sight)
+}
+
+/// The image and the compose hash of a running container, if either is not that of the release.
+pub(crate) fn as_stranger(record: &Record, container: &Container) -> Option<String> {
+    let past = record.service(&container.key())?;
+    let (image, hash) =
+        (&container.image_id.0, container.config_hash.as_deref().unwrap_or_default());
+    let is_verified = past.containers.contains(&container.id.0)
+        || *image == past.image_id && past.labels.contains(hash);
+    let runs = matches!(container.state, State::Running | State::Restarting);
+    (runs && !is_verified).then(|| format!("{image} {hash}"))
 }
 
 /// The ids of running, unhealthy containers whose policy acts on that. Unverified changes are left

@@ -12,7 +12,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::resolve::reuse;
 use crate::reconcile::source::target::{TargetChoice, config_path};
 use crate::state::compared::headline;
-use crate::state::head::{Duty, Head, HeadService};
+use crate::state::head::{Duty, Head, HeadService, Unnamed};
 use crate::sys::lock::Lock;
 use crate::sys::sha256::sha256;
 
@@ -20,13 +20,15 @@ use crate::sys::sha256::sha256;
 pub(super) fn note(cx: &Context<'_>, repository: &Lock) -> Arc<Head> {
     let (newest, refusal) = newest(cx.worktree.choice);
     let duties = cx.config.here().map(|it| (it.name.as_str(), duty(it))).into_map();
-    if let Some(known) = Head::load(&cx.state, &cx.config.path)
-        && (&known.commit, &known.refusal) == (&newest.id, &refusal)
+    let known = Head::load(&cx.state, &cx.config.path);
+    let unnamed = unnamed(cx, newest, known.as_ref());
+    if let Some(known) = known
+        && (&known.commit, &known.refusal, &known.unnamed) == (&newest.id, &refusal, &unnamed)
         && known.services.iter().map(|(name, it)| (name.as_str(), it.duty)).eq(duties)
     {
         return Arc::new(known);
     }
-    let head = describe(cx, newest, refusal);
+    let head = Head { unnamed, ..describe(cx, newest, refusal) };
     match head.save(&cx.state, &cx.config.path, repository) {
         Ok(()) => answers::announce_change(cx.config),
         Err(problem) => log::debug!("{problem}"),
@@ -42,6 +44,16 @@ fn newest(choice: &TargetChoice) -> (&Commit, Option<String>) {
         }
         _ => (&choice.target, None),
     }
+}
+
+/// The folders without a service. Those that the `known` head had keep their commit.
+fn unnamed(cx: &Context<'_>, newest: &Commit, known: Option<&Head>) -> Vec<Unnamed> {
+    let describe = |clash: &Problem| {
+        let message = headline(&clash.message);
+        let earlier = known.and_then(|head| head.unnamed.iter().find(|it| it.message == message));
+        earlier.cloned().unwrap_or_else(|| Unnamed { message, since: newest.id.clone() })
+    };
+    cx.config.discovery.clashes.iter().map(describe).collect()
 }
 
 fn duty(service: &Service) -> Duty {
@@ -85,6 +97,7 @@ fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head 
         services: services.into_map(),
         unchanged: Arc::unwrap_or_clone(reuse::unchanged(&cx.resolver, None)),
         refusal,
+        ..Head::default()
     }
 }
 

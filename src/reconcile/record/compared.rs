@@ -1,5 +1,8 @@
 //! Stores how a run has left its service against git. A run that finds the same as the last writes nothing.
 
+use std::mem::discriminant;
+
+use crate::decide::plan::{Action, ServiceKey};
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::ServiceReport;
@@ -17,19 +20,55 @@ pub(crate) fn store(
         Some(head) if head.tree == cx.target.tree => head.upholds(&report.name, known),
         Some(_) | None => known.tree == cx.target.tree,
     };
-    let known = Compared::of(&cx.state, &report.name).filter(holds);
-    let Some(mut new) = found.or_else(|| of_early_end(cx, report, known.as_ref())) else {
-        return false;
-    };
+    let before = Compared::of(&cx.state, &report.name);
+    let known = before.as_ref().filter(|it| holds(it));
+    let Some(mut new) = found.or_else(|| of_early_end(cx, report, known)) else { return false };
+    let (before, is_untouched) = (before.clone().unwrap_or_default(), known.is_some());
+    Trace { before, is_untouched, tried: &report.tried, commit: &cx.target.id }
+        .continue_in(&mut new);
     new.is_observed = cx.head.as_ref().is_some_and(|head| head.observes(&report.name));
     // A reader has to know if an obstacle was seen at the newest commit.
-    let tree = known.as_ref().filter(|_| !new.is_blocked()).map(|known| &known.tree);
+    let tree = known.filter(|_| !new.is_blocked()).map(|known| &known.tree);
     new.tree.clone_from(tree.unwrap_or(&cx.target.tree));
-    if known.as_ref() == Some(&new) {
+    if known == Some(&new) {
         return false;
     }
     new.tree.clone_from(&cx.target.tree);
     new.store(&cx.state, lock).inspect_err(|problem| log::debug!("{problem}")).is_ok()
+}
+
+/// Tells what a commit has brought from what was there before it.
+struct Trace<'a> {
+    before: Compared,
+    /// True if the commit leaves the files of the service as they were.
+    is_untouched: bool,
+    tried: &'a [Action],
+    commit: &'a String,
+}
+
+impl Trace<'_> {
+    fn continue_in(&self, new: &mut Compared) {
+        let origins = new.obstacles().filter_map(|(key, position)| {
+            let origin = match self.was_there(key, position) {
+                true => self.before.origin_of(key)?,
+                false => self.commit,
+            };
+            Some((key.cloned(), origin.clone()))
+        });
+        new.found_at = origins.collect();
+        let is_changed = !self.tried.is_empty() && new.declarations != self.before.declarations;
+        new.changed_by.clone_from(if is_changed { self.commit } else { &self.before.changed_by });
+    }
+
+    /// Another version may fail with the same words, so what was tried for new files is a new obstacle.
+    fn was_there(&self, key: Option<&ServiceKey>, position: &Position) -> bool {
+        let is_tried = key.is_some_and(|key| self.tried.iter().any(|it| it.belongs_to(key)));
+        let mut earlier = self.before.obstacles().filter(|(own, _)| *own == key);
+        earlier.any(|(_, earlier)| match self.is_untouched {
+            true => discriminant(earlier) == discriminant(position),
+            false => earlier == position && !is_tried,
+        })
+    }
 }
 
 /// An error that has changed nothing, such as a silent engine, does not undo what is `known` of these files.

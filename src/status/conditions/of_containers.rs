@@ -4,7 +4,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::circumstances::Circumstances;
-use crate::answers::{Incident, IncidentKind};
+use crate::answers::{ComposeAnswer, Incident, IncidentKind};
 use crate::decide::answers::Health;
 use crate::decide::plan::StopTool;
 use crate::events::{Lasting, OpenProblem};
@@ -45,8 +45,8 @@ pub(super) fn stays_unhealthy(service: &ServiceStatus, _: &Circumstances<'_>) ->
 pub(super) fn was_unhealthy(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
     let open = announced(service).filter(|open| !is_still_unhealthy(service, open))?;
     let names = Vec::from_iter(open.compose_services.iter().cloned()).join(", ");
-    let message = format!("the health check of {names} has failed for minutes");
-    let resolution = "its alert ends once it has not failed for ten minutes";
+    let message = format!("{names} was unhealthy for minutes, and is not now");
+    let resolution = "the notice of its recovery comes once that has lasted for ten minutes";
     Some(service.attention("was_unhealthy", message, resolution))
 }
 
@@ -65,8 +65,8 @@ fn is_still_unhealthy(service: &ServiceStatus, open: &OpenProblem) -> bool {
 }
 
 pub(super) fn bad_health(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
-    let health = Some(service.answers.health()).filter(|it| it.is_bad())?;
-    let bad = service.answers.all().into_iter().filter(|it| it.health.is_bad());
+    let health = service.answers.is_ailing().then(|| service.answers.health())?;
+    let bad = service.answers.all().into_iter().filter(ComposeAnswer::is_ailing);
     let parts = bad.filter_map(|it| Some(format!("{} is {}", it.key?.service, it.health)));
     let resolution = format!("`renew why {}` says more", service.name);
     Some(service.attention(health.name(), Vec::from_iter(parts).join(", "), resolution))
@@ -111,7 +111,7 @@ pub(super) fn failed_reruns(service: &ServiceStatus, _: &Circumstances<'_>) -> V
 pub(super) fn is_known_to_run(service: &ServiceStatus, at: &Circumstances<'_>) -> bool {
     !at.have_runs_stopped
         && at.doubt().is_none()
-        && !service.answers.health().is_bad()
+        && !service.answers.is_ailing()
         && outages(service, at.status).next().is_none()
 }
 

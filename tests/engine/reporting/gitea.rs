@@ -120,7 +120,7 @@ fn a_commit_is_green_only_when_all_of_it_runs() {
     push(&sandbox, "blog", 2);
     let both = push(&sandbox, "shop", 2);
     sync("blog");
-    assert_eq!(gitea.state_with(&both, "/blog\""), "pending");
+    assert_eq!(gitea.state_with(&both, "blog runs this commit"), "pending");
     sync("shop");
     in_verification(&sandbox);
     assert_eq!(gitea.state_with(&both, "shop is being deployed"), "pending");

@@ -58,13 +58,14 @@ fn each_head_gets_pending_first_and_a_lost_status_comes_again() {
     push(&sandbox, "shop", 2);
     let run = Running::start(sandbox.renew_command(&["sync"], &[("INVOCATION_ID", "1")]));
     in_verification(&sandbox);
-    await_status(&sandbox, "/blog");
+    await_status(&sandbox, "blog runs this commit");
     crash(&sandbox, "shop", 2);
     run.finish().expect(2);
     let mut sent = take(&sandbox);
     assert_eq!(sent.remove(0), "main pending");
-    sent.retain(|status| status != "main pending");
+    sent.retain(|status| !status.ends_with("pending"));
     assert_eq!(sent, ["blog success", "main failure", "shop failure"]);
+    assert_eq!(sync(&sandbox), [""; 0]);
 
     shell(&sandbox, "rm -r author/shop");
     sandbox.commit(&[], "Close the shop");
@@ -77,6 +78,30 @@ fn each_head_gets_pending_first_and_a_lost_status_comes_again() {
     assert_eq!(sync(&sandbox), ["main pending", "main success"], "one service has one status");
     sandbox.publish("web:latest");
     assert_eq!(sync(&sandbox), [""; 0], "a moved tag does not count");
+}
+
+#[test]
+fn a_service_has_a_status_only_for_its_own_commit_and_a_moved_tag_leaves_that_green() {
+    let Some(sandbox) = running(json!({ "verify": { "timeout": "10m", "probation": "0s" } }))
+    else {
+        return;
+    };
+    add_forge(&sandbox);
+    sync(&sandbox);
+    sandbox.write("outage", "");
+    pass(&sandbox, "shop", 2);
+    push(&sandbox, "shop", 2);
+    assert_eq!(sync(&sandbox), [""; 0]);
+    shell(&sandbox, "rm outage");
+    let mut sent = sync(&sandbox);
+    sent.retain(|status| !status.ends_with("pending"));
+    assert_eq!(sent, ["main success", "shop success"]);
+
+    sandbox.publish_for_user("web:latest", "none-such", "/");
+    sandbox.renew_with(["sync"], &[("INVOCATION_ID", "1")]).expect(2);
+    assert_eq!(take(&sandbox), [""; 0]);
+    sandbox.commit(&[("README", "1")], "Explain");
+    assert_eq!(sync(&sandbox), ["main pending", "main success"]);
 }
 
 #[test]

@@ -92,6 +92,10 @@ fn a_check_that_has_never_passed_raises_no_alarm() {
     sandbox.renew(["sync"]).expect(0);
     host.sync_later().expect(0);
     assert_eq!((host.told().len(), host.check("shop")), (0, 0));
+    let status = sandbox.renew(["status", "--json"]).json();
+    assert_eq!(status["services"][0]["health"], "unhealthy");
+    let words = ["shop/web is unhealthy", "(test ! -e /flags/shop-web", "`disable: true`"];
+    sandbox.renew(["wait", "--timeout", "0s"]).expect(0).shows(&words);
 }
 
 #[test]

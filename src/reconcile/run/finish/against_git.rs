@@ -11,6 +11,7 @@ use crate::decide::plan::{
 };
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem, Trouble};
+use crate::reconcile::observe::health::as_stranger;
 use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
@@ -19,6 +20,8 @@ use crate::reconcile::run::targets::{difference, networks, stack_files};
 use crate::reconcile::verify::Verdict;
 use crate::state::compared::{Basis, Compared, Position, Prospect, declarations, headline};
 use crate::state::{Record, StoredKey};
+use crate::sys::fs::{Stamp, real};
+use crate::sys::path::is_yaml;
 
 /// A run at its end.
 struct Ending<'a> {
@@ -82,7 +85,16 @@ impl Ending<'_> {
                 .service(key)
                 .is_some_and(|it| it.replicas == 0 || it.policy.heal != Heal::All)
         };
+        let is_refused = |action: &&Action| {
+            action.reason == Reason::Refused
+                && positions.get(&action.key()) == Some(&Position::waits(WaitsFor::Accept))
+        };
+        let refused = actions.iter().filter(is_refused);
+        let containers = observation.containers.iter();
         Compared {
+            refusals: refused.map(|action| (action.key(), headline(&action.detail))).collect(),
+            strangers: containers.filter_map(|it| as_stranger(self.record, it)).collect(),
+            overrides: self.overrides(),
             left_networks: positions.keys().filter_map(|key| self.left_network(key)).collect(),
             may_rest: positions.keys().filter(may_rest).cloned().collect(),
             basis: self.basis(),
@@ -95,6 +107,17 @@ impl Ending<'_> {
             orphans_with_volume: super::orphans::with_volume(self.plan),
             ..Compared::default()
         }
+    }
+
+    /// Names the compose files that compose has read, and that git does not have.
+    fn overrides(&self) -> BTreeSet<String> {
+        let files = self.plan.target.stacks.list.iter().flat_map(|it| &it.resolved.untracked);
+        let present = files.filter(|(path, stamp)| is_yaml(path) && *stamp != Stamp::Absent);
+        let names = present.map(|(path, _)| {
+            let inside = path.strip_prefix(real(&self.scope.cx.config.repo.dir));
+            inside.unwrap_or(path).display().to_string()
+        });
+        names.collect()
     }
 
     /// Returns true if the error of the run may be that of this compose service.

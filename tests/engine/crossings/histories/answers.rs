@@ -58,6 +58,29 @@ impl World {
                 )?;
             }
         }
+        if moment == Moment::AfterSync { self.check_colour() } else { Ok(()) }
+    }
+
+    /// Checks the exit code of `renew wait` against what the customers get.
+    pub fn check_colour(&mut self) -> Checked {
+        let answer = self.renew(&format!("wait --timeout 0s --commit {}", self.last_commit));
+        let mut stacks = 0..self.known.len();
+        if answer.code == 2 {
+            let has_failed = stacks.any(|index| {
+                self.target(index).quality != Quality::Good
+                    || self.known[index].relapsed.is_some()
+                    || self.app(index).is_none()
+                    || self.is_held_back(index)
+            });
+            return self.check(has_failed, "red must mean that something of git has failed");
+        }
+        for index in stacks.filter(|_| answer.code == 0) {
+            let file = format!("{}/compose.override.yaml", self.git.stacks[index].name);
+            let is_named = self.override_of(index).exists() && answer.stdout.contains(&file);
+            let is_true = self.runs_as_declared(index) || is_named;
+            self.check(is_true, "green must mean that git's version serves, or name the override")?;
+            self.check_rows(index)?;
+        }
         Ok(())
     }
 

@@ -4,6 +4,7 @@
 
 mod answers;
 mod customer;
+mod detours;
 mod promises;
 mod repository;
 mod steps;
@@ -37,6 +38,11 @@ fn a_shared_file_between_release_and_head_is_no_hotfix() {
 #[test]
 fn an_old_line_does_not_accept_the_same_move_again() {
     generator::replay::<World>(4, "Move.0@change:engine:3:after:all,Move.0,Move.0,Hold.0,Hold.0");
+}
+
+#[test]
+fn a_hotfix_and_an_override_do_not_pass_for_the_commit() {
+    generator::replay::<World>(4, "Unpushed.0,Override.0");
 }
 
 impl Stage for World {

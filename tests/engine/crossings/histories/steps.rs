@@ -56,10 +56,17 @@ axis! {
         Relapse,
         /// Somebody makes a network.
         Network,
+        /// The recipe of the manual with another setting, which is taken back instead of pushed.
+        Unpushed,
+        /// An untracked file overrides a setting for some time.
+        Override,
     }
 }
 
 impl Kind {
+    /// Those that leave the host as they found it. Each history has one of each, beside its rounds.
+    const DETOURS: [Kind; 2] = [Kind::Unpushed, Kind::Override];
+
     /// Returns false if a stack lacks the part that this is about.
     fn suits(self, stack: &Stack) -> bool {
         match self {
@@ -91,6 +98,10 @@ impl Step {
             let draw_round = random.of(&[Step::draw_wait, Step::draw_regret]);
             steps.extend(draw_round(random, stacks, stack));
         }
+        for kind in Kind::DETOURS {
+            let step = Step::of(random, &[kind], stacks, None);
+            steps.insert(random.below(steps.len() / 2), step);
+        }
         steps
     }
 
@@ -105,7 +116,9 @@ impl Step {
         ];
         const DEEDS: &[Kind] = &[ByHand, ByHand, ByHand, Loss, Loss, Approve, Retry];
         let mut round = Vec::from([WAITS, CHANGES, DEEDS].map(|kinds| match random.below(6) {
-            0 => Step::of(random, Kind::ALL, stacks, None),
+            0 => {
+                Step::of(random, &Kind::ALL[..Kind::ALL.len() - Kind::DETOURS.len()], stacks, None)
+            }
             _ => Step::of(random, kinds, stacks, Some(stack)),
         }));
         // Little happens to a stack without runs, so those waits mostly end with their round.
@@ -176,6 +189,9 @@ impl World {
             Kind::Relapse => self.relapse(index),
             Kind::Network => self.add_foreign_network(),
             Kind::Hotfix => self.hotfix(index)?,
+            Kind::Unpushed | Kind::Override if !self.is_at_rest(index) => {}
+            Kind::Unpushed => self.leave_unpushed(index)?,
+            Kind::Override => self.override_setting(index)?,
             Kind::Loss => drop(shell(&self.sandbox, &format!("docker rm -f SANDBOX-{name}-app-1"))),
             Kind::ByHand => self.by_hand(index)?,
             change => {
@@ -272,7 +288,7 @@ impl World {
         self.publish(index, quality);
     }
 
-    fn toggle(&mut self, index: usize, wait: Wait) {
+    pub fn toggle(&mut self, index: usize, wait: Wait) {
         let name = self.git.stacks[index].name;
         let ends = self.known[index].waits.remove(&wait);
         let begins = match (wait, ends) {

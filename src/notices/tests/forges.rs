@@ -1,0 +1,145 @@
+//! The statuses of commits, against a forge on loopback.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::{COMMIT, Host, body, changed, failed, received, server};
+use crate::notices::courier::{catch_up, is_behind};
+use crate::notices::deliver::Post;
+use crate::notices::forge::{self, CommitState};
+use crate::notices::host_status::{self, Statuses};
+use crate::state::receivers::{PendingStatus, ReceiverState};
+use crate::sys::env::hostname;
+use crate::sys::exec::SystemExec;
+use crate::sys::fs::real;
+use crate::sys::http::fake::Log;
+
+pub const KINDS: [&str; 3] = ["github", "gitea", "gitlab"];
+
+impl Host {
+    fn with_forge(kind: &str, path: &str, status: u16) -> (Host, Log) {
+        let (url, log) = server(status, &[]);
+        (Host::new(json!([{ "kind": kind, "url": url + path }])), log)
+    }
+
+    fn post<T>(&self, work: impl FnOnce(&Post<'_>) -> T) -> T {
+        work(&Post::new(
+            &self.config,
+            &self.config.notify[0],
+            &SystemExec::default(),
+            &*self.pauses,
+        ))
+    }
+
+    /// Stores a head with two services that no run has compared. A `refusal` makes it fail.
+    fn fetch(&self, commit: &str, refusal: Option<&str>) {
+        let service = json!({ "duty": "deploy", "layout": "" });
+        let head = json!({ "commit": commit, "tree": commit, "subject": "", "author": "",
+            "refusal": refusal, "services": { "blog": service, "shop": service }, "unchanged": [] });
+        let file =
+            json!({ "format": 1, "configs": { real(&self.config.path).to_string_lossy(): head } });
+        fs::create_dir_all(self.config.state_dir.join("cache")).unwrap();
+        fs::write(self.config.state_dir.join("cache/newest"), file.to_string()).unwrap();
+    }
+
+    fn catch_up(&self) -> bool {
+        self.post(|post| catch_up(&self.config, post).is_ok())
+    }
+
+    fn is_behind(&self) -> bool {
+        is_behind(&self.config, &self.config.notify[0], &*self.pauses)
+    }
+}
+
+/// Each request as its commit, the end of its name and its state.
+fn statuses(log: &Log) -> Vec<String> {
+    let words = log.all().into_iter().map(|asked| {
+        let (commit, body) = (asked.line.rsplit('/').next().unwrap().to_owned(), body(&asked));
+        let name = body["context"].as_str().unwrap().replacen(&format!("/{}", hostname()), "", 1);
+        format!("{commit} {name} {}", body["state"].as_str().unwrap())
+    });
+    words.collect()
+}
+
+#[test]
+fn each_forge_gets_the_request_that_it_documents() {
+    for (kind, path, request, state) in [
+        ("github", "/repos/o/r/statuses/{sha}", "POST /repos/o/r/statuses/c1", "failure"),
+        ("gitea", "/api/v1/repos/o/r", "POST /api/v1/repos/o/r/statuses/c1", "failure"),
+        ("gitlab", "/api/v4/projects/7/", "POST /api/v4/projects/7/statuses/c1", "failed"),
+    ] {
+        let (host, log) = Host::with_forge(kind, path, 200);
+        host.fetch("c1", Some(&"é<".repeat(200)));
+        assert!(host.catch_up() && !host.is_behind());
+        let [_, asked] = &log.all()[..] else { panic!("{kind}: {:?}", log.all()) };
+        assert_eq!((asked.line.as_str(), &body(asked)["state"]), (request, &json!(state)));
+        let text = body(asked)["description"].as_str().unwrap().to_owned();
+        assert!(text.len() <= 140 && text.ends_with('…'), "{text}");
+    }
+}
+
+#[test]
+fn a_forge_hears_of_no_event() {
+    assert_eq!(received(json!({ "kind": "github" }), "/r", &[failed(), changed()]).len(), 0);
+}
+
+#[test]
+fn a_forge_gets_no_status_for_a_commit_that_only_this_host_has() {
+    for in_branch in [false, true] {
+        let (host, _) = Host::with_forge("gitea", "", 200);
+        host.fetch(COMMIT, None);
+        let target = json!({ "format": 1, "push": { "commit": COMMIT, "tree": COMMIT,
+            "operator": "ann", "run": "1", "at": failed().ts, "in_branch": in_branch } });
+        fs::write(host.config.state_dir.join("pushed.json"), target.to_string()).unwrap();
+        assert_eq!(host.is_behind(), in_branch);
+    }
+}
+
+#[test]
+fn a_refused_status_waits_and_a_lost_one_does_not() {
+    for (kind, status, is_taken, is_due) in [
+        ("gitlab", 409, false, true),
+        ("gitlab", 400, true, false),
+        ("github", 400, false, false),
+        ("github", 502, false, true),
+    ] {
+        let (host, _) = Host::with_forge(kind, "", status);
+        host.fetch("c1", None);
+        assert_eq!((host.catch_up(), host.is_behind()), (is_taken, is_due), "{kind} {status}");
+    }
+}
+
+#[test]
+fn a_pending_status_of_an_earlier_release_is_followed_and_ended() {
+    for (kind, of_service, of_host) in [
+        ("gitlab", "canceled", "canceled"),
+        ("gitea", "warning", "error"),
+        ("github", "error", "error"),
+    ] {
+        let (host, log) = Host::with_forge(kind, "", 200);
+        let context = format!("renew/{}/shop", hostname());
+        let stored = |commit: &str| PendingStatus {
+            context: context.clone(),
+            commit: commit.to_owned(),
+            service: "shop".to_owned(),
+        };
+        let mut own = ReceiverState::default();
+        own.pending = vec![stored("c0"), stored("c1")];
+        for commit in ["c1", "c1", "c2"] {
+            host.fetch(commit, None);
+            let present: Statuses = host_status::present(&host.config, &own, failed().ts);
+            host.post(|post| {
+                assert!(host_status::send(&mut own, post, &present, |_| ()).is_ok());
+                let outcome = |it: &_| -> Option<CommitState> { forge::outcome(it, &host.config) };
+                assert!(forge::end(&mut own.pending, post, outcome).is_ok());
+            });
+        }
+        let expected = format!(
+            "c1 renew pending, c1 renew/shop pending, c0 renew/shop {of_service}, \
+             c2 renew pending, c1 renew {of_host}, c1 renew/shop {of_service}"
+        );
+        assert_eq!(statuses(&log).join(", "), expected);
+        assert!(own.pending.is_empty() && own.services.is_empty());
+    }
+}
