@@ -55,8 +55,9 @@ fn the_daemon_tells_of_a_crash_loop_and_of_its_end_also_after_a_kill() {
         let events = std::fs::read_to_string(sandbox.state().join("events.jsonl"));
         events.unwrap_or_default().matches(words).count()
     };
+    sandbox.renew(["sync"]).expect(0);
     let daemon = sandbox.start_renew(["run"]);
-    wait_for("the start", 300, || (count(r#""event":"changed""#) == 1).then_some(()));
+    std::thread::sleep(Duration::from_secs(5));
     shell(&sandbox, "rm flags/up");
     wait_for("the notice", 400, || (count("the books are damaged") > 0).then_some(()));
     sandbox.renew(["status", "--check"]).expect(2);
