@@ -179,7 +179,7 @@ fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
             let name = || answer.name_in(&service.name);
             caveats.extend(answer.waived_check.map(|check| {
                 format!(
-                    "{} is unhealthy, since its check ({check}) has never passed: mend its \
+                    "the health check of {} ({check}) has never passed: mend its \
                      `healthcheck` in git, or set `disable: true` there",
                     name()
                 )

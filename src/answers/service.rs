@@ -29,8 +29,8 @@ pub(crate) struct ServiceSight {
     pub volumes: BTreeMap<String, Vec<String>>,
     /// The image and compose hash of each running container that is unlike the release.
     pub strangers: Vec<(ServiceKey, String)>,
-    /// The names of the checks that fail, and that do not count in `health` since they have never passed.
-    pub waived: BTreeMap<ServiceKey, String>,
+    /// The checks that do not count in `health` since they have never passed: their names, and what they show.
+    pub waived: BTreeMap<ServiceKey, (String, Health)>,
 }
 
 /// The answers for one service.
@@ -82,7 +82,7 @@ pub(crate) struct ComposeAnswer<'a> {
     pub position: Option<&'a Position>,
     /// True if somebody has started something else than was verified, and no run has seen that.
     pub is_unseen: bool,
-    /// The name of the check for which alone it is unhealthy, and which has never passed.
+    /// The name of a check that has never passed, if it works apart from that.
     pub waived_check: Option<&'a str>,
 }
 
@@ -208,8 +208,10 @@ impl ServiceAnswers {
             health == Health::Stopped && key.is_some_and(|it| !self.may_rest.contains(it));
         let works = health.is_well() && !is_missed;
         let waived = self.sight.as_ref().zip(key).and_then(|(sight, key)| sight.waived.get(key));
-        let waived_check = waived.filter(|_| works).map(String::as_str);
-        let health = waived_check.map_or(health, |_| Health::Unhealthy);
+        let (waived_check, health) = match waived {
+            Some((name, shown)) if works => (Some(name.as_str()), *shown),
+            _ => (None, health),
+        };
         ComposeAnswer { key, git, health, works, position, is_unseen, waived_check }
     }
 

@@ -147,7 +147,9 @@ fn after(events: Vec<Event>) -> String {
             Event::BusyNeighbour => host.neighbour = Some(Some(deployment(&host.head))),
             Event::Hotfix => host.sight.strangers = vec![(web(), "other".to_owned())],
             Event::HotfixSeen => host.compared.strangers = ["other".to_owned()].into(),
-            Event::Waived => host.sight.waived = [(web(), "curl".to_owned())].into(),
+            Event::Waived => {
+                host.sight.waived = [(web(), ("curl".to_owned(), Health::Unhealthy))].into()
+            }
             Event::Unnamed(since) => {
                 host.head.unnamed =
                     vec![Unnamed { message: String::new(), since: since.to_owned() }];

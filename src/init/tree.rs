@@ -134,7 +134,8 @@ impl Tree {
     pub fn home_of<'f>(&self, file: &'f Path) -> &'f Path {
         let own = folder_of(file);
         let with_main = |it: &'f Path| Some((it, self.default_files(it).into_iter().next()?));
-        let Some((home, main)) = own.ancestors().find_map(with_main) else { return own };
+        let mut homes = own.ancestors().filter_map(with_main);
+        let Some((home, main)) = homes.find(|(_, main)| main != file) else { return own };
         let (above, yaml) = (self.yaml(&main), self.yaml(file));
         let amends = |name: &&str| !yaml.has_image(name) && above.has_image(name);
         let is_laid_over = yaml.keys(&["services"]).iter().any(amends)

@@ -5,6 +5,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
+use crate::decide::answers::Health;
 use crate::decide::plan::ServiceKey;
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Healthcheck, Inspected, State};
@@ -205,14 +206,16 @@ pub fn runs_unchecked(record: &Record, container: &Container) -> bool {
     container.state == State::Running && checks.unchecked.contains(&container.id.0)
 }
 
-/// Names the waived check of a listed container that docker calls unhealthy.
-pub(super) fn failing_waiver(record: &Record, container: &Container) -> Option<String> {
-    if !runs_unchecked(record, container) || !StatusText::Unhealthy.is_in(&container.status) {
+/// Names the waived check of a listed container that does not pass it, with the health that is shown for that.
+pub(super) fn waiver_of(record: &Record, container: &Container) -> Option<(String, Health)> {
+    if !runs_unchecked(record, container) || shows_health(&container.status) {
         return None;
     }
     let (checks, key) = (&record.pending.conduct.checks, container.key());
     let check = checks.waived(&key, &container.image_id.0).last();
-    Some(check.map(|it| name_in(&it.command)).unwrap_or_default())
+    let is_unhealthy = StatusText::Unhealthy.is_in(&container.status);
+    let health = if is_unhealthy { Health::Unhealthy } else { Health::Running };
+    Some((check.map(|it| name_in(&it.command)).unwrap_or_default(), health))
 }
 
 /// Names what cannot do without the check of a compose service, which is therefore never waived.

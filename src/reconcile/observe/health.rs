@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::checks::failing_waiver;
+use super::checks::waiver_of;
 use super::examination::{Depth, as_listed, examine};
 use crate::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
 use crate::config::Config;
@@ -79,7 +79,7 @@ pub(crate) fn of_service<'c>(
     for container in containers.filter(|it| !is_spare(it) || it.state == State::Running) {
         all.entry(container.key()).or_default().extend(examine(clients, record, container, depth)?);
         sight.strangers.extend(as_stranger(record, container).map(|it| (container.key(), it)));
-        sight.waived.extend(failing_waiver(record, container).map(|it| (container.key(), it)));
+        sight.waived.extend(waiver_of(record, container).map(|it| (container.key(), it)));
     }
     for (key, examined) in all {
         let (past, of_each) =

@@ -94,7 +94,7 @@ fn a_check_that_has_never_passed_raises_no_alarm() {
     assert_eq!((host.told().len(), host.check("shop")), (0, 0));
     let status = sandbox.renew(["status", "--json"]).json();
     assert_eq!(status["services"][0]["health"], "unhealthy");
-    let words = ["shop/web is unhealthy", "(test ! -e /flags/shop-web", "`disable: true`"];
+    let words = ["has never passed", "(test ! -e /flags/shop-web", "`disable: true`"];
     sandbox.renew(["wait", "--timeout", "0s"]).expect(0).shows(&words);
 }
 
