@@ -14,6 +14,9 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::clients::Clients;
 use crate::sys::stoppable_wait::{StoppableWait, Woken};
 
+/// The time after which a new listener looks at the containers once. The runs of a start go first.
+const FIRST_LOOK_AFTER: Duration = Duration::from_secs(60);
+
 /// The receiver of the hints.
 pub struct FaultListener<'a> {
     /// Ends the listening.
@@ -33,7 +36,7 @@ pub fn listen_to_engine(
     listen_and_watch(clients, listener, &|| None)
 }
 
-/// The same, and calls `watch` at the beginning, when a container turns unhealthy, and after the time that it
+/// The same, and calls `watch` after a minute, when a container turns unhealthy, and after the time that it
 /// returns.
 pub(crate) fn listen_and_watch(
     clients: &Clients<'_>,
@@ -42,13 +45,11 @@ pub(crate) fn listen_and_watch(
 ) -> Result<(), Problem> {
     let mut subscription = EngineSubscription::open(clients.engine()?)?;
     let clock = clients.clock;
-    let mut hints = Hints { next_look: Some(clock.monotonic()), ..Hints::default() };
-    let containers = clients.engine()?.all_compose_containers()?;
-    for container in containers.iter().filter(|it| it.state == State::Restarting) {
-        hints.restarts.note_row(container.id.as_str(), &container.key(), clock.monotonic());
-    }
+    let (mut hints, mut first_look) =
+        (Hints::default(), Some(clock.monotonic() + FIRST_LOOK_AFTER));
     loop {
-        let due = [hints.debounce.next_due(), hints.restarts.next_due(), hints.next_look];
+        let due =
+            [hints.debounce.next_due(), hints.restarts.next_due(), hints.next_look, first_look];
         let due = due.into_iter().flatten().min();
         let limit = due.map(|due| due.saturating_sub(clock.monotonic()));
         let woken = listener.ending.wait(Some(subscription.as_fd()), limit).map_err(|cause| {
@@ -59,6 +60,9 @@ pub(crate) fn listen_and_watch(
             return Ok(());
         }
         hints.note_arrived(clients, &mut subscription)?;
+        if first_look.take_if(|due| *due <= clock.monotonic()).is_some() {
+            hints.catch_up(clients)?;
+        }
         let mut faulty = hints.restarts.take_due(clock.monotonic());
         if hints.debounce.next_due().is_some_and(|due| due <= clock.monotonic()) {
             faulty.extend(confirm(clients, &mut subscription, &mut hints)?);
@@ -82,6 +86,18 @@ struct Hints {
 }
 
 impl Hints {
+    /// Takes note of what began before the listening, and so has had no event.
+    fn catch_up(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+        let now = clients.clock.monotonic();
+        self.next_look = Some(now);
+        for container in clients.engine()?.all_compose_containers()? {
+            if container.state == State::Restarting {
+                self.restarts.note_row(container.id.as_str(), &container.key(), now);
+            }
+        }
+        Ok(())
+    }
+
     fn note_arrived(
         &mut self,
         clients: &Clients<'_>,

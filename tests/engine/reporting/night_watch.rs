@@ -64,7 +64,7 @@ fn the_daemon_tells_of_a_crash_loop_and_of_its_end_also_after_a_kill() {
 
     daemon.kill_alone();
     let _daemon = sandbox.start_renew(["run"]);
-    std::thread::sleep(Duration::from_secs(5));
+    std::thread::sleep(Duration::from_secs(70));
     shell(&sandbox, "touch flags/up");
     wait_for("its end", 600, || (count(r#""event":"recovered""#) == 1).then_some(()));
     assert_eq!(count(r#""event":"failed""#), 1);
