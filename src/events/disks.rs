@@ -8,6 +8,7 @@ use super::line::EventName;
 use crate::config::Config;
 use crate::problem::{Cause, free_space};
 use crate::state::event_summary::{Concern, OpenProblem};
+use crate::sys::container;
 use crate::sys::fs::{free_bytes, is_full, total_bytes};
 use crate::text::size::bytes;
 
@@ -28,15 +29,14 @@ pub(crate) struct Disk {
 /// Looks at the disks of the engine's `images`, of the state and of the clone, each once. One that cannot be
 /// measured is left out. `open` are the problems that were announced.
 pub(crate) fn disks(config: &Config, images: Option<&Path>, open: &[OpenProblem]) -> Vec<Disk> {
-    let (mut found, mut devices) = (Vec::new(), Vec::new());
+    let (mut found, mut measured) = (Vec::new(), Vec::<&Path>::new());
     for folder in [&*config.state_dir, &*config.repo.dir].into_iter().chain(images) {
-        let (Ok(meta), Ok(free)) = (folder.metadata(), free_bytes(folder)) else { continue };
-        if devices.contains(&meta.dev()) {
+        let Ok(free) = free_bytes(folder) else { continue };
+        if measured.iter().any(|other| is_same_disk(other, folder)) {
             continue;
         }
-        devices.push(meta.dev());
-        let has_images =
-            images.and_then(|it| it.metadata().ok()).is_some_and(|it| it.dev() == meta.dev());
+        measured.push(folder);
+        let has_images = images.is_some_and(|images| is_same_disk(folder, images));
         // The floor is meant for images. A small disk of renew's own could never keep it.
         let total = total_bytes(folder);
         let can_keep = has_images || total > config.disk_floor_bytes;
@@ -54,6 +54,16 @@ pub(crate) fn disks(config: &Config, images: Option<&Path>, open: &[OpenProblem]
     found
 }
 
+/// The root of a container is a device of its own, and has the size of the disk that holds the images.
+fn is_same_disk(one: &Path, other: &Path) -> bool {
+    let device = |folder: &Path| folder.metadata().map(|meta| meta.dev()).ok();
+    device(one) == device(other) || is_own_root(other) && total_bytes(one) == total_bytes(other)
+}
+
+fn is_own_root(folder: &Path) -> bool {
+    folder == Path::new("/") && container::is_inside()
+}
+
 fn describe(folder: &Path, free: u64, floor: u64, has_images: bool) -> Lasting {
     let state = if is_full(folder) {
         "is full".to_owned()
@@ -62,11 +72,18 @@ fn describe(folder: &Path, free: u64, floor: u64, has_images: bool) -> Lasting {
     } else {
         format!("has only {} free", bytes(free))
     };
-    let message = format!("the disk of {} {state}", folder.display());
+    let (owner, advice) = match is_own_root(folder) {
+        true => (
+            "docker's data".to_owned(),
+            "free space on the disk of `Docker Root Dir` in `docker info`".to_owned(),
+        ),
+        false => (folder.display().to_string(), free_space(folder)),
+    };
+    let message = format!("the disk of {owner} {state}");
     let hint = if has_images {
         "; `docker system df` shows what docker takes, except for logs"
     } else {
         ""
     };
-    Lasting::new(EventName::DiskLow, Cause::DiskLow.key(), &message, &(free_space(folder) + hint))
+    Lasting::new(EventName::DiskLow, Cause::DiskLow.key(), &message, &(advice + hint))
 }

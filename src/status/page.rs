@@ -105,6 +105,9 @@ fn failing(items: &[&Attention]) -> String {
     format!("<h2>Not working</h2>\n<article class=\"bad\">{html}</article>\n")
 }
 
+/// A longer subject would push the services off the first screen of a phone.
+const SUBJECT_CHARS_MAX: usize = 80;
+
 /// The newest commit, and whether it runs.
 fn head(aside: Aside<'_>, status: &HostStatus) -> String {
     let answer = status.answer();
@@ -113,6 +116,10 @@ fn head(aside: Aside<'_>, status: &HostStatus) -> String {
         let age = at.map(|at| format!(", {}", ago(at, status.at))).unwrap_or_default();
         let branch = if status.pushed.is_some() { "a push" } else { &aside.config.repo.branch };
         let origin = escape(&format!("{author}{age}, in {branch}"));
+        let subject = match subject.char_indices().nth(SUBJECT_CHARS_MAX) {
+            Some((end, _)) => format!("{}…", &subject[..end]),
+            None => subject,
+        };
         let (id, subject) = (commit(&id, url), escape(&subject));
         html += &format!("<p>{id} <b>{subject}</b> <small>{origin}</small></p>");
     }

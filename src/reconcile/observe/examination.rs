@@ -71,7 +71,8 @@ pub(super) fn examine(
             let has_exited = seen.state == State::Restarting || seen.restart_count > 0;
             let health = match listed {
                 _ if is_unsteady && is_crashing(clients, record, &key, seen)? => Health::Crashing,
-                Health::Down if seen.state == State::Running => Health::Starting,
+                // On a full disk the engine's list stays behind for good.
+                Health::Down if seen.state == State::Running => as_inspected(seen),
                 _ => listed,
             };
             (health, shown_by(listed).or(has_exited.then(|| exit_of(seen))))
@@ -86,6 +87,15 @@ pub(super) fn examine(
         Incident { compose_service: key.service, what, at }
     });
     Ok(Some(Examination { health, incident }))
+}
+
+fn as_inspected(running: &Inspected) -> Health {
+    match running.health {
+        None => Health::Running,
+        Some(_) if running.is_healthy() => Health::Healthy,
+        Some(_) if running.is_unhealthy() => Health::Unhealthy,
+        Some(_) => Health::Starting,
+    }
 }
 
 /// The incident for which the `listed` health is enough.
