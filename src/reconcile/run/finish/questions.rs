@@ -38,7 +38,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
         };
         let change = format!("a new change of {compose_service}{image_step}");
         let message = match new.hold {
-            Some(_) => format!("{change} has arrived, and waits until the hold is ended: {detail}"),
+            Some(_) => format!("{change} waits too, since a rollback holds the service: {detail}"),
             None => format!("{change} waits too: {detail}"),
         };
         tell(Reason::Deferred.name(), &message, Some(told_by));
