@@ -109,13 +109,15 @@ fn a_pull_below_the_floor_is_blocked_and_healing_continues() {
         assert!(said.contains(part), "{part} is not in {said}");
     }
 
-    // 0 disables the floor. With nothing to pull, even a high floor has no effect.
+    // 0 disables the floor. With nothing to pull, a high floor is only announced, and once.
     with_floor(&sandbox, "0");
     sandbox.plan_then_sync(0).result("app", "changed");
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();
     with_floor(&sandbox, "9000TiB");
-    sandbox.settled();
+    sandbox.renew(["sync"]).expect(0).shows(&["app: ok", "less than disk_floor"]);
+    assert_eq!(sandbox.renew(["sync"]).expect(0).stdout, "");
+    sandbox.only_changed(&before, &["web"]);
 }
 
 const QUIET: &str = "    environment: {LEVEL: quiet}\n";
