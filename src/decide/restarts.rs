@@ -88,6 +88,7 @@ mod tests {
     use std::time::Duration;
 
     use super::{Restarts, ServiceKey};
+    use crate::fuzz::random::Random;
 
     /// The seconds at which runs are woken, if a container exits so many times with this period.
     fn runs(n_exits: u64, period: u64, is_removed: bool) -> Vec<u64> {
@@ -112,5 +113,73 @@ mod tests {
         assert_eq!(runs(5, 1, true), [0; 0]);
         assert_eq!(runs(5, 1, false), [9, 304]);
         assert_eq!(runs(100, 10, false), [45, 105, 225, 465, 945, 1290]);
+    }
+
+    /// A container of a random history, and what the present daemon has seen of it.
+    #[derive(Default)]
+    struct Life {
+        /// The seconds between its exits; 0 while it is well.
+        period: u64,
+        /// The exits of its present row.
+        exits: Vec<u64>,
+        n_runs: u32,
+    }
+
+    impl Life {
+        fn is_over(&self, second: u64) -> bool {
+            self.exits.last().is_some_and(|last| second == last + 300)
+        }
+
+        /// Checks if a run at this `second` is right, and ends a row that is over.
+        fn is_served(&mut self, second: u64, has_run: bool) -> bool {
+            let is_over = self.is_over(second);
+            self.n_runs += u32::from(has_run);
+            let is_right = match self.exits.get(4) {
+                None => !has_run,
+                Some(fifth) if second == fifth + 5 || is_over => has_run,
+                Some(fifth) => self.n_runs <= ((second - fifth) / 60 + 1).ilog2() + 1,
+            };
+            if is_over {
+                (self.exits, self.n_runs) = (Vec::new(), 0);
+            }
+            is_right
+        }
+    }
+
+    #[test]
+    fn in_random_histories_each_row_gets_a_run_for_its_start_and_its_end_and_few_between() {
+        let keys = ["db", "web", "worker"].map(|name| ServiceKey::new("shop", name));
+        for seed in 0..30 {
+            let (mut random, mut all) = (Random::new(seed), Restarts::default());
+            let mut lives = <[Life; 3]>::default();
+            for second in 0..6000 {
+                let (now, is_killed) = (Duration::from_secs(second), random.below(2000) == 0);
+                if is_killed {
+                    all = Restarts::default();
+                }
+                for (key, life) in keys.iter().zip(&mut lives) {
+                    let is_removed = random.below(2000) == 0;
+                    if is_removed {
+                        all.note_removal(&key.service);
+                    }
+                    if is_removed || is_killed {
+                        *life = Life { period: life.period, ..Life::default() };
+                    }
+                    if random.below(400) == 0 {
+                        life.period = *random.pick(&[0, 0, 1, 7, 60, 290, 310]);
+                    }
+                    // An exit at the very end of a row may count for either row.
+                    if life.period > 0 && second % life.period == 0 && !life.is_over(second) {
+                        all.note_exit(&key.service, key, now);
+                        life.exits.push(second);
+                    }
+                }
+                let woken = all.take_due(now);
+                for (key, life) in keys.iter().zip(&mut lives) {
+                    let is_served = life.is_served(second, woken.contains(key));
+                    assert!(is_served, "seed {seed}, second {second}, {key:?}: {:?}", life.exits);
+                }
+            }
+        }
     }
 }
