@@ -125,7 +125,9 @@ fn a_removal_that_ends_during_the_inspection_of_its_exit_wakes_one_run() {
             run(docker).expect(0);
         }
     });
-    wakes_a_run(&sandbox, || sandbox.docker(["kill", &id]));
+    // `renew status` would inspect the container too, and so upset the count.
+    sandbox.docker(["kill", &id]);
+    listening.daemon.wait_for_log("begins (engine)");
     std::thread::sleep(5 * QUIET);
     let (runs, log) = listening.finish();
     assert!(!sandbox.ids().contains_key("web"), "{log}");
