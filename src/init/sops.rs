@@ -102,7 +102,8 @@ pub fn is_sealed(tree: &Tree, file: &Path) -> bool {
 }
 
 /// Lets one of the `unread` files stand for the `.env` of each stack: the most common name by
-/// default. A folder with several gets none, since they may be those of different hosts. Returns the others that lie in or above the folder of a stack.
+/// default. A folder with several gets none, since they may be those of different hosts. Returns the others
+/// that lie in or above the folder of a stack.
 fn stand_in<'t>(tree: &Tree, mut unread: Vec<&'t PathBuf>, draft: &mut Draft) -> Vec<&'t PathBuf> {
     let mut usable = unread.clone();
     usable.retain(|file| {
