@@ -12,9 +12,9 @@ macro_rules! later_causes {
 
 later_causes! {
     /// A container that was healthy has [failed its check for two minutes](rules/notices.md#a-container-that-stays-unhealthy).
-    STAYS_UNHEALTHY = "stays_unhealthy" in Running: "Read its log, and restart it. `recreate_on: unhealthy` has renew do that.";
+    STAYS_UNHEALTHY = "stays_unhealthy" in Running: "Read its log, and restart it. With `recreate_on: [image, config, files, unhealthy]` renew does that.";
     /// A container has written a database outside every mount, so its next update deletes that.
-    DATA_IN_CONTAINER = "data_in_container" in Doctor: "Stop it, copy the folder out with `docker cp`, and mount it there.";
+    DATA_IN_CONTAINER = "data_in_container" in Doctor: "Pause the service, stop the container, copy the folder out with `docker cp`, and mount it there.";
 }
 
 /// The key of such a cause.

@@ -26,6 +26,7 @@ eventually has_data shop
 before=$(containers)
 rm -rf /var/lib/renew/*
 step moving/restore-after-loss-of-state.1
+step moving/restore-after-loss-of-state.2
 same "$(containers)" "$before"
 
 step secrets/secrets-with-sops-or-age.1

@@ -249,7 +249,7 @@ causes! {
         UpdateBuild = "update_build" in Update: "Run the command in the message by hand.";
         /// The version failed its self-test or its trial.
         UpdateBad = "update_bad" in Update: "Publish a higher one, or run `renew retry --self`.";
-        /// Both slots went bad.
+        /// Both copies of renew that self-update installed are bad.
         UpdateHalted = "update_halted" in Update: "Check the disk, then run `renew retry --self`.";
         /// The host takes no update by push.
         UpdateOff = "update_off" in Update: "Set `self_update.from_push`.";

@@ -117,8 +117,9 @@ fn an_offer_works_as_printed_and_the_page_removes_renew() {
     let before = nas.sandbox.ids();
 
     let page = markdown::blocks(include_str!("../../../docs/container.md"));
-    let removal = page.iter().find(|it| it.name == "remove-renew.1").expect("the block");
-    let removal = removal.code.replace("/usr/local/bin", "ROOT/linked").replace("sudo ", "");
+    let blocks = page.iter().filter(|it| it.name.starts_with("remove-renew."));
+    let removal = String::from_iter(blocks.map(|it| it.code.as_str()));
+    let removal = removal.replace("/usr/local/bin", "ROOT/linked").replace("sudo ", "");
     nas.types(&removal.replace("rmi renew", "image inspect $IMAGE")).expect(0);
     assert_eq!(nas.types("docker ps -aq --filter name=$NAME; ls -d .renew").stdout, "");
     assert_eq!(nas.sandbox.ids(), before);
