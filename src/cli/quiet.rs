@@ -39,8 +39,7 @@ pub enum SyncOutput {
 }
 
 /// Compares a report with the problems reported before, and stores those that are reported now. `ledger` has
-/// the open problems after it, and
-/// `names` are the services that the command line asked for.
+/// the open problems after it, and `names` are the services that the command line asked for.
 pub fn choose_output(
     report: &Report,
     names: &[String],
@@ -81,9 +80,12 @@ fn compare(
         found.insert(key, known.unwrap_or(ReportedProblem { since: news.reported_at, ..news }));
     }
     let mut watched = Vec::new();
-    for (key, name, problem) in watched_problems(report, ledger) {
+    for (key, name, OpenProblem { problem, well_since, .. }) in watched_problems(report, ledger) {
         let known = before.get(&key).filter(|said| said.since == problem.since);
-        watched.push(format!("{name}: {}", one_line(&problem.message)));
+        watched.push(match well_since {
+            Some(_) => format!("{name}: was unhealthy for minutes, and is not now"),
+            None => format!("{name}: {}", one_line(&problem.message)),
+        });
         found.insert(key, known.unwrap_or(problem).clone());
     }
     let mut after = before.clone();
@@ -180,14 +182,14 @@ fn problems(report: &Report, names: &str) -> Vec<(String, Concern, Lasting)> {
 fn watched_problems<'a>(
     report: &'a Report,
     ledger: &'a [OpenProblem],
-) -> impl Iterator<Item = (String, &'a str, &'a ReportedProblem)> {
-    ledger.iter().filter_map(|OpenProblem { concern, problem, .. }| match concern {
-        Concern::Component(name) if concern.is_of_disk() => {
-            Some((format!("~{}", name.replace(' ', "_")), "renew", problem))
+) -> impl Iterator<Item = (String, &'a str, &'a OpenProblem)> {
+    ledger.iter().filter_map(|open| match &open.concern {
+        Concern::Component(name) if open.concern.is_of_disk() => {
+            Some((format!("~{}", name.replace(' ', "_")), "renew", open))
         }
-        _ => {
+        concern => {
             let run = report.services.iter().find(|it| *concern == Concern::of_health(&it.name))?;
-            Some((health_key(&run.name), run.name.as_str(), problem))
+            Some((health_key(&run.name), run.name.as_str(), open))
         }
     })
 }

@@ -1,13 +1,15 @@
 //! The outages that fail no run: a hang, a crash loop without a deployment, and a disk that fills up.
 
 use std::fs;
+use std::path::Path;
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::sick_host::{SickHost, TOKEN, stack};
 use crate::change::asking::{events, push, running, web};
 use crate::fixtures::shell;
-use crate::support::{Sandbox, needs, text, wait_for};
+use crate::support::{Front, Sandbox, Turn, needs, run, text, wait_for};
 
 fn listen(sandbox: &Sandbox) {
     let receiver = json!({ "kind": "gotify", "command": ["tee", "-a", "notices"] });
@@ -53,9 +55,12 @@ fn a_hang_is_told_once_with_the_words_of_its_check() {
         assert_eq!(host.check("shop"), if health == "healthy" { 0 } else { 2 });
     }
     assert_eq!(host.told(), ["shop failed"]);
+    host.push("wiki", &stack("wiki", 2));
+    let mail = sandbox.renew(["sync"]).expect(0);
+    assert!(mail.stdout.contains("is not now") && !mail.stdout.contains("keep failing"), "{mail}");
     host.age_recoveries();
     sandbox.renew(["sync"]).expect(0).shows(&["shop: resolved"]);
-    assert!(notices(sandbox, 2)[1].contains("shop recovered"));
+    assert!(notices(sandbox, 3)[2].contains("shop recovered"));
 }
 
 #[test]
@@ -145,6 +150,32 @@ fn a_low_disk_is_told_once_and_ends_with_a_margin() {
     assert!(lines[4].contains("resolved") && lines[4].ends_with("sync 0 check 0"), "{shown}");
     let silent = [lines[0], lines[2], lines[3], lines[6]];
     assert_eq!(silent, ["30: sync 0 check 0", "55: sync 0 check 2", "42: sync 0 check 2", "2"]);
+}
+
+#[test]
+fn a_container_that_the_list_of_a_full_disk_calls_exited_has_its_real_health() {
+    let Some(host) = SickHost::open() else { return };
+    let (sandbox, engine) = (&host.sandbox, host.sandbox.engine_socket());
+    let (socket, behind) = (sandbox.root().join("stale.sock"), engine.clone());
+    Front::unix(&socket, Path::new(&engine), move |line, _| {
+        let Some(path) = line.split(' ').nth(1).filter(|it| it.contains("/containers/json")) else {
+            return Turn::Pass;
+        };
+        let mut curl = Command::new("curl");
+        curl.args(["-sg", "--unix-socket", &behind, &format!("http://engine{path}")]);
+        let mut list = run(curl).expect(0).json();
+        for it in list.as_array_mut().expect("a list") {
+            (it["State"], it["Status"]) = (json!("exited"), json!("Exited (137) 5 minutes ago"));
+        }
+        let body = list.to_string();
+        Turn::Answer(format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
+    });
+    host.set("shop-worker", "unhealthy");
+    let stale = format!("unix://{}", socket.display());
+    let status = sandbox.renew_with(["status", "--json"], &[("DOCKER_HOST", &stale)]).json();
+    let parts = status["services"][0]["compose_services"].as_array().expect("a list").iter();
+    let health = Vec::from_iter(parts.map(|it| text(it, "/health")));
+    assert_eq!(health, ["running", "healthy", "unhealthy"], "db, web and worker: {status}");
 }
 
 #[test]
