@@ -70,7 +70,7 @@ fn compare(
     // A pass may not begin because of a wrong name. Only the same command line can resolve that.
     let asked = names.join(" ");
     let (mut found, mut further) = (ReportedProblems::new(), Vec::new());
-    for (key, concern, lasting) in problems(report, if has_begun { "" } else { &asked }) {
+    for (key, concern, lasting) in problems(report, if has_begun { "" } else { &asked }, ledger) {
         let open = ledger.iter().find(|it| it.concern == concern && !lasting.is_inconclusive());
         let known = before.get(&key).filter(|said| is_told(said, &lasting, open, now)).cloned();
         if known.is_none() {
@@ -161,7 +161,11 @@ fn new_remarks(
 
 /// The problems of a report, each with its key and its concern in the ledger. The key is the name of a
 /// service or, for a problem of the pass, `~`, the reason and any `names`.
-fn problems(report: &Report, names: &str) -> Vec<(String, Concern, Lasting)> {
+fn problems(
+    report: &Report,
+    names: &str,
+    ledger: &[OpenProblem],
+) -> Vec<(String, Concern, Lasting)> {
     let mut found = Vec::new();
     for problem in report.problems.iter().filter(|it| it.trouble != Trouble::Interrupted) {
         let key = format!("~{} {names}", problem.cause).trim_end().to_owned();
@@ -170,12 +174,22 @@ fn problems(report: &Report, names: &str) -> Vec<(String, Concern, Lasting)> {
     }
     for service in &report.services {
         let Some(lasting) = service.lasting() else { continue };
-        let is_shared = lasting.is_of_engine() && service.tried.is_empty();
-        let concern =
-            if is_shared { Concern::Engine } else { Concern::Service(service.name.clone()) };
-        found.push((service.name.clone(), concern, lasting));
+        found.push((service.name.clone(), concern_of(service, &lasting, ledger), lasting));
     }
     found
+}
+
+/// The place in the ledger of the problem that a run reports. What has kept the run from its work is not stored
+/// with the service, whose own entry may be about an older problem.
+fn concern_of(run: &ServiceReport, problem: &Lasting, ledger: &[OpenProblem]) -> Concern {
+    let of_pass = Concern::Pass(problem.reason.clone());
+    if run.baseline.commit.is_empty() && ledger.iter().any(|it| it.concern == of_pass) {
+        of_pass
+    } else if problem.is_of_engine() && run.tried.is_empty() {
+        Concern::Engine
+    } else {
+        Concern::Service(run.name.clone())
+    }
 }
 
 /// The open problems that fail no run, and so are in no report, each with its key and its subject.

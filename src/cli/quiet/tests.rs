@@ -170,6 +170,22 @@ fn the_mail_follows_the_ledger() {
 }
 
 #[test]
+fn an_open_problem_of_a_service_does_not_hide_one_that_stops_the_pass() {
+    let (host, own) = (Host::new(), failing(Outcome::Failed, Cause::Exited, "web exited"));
+    assert!(host.mails(&own, 0));
+    for (minute, branch, mails) in [(3, "fix", true), (6, "fix", false), (9, "test", true)] {
+        let problem = Problem::setup(Cause::OtherBranch, format!("{branch} is checked out"), "");
+        events::publish(&host.config, at(minute), None, Event::PassFailed(&problem));
+        let (report, ledger) =
+            (report(Outcome::Failed, Some(problem), ""), events::own_problems(&host.config));
+        let place = (Some(host.state.root()), &ledger[..]);
+        let output = choose_output(&report, &[], place, Unattended, at(minute));
+        assert_eq!(output != SyncOutput::Nothing, mails, "minute {minute}");
+    }
+    assert_eq!([12, 15].map(|minute| host.mails(&own, minute)), [true, false]);
+}
+
+#[test]
 fn an_upgrade_repeats_no_mail() {
     let host = Host::new();
     let bad = failing(Outcome::Failed, Cause::Exited, "web exited");
