@@ -190,7 +190,8 @@ fn a_sync_exits_while_a_receiver_hangs() {
     let output = sandbox.renew_with(["sync"], &[("RUST_LOG", "trace")]).expect(0);
     expect_notices(&sandbox, &["changed"]);
     assert_eq!(lines(&sandbox, "state/events.jsonl").len(), 1, "the notice is still being tried");
-    drop(silent);
+    // It hangs up from now on. A port that is given up may go to another test's server.
+    std::thread::spawn(move || silent.incoming().for_each(drop));
     let said = format!("{output}{}", stored(&sandbox, "notice_failed"));
     assert!(said.contains("(3 tries)") && !said.contains("tk_9f8e7d"), "{said}");
 
