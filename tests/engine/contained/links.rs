@@ -85,10 +85,12 @@ fn a_link_that_appears_after_the_check_reaches_no_container() {
 #[test]
 fn a_commit_does_not_redirect_the_mount_of_an_old_container_or_volume() {
     let Some(sandbox) = contained() else { return };
+    // The engine reads a relative device from its own folder, which is `/` only under systemd.
     let stack = format!(
         "{WEB}    volumes: ['./conf:/conf:ro', './current:/current:ro', 'bound:/bound:ro']\n\
-         volumes: {{bound: {{driver_opts: {{type: none, o: bind, device: '{}/device'}}}}}}\n",
-        sandbox.host.strip_prefix("/").expect("an absolute path").display()
+         volumes: {{bound: {{driver_opts: {{type: none, o: bind, device: '{}{}/device'}}}}}}\n",
+        [".."; 16].join("/"),
+        sandbox.host.display()
     );
     let files = [("conf/a", "1"), ("v1/a", "1"), ("v2/a", "2"), ("device/a", "1")];
     link(&sandbox, "current", "v1");
