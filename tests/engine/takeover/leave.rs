@@ -120,7 +120,7 @@ fn two_separate_failures_are_both_reported_and_leave_warns_of_the_bad_tag() {
     sandbox.renew(["sync"]).expect(2);
     sandbox.renew(["why", "app/web"]).expect(0).shows(&["no config", "no queue"]);
     sandbox.renew(["sync"]).expect(2);
-    let told = ["version of web is not", "version of worker is not", "its tag moved to image"];
+    let told = ["version of web failed", "version of worker failed", "its tag moved to image"];
     sandbox.renew(["status"]).expect(0).shows(&told);
 
     shell(&sandbox, "docker pull -q IMAGES/worker:1");
