@@ -255,11 +255,14 @@ impl Ending<'_> {
         let is_rebuilt = declared.policy.builder == Builder::Renew
             && has_new_image(self.plan, &key)
             && !build.is_some_and(|build| build.only_bases_changed);
+        let has_taken_effect = observation.unproven.contains(&key);
         let is_begun = self.record.attempt(&key).is_some_and(|it| {
-            it.goal.files != past.files
-                || observation.unproven.contains(&key)
-                    && !it.is_reopened()
-                    && it.goal.declared() != past.declared()
+            let has_other_files = it.goal.files != past.files;
+            // `renew retry` reopens the last failure, however many releases have come since.
+            if it.is_reopened() {
+                return has_taken_effect && has_other_files;
+            }
+            has_other_files || has_taken_effect && it.goal.declared() != past.declared()
         });
         // Such a refusal is about the stack as a whole, as for a network that nothing uses.
         let is_refused = action.reason == Reason::Refused

@@ -45,6 +45,11 @@ fn a_hotfix_and_an_override_do_not_pass_for_the_commit() {
     generator::replay::<World>(4, "Unpushed.0,Override.0");
 }
 
+#[test]
+fn a_retry_of_an_old_failure_does_not_make_the_commit_pending() {
+    generator::replay::<World>(6, "Broken.0,Major.0,Setting.0,Retry.0");
+}
+
 impl Stage for World {
     const NAME: &str = "stacks";
     const N_EFFECTS: usize = 10;
