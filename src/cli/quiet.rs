@@ -83,7 +83,7 @@ fn compare(
     for (key, name, OpenProblem { problem, well_since, .. }) in watched_problems(report, ledger) {
         let known = before.get(&key).filter(|said| said.since == problem.since);
         watched.push(match well_since {
-            Some(_) => format!("{name}: was unhealthy for minutes, and is not now"),
+            Some(_) => format!("{name}: {}", Lasting::WAS_UNHEALTHY),
             None => format!("{name}: {}", one_line(&problem.message)),
         });
         found.insert(key, known.unwrap_or(problem).clone());

@@ -90,6 +90,9 @@ impl Lasting {
         format!("look at `{compose} logs {names}`; `{compose} restart {names}` may end a hang")
     }
 
+    /// What is said of a hang that is over, until its recovery is announced.
+    pub(crate) const WAS_UNHEALTHY: &str = "was unhealthy for minutes, and is not now";
+
     /// Returns true if the run was locked out or stopped, and so learned nothing.
     pub fn is_inconclusive(&self) -> bool {
         matches!(Cause::from_key(&self.reason), Cause::Busy | Cause::Interrupted)

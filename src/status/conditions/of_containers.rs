@@ -45,7 +45,7 @@ pub(super) fn stays_unhealthy(service: &ServiceStatus, _: &Circumstances<'_>) ->
 pub(super) fn was_unhealthy(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
     let open = announced(service).filter(|open| !is_still_unhealthy(service, open))?;
     let names = Vec::from_iter(open.compose_services.iter().cloned()).join(", ");
-    let message = format!("{names} was unhealthy for minutes, and is not now");
+    let message = format!("{names} {}", Lasting::WAS_UNHEALTHY);
     let resolution = "the notice of its recovery comes once that has lasted for ten minutes";
     Some(service.attention("was_unhealthy", message, resolution))
 }
