@@ -154,7 +154,7 @@ fn a_low_disk_is_told_once_and_ends_with_a_margin() {
 
 #[test]
 fn a_container_that_the_list_of_a_full_disk_calls_exited_has_its_real_health() {
-    let Some(host) = SickHost::open() else { return };
+    let Some(host) = needs::programs(&["curl"]).then(SickHost::open).flatten() else { return };
     let (sandbox, engine) = (&host.sandbox, host.sandbox.engine_socket());
     let (socket, behind) = (sandbox.root().join("stale.sock"), engine.clone());
     Front::unix(&socket, Path::new(&engine), move |line, _| {
