@@ -21,14 +21,21 @@ fn app(tag: &str) -> Value {
     app
 }
 
-/// Starts a sync to a version of `web` that crashes once [`let_crash`] says so, and waits for its start.
-fn begin_doomed_change(shop: &Shop, mut stack: Value) -> Running {
+/// The mount through which a doomed version and the test signal each other.
+fn signs(shop: &Shop) -> Value {
+    json!({ "volumes": [format!("{}:/signs", shop.sandbox.root().join("signs").display())] })
+}
+
+fn begin_doomed_change(shop: &Shop, stack: Value) -> Running {
+    begin_doomed_change_of(shop, "web", stack)
+}
+
+/// Starts a sync to a version of a client that crashes once [`let_crash`] says so, and waits for its start.
+fn begin_doomed_change_of(shop: &Shop, name: &str, mut stack: Value) -> Running {
     let waits = "echo >/signs/begun; until [ -e /signs/crash ]; do sleep 0.2; done";
-    let signs =
-        json!({ "volumes": [format!("{}:/signs", shop.sandbox.root().join("signs").display())] });
     shell(&shop.sandbox, "rm -f signs/*");
-    let image = format!("web:doomed{}", shop.sandbox.author("rev-list --all --count").trim());
-    stack["web"] = with(client(&image, &[waits, "crash"]), signs);
+    let image = format!("{name}:doomed{}", shop.sandbox.author("rev-list --all --count").trim());
+    stack[name] = with(client(&image, &[waits, "crash"]), signs(shop));
     shop.push(&stack);
     let sync = shop.sandbox.start_renew(["sync", "--json"]);
     wait_for("the new version", 240, || fs::metadata(shop.sandbox.root().join("signs/begun")).ok());
@@ -41,8 +48,7 @@ fn let_crash(shop: &Shop) {
 
 /// Deploys an application whose data goes back unless a stranger interferes, and returns its stack.
 fn deploy_behind_tunnel(shop: &Shop, db: Value) -> Value {
-    let signs = format!("{}:/signs", shop.sandbox.root().join("signs").display());
-    let web = with(client("web:1", &["listen"]), json!({ "volumes": [signs] }));
+    let web = with(client("web:1", &["listen"]), signs(shop));
     let stack = json!({ "db": db, "web": web, "tunnel": shop.tunnel("web") });
     shop.deploy(&stack, "changed");
     stack
@@ -73,9 +79,14 @@ fn orders_through_a_front_end_stay_and_the_site_is_not_held() {
 #[test]
 fn orders_through_a_tunnel_stay_if_only_a_backup_tool_fails() {
     let Some(shop) = Shop::open(json!({})) else { return };
-    let stack = |backup| json!({ "db": db("1"), "tunnel": shop.tunnel("db"), "backup": client(backup, &[]) });
-    shop.deploy(&stack("backup:1"), "changed");
-    shop.deploy(&stack("backup:2-bad"), "rolled_back").shows(&["-tunnel-1 has talked to db"]);
+    let backup = with(client("backup:1", &[]), signs(&shop));
+    let stack = json!({ "db": db("1"), "tunnel": shop.tunnel("db"), "backup": backup });
+    shop.deploy(&stack, "changed");
+    // The crash waits for an order, since one that meets the stop of db may hang for longer than the change.
+    let sync = begin_doomed_change_of(&shop, "backup", stack);
+    shop.order_through("tunnel:1,db:1");
+    let_crash(&shop);
+    sync.finish().expect(2).shows(&["rolled_back", "-tunnel-1 has talked to db"]);
     shop.assert_data_stayed();
 }
 
