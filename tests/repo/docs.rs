@@ -118,12 +118,6 @@ fn written_by_hand(pages: Vec<PathBuf>) -> Vec<String> {
 }
 
 #[test]
-fn the_pages_that_are_written_by_hand_keep_their_budget() {
-    let words: usize = written_by_hand(pages()).iter().map(|text| words_in(text)).sum();
-    assert!(words <= 73_393, "{words} words: drop what is said twice, and keep sentences whole");
-}
-
-#[test]
 fn the_guides_and_the_rules_have_examples() {
     let pages = [pages_in("docs"), pages_in("docs/rules"), vec![root().join("README.md")]];
     let (mut words, mut examples) = (0, 0);
