@@ -168,13 +168,15 @@ fn lacks_beside(head: &Head, services: &[&ServiceAnswers]) -> Lacks {
     lacks
 }
 
-/// Names the overrides, the checks that have never passed, and what differs from git and is only observed.
+/// Names the overrides, the written files, the checks that have never passed, and what differs from git and is
+/// only observed.
 fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
     let (mut caveats, mut observed) = (Vec::new(), Vec::new());
     for service in services {
         for file in &service.overrides {
             caveats.push(format!("{} is overridden by {file}, which is not in git", service.name));
         }
+        caveats.extend(written_files(service));
         for answer in service.all() {
             let name = || answer.name_in(&service.name);
             caveats.extend(answer.waived_check.map(|check| {
@@ -201,11 +203,31 @@ fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
     caveats
 }
 
+/// Names the tracked files of a service that keep this host's content, with both ways out.
+fn written_files(service: &ServiceAnswers) -> Option<String> {
+    let files = Vec::from_iter(service.written_files.iter().cloned());
+    let (was, it) = match files.len() {
+        0 => return None,
+        1 => ("was", "it"),
+        _ => ("were", "them"),
+    };
+    Some(format!(
+        "{} keeps {}, which {was} written on this host: restore {it} (`git restore` in renew's clone, \
+         then restart what mounts {it}), or take {it} out of git",
+        service.name,
+        join_first(&files, ", ")
+    ))
+}
+
 fn list(clauses: &[String]) -> String {
-    let named = &clauses[..clauses.len().min(NAMED_MAX)];
-    match clauses.len() - named.len() {
-        0 => named.join("; "),
-        more => format!("{}; and {more} more", named.join("; ")),
+    join_first(clauses, "; ")
+}
+
+fn join_first(items: &[String], separator: &str) -> String {
+    let named = &items[..items.len().min(NAMED_MAX)];
+    match items.len() - named.len() {
+        0 => named.join(separator),
+        more => format!("{}{separator}and {more} more", named.join(separator)),
     }
 }
 

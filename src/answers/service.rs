@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 
 use super::incident::Incident;
 use crate::decide::answers::{AgainstGit, Health, WaitsFor};
-use crate::decide::plan::ServiceKey;
+use crate::decide::plan::{Danger, ServiceKey};
 use crate::problem::Problem;
 use crate::state::StoredKey::{self, Known};
 use crate::state::compared::{Compared, Position, Prospect};
@@ -53,6 +53,8 @@ pub(crate) struct ServiceAnswers {
     pub left_networks: BTreeSet<String>,
     /// The compose files in use that only this host has.
     pub overrides: BTreeSet<String>,
+    /// The tracked files that have been written in a writable mount.
+    pub written_files: BTreeSet<String>,
     /// True if a run has changed it for the head.
     is_changed: bool,
     refusals: Vec<(ServiceKey, String)>,
@@ -156,6 +158,7 @@ impl ServiceAnswers {
             head,
             change,
             overrides: compared.overrides,
+            written_files: compared.written_files,
             refusals: compared.refusals,
             seen: compared.strangers,
             orphans: compared.orphans,
@@ -355,6 +358,9 @@ fn at(head: &Head, compared: &Compared, record: &Record, position: &Position) ->
         Position::Waits(Known(WaitsFor::Pause)) => true,
         Position::Failed(message, Prospect::Blocked) if compared.tree != head.tree => {
             return Position::Failed(message.clone(), Prospect::Retried);
+        }
+        Position::Failed(_, Prospect::Blocked) => {
+            record.accepted.difference(&compared.accepted).any(|it| Danger::names_written_file(it))
         }
         _ => false,
     };

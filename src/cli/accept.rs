@@ -37,8 +37,11 @@ nothing itself. It covers exactly what is refused now, until that change is made
 or git declares something else. Volumes are never removed: a changed one is kept
 as it is.
 
+It also lets git replace a tracked file that was written in a writable mount.
+The host's content is saved first, and `renew status` says where.
+
 With `approval_by_commit`, a commit can accept an edited mount, a renamed
-project or a changed network too. `renew status` gives the line for it.
+project, a changed network or such a file too. `renew status` gives the line.
 
 After a restore of data, a branch that has moved back waits for it too.
 Accepting that lets all services follow the branch.
@@ -79,7 +82,7 @@ struct DangerPart {
 impl From<&Danger> for DangerPart {
     fn from(danger: &Danger) -> DangerPart {
         let (project, message) = (danger.project.clone(), hide(&danger.describe()));
-        DangerPart { reason: danger.kind.name(), project, message }
+        DangerPart { reason: danger.key(), project, message }
     }
 }
 

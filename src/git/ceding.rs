@@ -9,7 +9,7 @@ use super::handle::Git;
 use super::index::{self, push_entry};
 use super::moves::Move;
 use super::object_format::scratch;
-use super::objects::{Commit, LINK, SUBMODULE};
+use super::objects::{Commit, SUBMODULE};
 use super::stash;
 use crate::problem::Problem;
 use crate::sys::exec::Exit;
@@ -17,13 +17,22 @@ use crate::sys::exec::Exit;
 /// The object ids that the index has for some paths.
 pub(crate) type Indexed = BTreeMap<String, String>;
 
-/// Finds the regular files among `differences` that `target` lacks and ignores, unless it needs their
-/// place. Starts no process if no file is removed.
+/// Finds the [`removed`] files that `target` ignores. Starts no process if no file is removed.
 pub(crate) fn removed_and_ignored(
     git: &Git<'_>,
     target: &Commit,
     differences: &[Move],
 ) -> Result<Indexed, Problem> {
+    let mut removed = removed(git, differences);
+    if !removed.is_empty() {
+        let ignored = ignored(git, target, &removed)?;
+        removed.retain(|path, _| ignored.contains(path));
+    }
+    Ok(removed)
+}
+
+/// Finds the regular files among `differences` that their commit lacks, unless it needs their place.
+pub(super) fn removed(git: &Git<'_>, differences: &[Move]) -> Indexed {
     let written = differences.iter().filter(|change| change.to.is_some());
     let written: BTreeSet<&Path> = written.map(|change| Path::new(&change.name)).collect();
     let folders: BTreeSet<&Path> = written.iter().flat_map(|path| path.ancestors()).collect();
@@ -33,19 +42,11 @@ pub(crate) fn removed_and_ignored(
         let path = Path::new(&change.path);
         let is_displaced =
             folders.contains(path) || path.ancestors().any(|above| written.contains(above));
-        if blob.mode != LINK
-            && blob.mode != SUBMODULE
-            && !is_displaced
-            && may_be_file(git, &change.path)
-        {
+        if blob.is_file() && !is_displaced && may_be_file(git, &change.path) {
             removed.insert(change.path.clone(), blob.oid.clone());
         }
     }
-    if !removed.is_empty() {
-        let ignored = ignored(git, target, &removed)?;
-        removed.retain(|path, _| ignored.contains(path));
-    }
-    Ok(removed)
+    removed
 }
 
 /// Asks git which of `files` the target ignores. It reads the rules from a working tree, so it gets one

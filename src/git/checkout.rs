@@ -9,7 +9,7 @@ use std::path::Path;
 use super::filtered::{self, LfsFilter};
 use super::handle::Git;
 use super::index::{self, push_entry};
-use super::moves::{Move, Moves, movable};
+use super::moves::{Move, Moves, Written, movable};
 use super::objects::{Blob, Commit, EMPTY_TREES, SUBMODULE};
 use super::ownership::Ownerships;
 use super::stash::{self, SavedWork};
@@ -69,7 +69,7 @@ fn split_by_filter<'m>(
     moves: &Moves<'m>,
 ) -> Result<(Vec<&'m Move>, Vec<&'m Move>), Problem> {
     let (denied, moving): (Vec<&Move>, Vec<&Move>) =
-        movable(moves).into_iter().partition(|change| change.is_denied);
+        movable(moves).into_iter().partition(|change| change.cannot_move());
     let mut failing = filtered::failing_if_declared(git, moves.target, &moving)?;
     log_failing(&failing);
     failing.extend(denied);
@@ -169,12 +169,13 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
 
 /// Sets the index entries of staying files to the target, so that the files show as modified, and
 /// drops entries that are neither in the target nor on disk. Paths that are added or removed later
-/// keep their state: a file without an entry would never move again.
+/// keep their state: a file without an entry would never move again. So does a contested one, whose
+/// entry may be all that tells which version was put there.
 fn update_index(git: &Git<'_>, moves: &Moves<'_>, failing: &[&Move]) -> Result<(), Problem> {
     let mut feed = Vec::new();
     for change in moves.staying.iter().chain(failing) {
         let (Some(to), Some(indexed)) = (&change.to, &change.indexed) else { continue };
-        if to != indexed && !change.is_left_out {
+        if to != indexed && !change.is_left_out && change.written != Some(Written::Contested) {
             push_entry(&mut feed, &to.mode, &to.oid, &change.name);
         }
     }

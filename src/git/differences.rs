@@ -6,6 +6,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
 use super::handle::Git;
+use super::index::IndexEntries;
 use super::moves::Move;
 use super::objects::{Blob, Commit, SUBMODULE};
 use super::submodules::{connected, gitmodules, updates};
@@ -13,6 +14,9 @@ use super::worktree_hash::{self, DiskHash};
 use super::{index, sparse};
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Need;
+
+/// Up to this size, reading a file is about as cheap as asking git for its former size.
+const LARGE_BYTES: u64 = 1 << 20;
 
 /// Lists the tracked paths in which the working tree differs from `target`. Costs one git process
 /// if there are none.
@@ -39,6 +43,8 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             doubtful.push((line.name.as_os_str(), blob));
         }
     }
+    let grown = grown(git, &doubtful, &index)?;
+    doubtful.retain(|(name, _)| !grown.contains(name));
     let disk = worktree_hash::hash_paths(git, &doubtful)?;
     let left_out = left_out(git, &raw)?;
     let mut moves = Vec::new();
@@ -59,6 +65,9 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             is_left_out,
             is_denied: false,
             is_ceded: false,
+            is_touched: is_zero(&line.new.oid),
+            has_grown: grown.contains(line.name.as_os_str()),
+            written: None,
         });
     }
     mark_denied(git, &mut moves);
@@ -82,6 +91,9 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             is_left_out: false,
             is_denied: false,
             is_ceded: false,
+            is_touched: false,
+            has_grown: false,
+            written: None,
         };
         // A submodule whose commit is not available cannot move.
         if !updates::list(git, &[&change], target)?.is_empty() {
@@ -89,6 +101,26 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
         }
     }
     Ok(moves)
+}
+
+/// Selects the large `files` that have grown since git wrote the given version there. They differ from it
+/// for certain, which spares every pass the reading of a database.
+fn grown<'n>(
+    git: &Git<'_>,
+    files: &[(&'n OsStr, &Blob)],
+    index: &IndexEntries,
+) -> Result<BTreeSet<&'n OsStr>, Problem> {
+    let mut large = Vec::new();
+    for (name, blob) in files.iter().filter(|(name, blob)| index.paths.get(*name) == Some(blob)) {
+        let bytes = git.top.join(name).symlink_metadata().map_or(0, |meta| meta.len());
+        large.extend((bytes > LARGE_BYTES).then_some((*name, *blob, bytes)));
+    }
+    let sizes = index::checked_out(git, large.iter().map(|(name, ..)| *name))?;
+    large.retain(|(name, blob, bytes)| {
+        // Git sets the size to 0 where it distrusts the time (Documentation/technical/racy-git.txt).
+        sizes.get(*name).is_some_and(|before| before < bytes && (*before > 0 || blob.is_empty()))
+    });
+    Ok(large.into_iter().map(|(name, ..)| name).collect())
 }
 
 /// Marks the files that the owner of the tree may not read or replace, as after the `chown` of a

@@ -10,7 +10,7 @@ use ureq::http::Uri;
 
 use super::differences::parse_raw;
 use super::filtered::changed;
-use super::index::parse_index;
+use super::index::{parse_index, parse_sizes};
 use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree};
 use super::names::{flaw_of, is_plain};
 use super::objects::{is_id, parse_batch};
@@ -22,6 +22,7 @@ use super::submodules::fetch::resolved;
 use super::submodules::gitmodules::{parse_declared, paths_in, place_of};
 use super::tracked::Tracked;
 use super::trust::classify;
+use super::written::files_of_tree;
 use crate::fuzz::{Parser, seen, text};
 
 pub(crate) const PARSERS: &[Parser] = &[
@@ -166,7 +167,7 @@ fn git_words(input: &[u8]) -> Option<u64> {
     }
     let id = settled(&lossy, "main", "origin/main");
     assert!(id.as_deref().is_none_or(is_id), "{id:?} is no id");
-    let index = parse_index(input, &|_| true);
+    let index = (parse_index(input, &|_| true), parse_sizes(input), files_of_tree(&lossy).count());
     seen(&(whole, objects, id, index, parse_raw(input), changed(&lossy)))
 }
 

@@ -8,6 +8,9 @@ use super::handle::Git;
 use super::objects::Blob;
 use crate::problem::Problem;
 
+/// The most paths in one command, because arguments have a limit.
+pub(super) const PATHS_MAX: usize = 200;
+
 /// Entries read from the index.
 #[derive(Debug, Default)]
 pub(super) struct IndexEntries {
@@ -23,6 +26,41 @@ pub(super) fn read(
     wanted: &dyn Fn(&OsStr) -> bool,
 ) -> Result<IndexEntries, Problem> {
     Ok(parse_index(&git.check(&["ls-files", "-s", "-z"])?.stdout, wanted))
+}
+
+/// Finds those of `names` for which git has written or seen the indexed version on disk, with the size that
+/// it had. An entry that [`update`] has set has neither a size nor a time.
+pub(super) fn checked_out<'n>(
+    git: &Git<'_>,
+    names: impl Iterator<Item = &'n OsStr>,
+) -> Result<BTreeMap<OsString, u64>, Problem> {
+    let mut sizes = BTreeMap::new();
+    for chunk in Vec::from_iter(names).chunks(PATHS_MAX) {
+        let fixed = ["ls-files", "--debug", "-z", "--"].map(OsStr::new);
+        sizes.extend(parse_sizes(&git.check(&[&fixed, chunk].concat())?.stdout));
+    }
+    Ok(sizes)
+}
+
+/// Records of a path with a zero byte, and five lines: `ctime`, `mtime`, `dev`, `uid` and `size`. Git does not
+/// promise that form, so a record with another counts as one without a time.
+pub(super) fn parse_sizes(bytes: &[u8]) -> BTreeMap<OsString, u64> {
+    let mut sizes = BTreeMap::new();
+    let mut parts = bytes.split(|byte| *byte == 0);
+    let mut name = parts.next().unwrap_or_default();
+    for part in parts {
+        let lines = Vec::from_iter(part.splitn(6, |byte| *byte == b'\n'));
+        let [_, time, _, _, size, next] = lines[..] else { break };
+        let number = |line: &[u8], label: &str| -> Option<u64> {
+            let rest = str::from_utf8(line).ok()?.trim_start().strip_prefix(label)?;
+            rest.split([':', '\t']).next()?.parse().ok()
+        };
+        if let (Some(1..), Some(size)) = (number(time, "mtime: "), number(size, "size: ")) {
+            sizes.insert(OsStr::from_bytes(name).to_owned(), size);
+        }
+        name = next;
+    }
+    sizes
 }
 
 /// Appends an entry to the input of [`update`]. Mode 0 removes the path from the index.
@@ -60,7 +98,20 @@ pub(super) fn update(git: &Git<'_>, feed: Vec<u8>) -> Result<(), Problem> {
 
 #[cfg(test)]
 mod tests {
-    use super::parse_index;
+    use super::{parse_index, parse_sizes};
+
+    #[test]
+    fn only_an_entry_with_a_time_has_a_size() {
+        let entry = |name: &str, time: u32, size: u32| {
+            let ids = "  dev: 1\tino: 2\n  uid: 0\tgid: 0";
+            format!(
+                "{name}\0  ctime: {time}:0\n  mtime: {time}:0\n{ids}\n  size: {size}\tflags: 0\n"
+            )
+        };
+        let text = [entry("a\nb", 7, 12), entry("set", 0, 0), entry("empty", 7, 0)].concat();
+        assert_eq!(parse_sizes(text.as_bytes()), [("a\nb".into(), 12), ("empty".into(), 0)].into());
+        assert_eq!(parse_sizes(b"a\0b\0"), [].into());
+    }
 
     #[test]
     fn the_index_is_read() {

@@ -63,6 +63,7 @@ mod unsupported;
 pub(crate) mod web;
 pub mod worktree_hash;
 pub(crate) mod write_out;
+pub(crate) mod written;
 
 pub use access::CredentialFiles;
 pub use clone::CloneSource;
@@ -71,6 +72,7 @@ pub use fetch::{FetchOutcome, RemotePreview};
 pub use handle::Git;
 pub use listing::{EntryKind, Listing, TreeEntry};
 pub use login::quoted;
+pub(crate) use moves::Written;
 pub use moves::{Move, Moves};
 pub use names::is_plain;
 pub use objects::{Blob, Commit};

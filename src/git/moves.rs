@@ -45,6 +45,23 @@ pub struct Move {
     pub(crate) is_denied: bool,
     /// True if the commit has a file at whose path the host has a ceded one.
     pub(crate) is_ceded: bool,
+    /// True if the file is not as git last saw it, though its content may be.
+    pub(crate) is_touched: bool,
+    /// True if the file is large, and larger than when git wrote it. It was not read then.
+    pub(super) has_grown: bool,
+    /// Set if the file has been written in a writable mount.
+    pub(crate) written: Option<Written>,
+}
+
+/// How a file that has been written in a writable mount stands to a commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Written {
+    /// The commit has the version that was put there last.
+    Kept,
+    /// The commit lacks the file, and does not need its place.
+    Removed,
+    /// The commit has something else there.
+    Contested,
 }
 
 impl Move {
@@ -52,6 +69,11 @@ impl Move {
     /// differs, and writing the file again would merely change its inode and time.
     pub fn changes_file(&self) -> bool {
         !self.in_place
+    }
+
+    /// Returns true if the file is denied, or is the host's data.
+    pub(crate) fn cannot_move(&self) -> bool {
+        self.is_denied || self.written.is_some()
     }
 
     /// Returns true if the host's content of a ceded file is not the commit's.
@@ -70,7 +92,7 @@ impl Move {
     /// Returns `None` if that may settle the path: the file may match already, or is a submodule.
     pub fn after_index_update(&self) -> Option<Move> {
         let is_submodule = self.to.as_ref().is_some_and(|to| to.mode == SUBMODULE);
-        if self.on_disk.is_some() || is_submodule || self.is_left_out {
+        if self.on_disk.is_some() || is_submodule || self.is_left_out || self.written.is_some() {
             return None;
         }
         let mut updated = self.clone();

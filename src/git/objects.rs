@@ -26,10 +26,26 @@ impl Blob {
     pub(super) fn new(mode: &str, oid: &str) -> Blob {
         Blob { mode: mode.to_owned(), oid: oid.to_owned() }
     }
+
+    /// A regular file with this content.
+    pub(super) fn file(oid: &str, is_program: bool) -> Blob {
+        Blob::new(if is_program { PROGRAM } else { FILE }, oid)
+    }
+
+    /// Returns true for a regular file.
+    pub(super) fn is_file(&self) -> bool {
+        self.mode != LINK && self.mode != SUBMODULE
+    }
+
+    /// Returns true if it has no content.
+    pub(super) fn is_empty(&self) -> bool {
+        EMPTY_BLOBS.contains(&self.oid.as_str())
+    }
 }
 
 // Modes, as git-fast-import(1) lists them.
 pub(super) const FILE: &str = "100644";
+const PROGRAM: &str = "100755";
 pub(super) const LINK: &str = "120000";
 pub(super) const SUBMODULE: &str = "160000";
 
@@ -37,6 +53,12 @@ pub(super) const SUBMODULE: &str = "160000";
 pub(super) const EMPTY_TREES: [&str; 2] = [
     "4b825dc642cb6eb9a060e54bf8d69288fbee4904",
     "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321",
+];
+
+/// The same for the empty file.
+const EMPTY_BLOBS: [&str; 2] = [
+    "e69de29bb2d1d6434b8b29ae775ad8c2e48c5391",
+    "473a0f4c3be8a93681a267e3b1e9a7dcda1185436fe141f7749120a303721813",
 ];
 
 /// The most content to request from one `git cat-file`, whose output is kept in memory.

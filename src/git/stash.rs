@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use super::handle::Git;
 use super::incoming::PUSHED_REFS;
+use super::index::{self, push_entry};
 use super::moves::{Move, Moves, movable};
 use super::objects::{Blob, Commit};
 use super::submodules::connected::{self, StoreLink};
@@ -105,7 +106,7 @@ pub(super) fn save_local_work(
     };
     let edits = match work.edited.is_empty() {
         true => None,
-        false => record_edits(git, moving)?,
+        false => record_edits(git, moves, moving)?,
     };
     // The local commits are ancestors of the commit that records the edits.
     let head = (!work.commits.is_empty()).then(|| moves.from.head.id.clone());
@@ -123,7 +124,7 @@ pub(super) fn save_edits(
     if work.is_empty() {
         return Ok(None);
     }
-    let Some(commit) = record_edits(git, moving)? else { return Ok(None) };
+    let Some(commit) = record_edits(git, moves, moving)? else { return Ok(None) };
     Ok(Some(SavedWork::new(git, save(git, &commit, moves.save_as)?, work)))
 }
 
@@ -148,8 +149,12 @@ pub(super) fn save(git: &Git<'_>, commit: &str, save_as: &str) -> Result<String,
     ))
 }
 
-/// A commit of all edits in the tree, as `git stash` makes it; nothing if git sees none.
-fn record_edits(git: &Git<'_>, moving: &[&Move]) -> Result<Option<String>, Problem> {
+/// A commit of all edits in the tree but its data, as `git stash` makes it; nothing if git sees none.
+fn record_edits(
+    git: &Git<'_>,
+    moves: &Moves<'_>,
+    moving: &[&Move],
+) -> Result<Option<String>, Problem> {
     // Files that git was told not to look at would be missing from the record.
     let mut names = Vec::new();
     for change in moving.iter().filter(|change| change.indexed.is_some()) {
@@ -159,27 +164,37 @@ fn record_edits(git: &Git<'_>, moving: &[&Move]) -> Result<Option<String>, Probl
     for flag in ["--no-assume-unchanged", "--no-skip-worktree"] {
         git.check_with_input(&["update-index", flag, "-z", "--stdin"], Some(names.clone()))?;
     }
-    let (git, _index) = without_unreadable(git)?;
+    let data = Vec::from_iter(moves.staying.iter().copied().filter(|it| it.written.is_some()));
+    let (git, _index) = blind_to(git, &data)?;
     let made = git.check(&["stash", "create", "local work that renew moved aside"])?;
     let commit = made.text().trim().to_owned();
     Ok((!commit.is_empty()).then_some(commit))
 }
 
-/// A git that does not look at the files that it may not read: one of them would fail the whole
-/// stash. It works on a copy of the index, in the returned folder.
-fn without_unreadable<'g>(git: &Git<'g>) -> Result<(Git<'g>, Option<TempDir>), Problem> {
+/// A git that does not look at some `data`, nor at the files that it may not read: one of those would fail
+/// the whole stash. It works on a copy of the index, in the returned folder.
+fn blind_to<'g>(git: &Git<'g>, data: &[&Move]) -> Result<(Git<'g>, Option<TempDir>), Problem> {
     let entries = git.check(&["ls-files", "-z"])?.stdout;
     let names = entries.split(|byte| *byte == 0).filter(|name| !name.is_empty());
-    let unreadable =
+    let mut unseen =
         git.files().denied(&git.top, names.map(OsStr::from_bytes).collect(), Need::Read);
+    unseen.extend(data.iter().map(|change| change.name.as_os_str()));
     let mut blind = git.clone();
-    if unreadable.is_empty() {
+    if unseen.is_empty() {
         return Ok((blind, None));
     }
     let (tree, dir) = (git.check(&["write-tree"])?.text(), git.temp_dir()?);
     blind.env.push(("GIT_INDEX_FILE".to_owned(), dir.path().join("index")));
     blind.check(&["read-tree", tree.trim()])?;
-    let feed = unreadable.iter().flat_map(|name| [name.as_bytes(), b"\0"].concat()).collect();
+    // Somebody may have staged the data. And a stash adds a file again that has just left the index.
+    let mut versions = Vec::new();
+    for Move { name, to, indexed, .. } in data {
+        if let Some(Blob { mode, oid }) = to.as_ref().or(indexed.as_ref()) {
+            push_entry(&mut versions, mode, oid, name);
+        }
+    }
+    index::update(&blind, versions)?;
+    let feed = unseen.iter().flat_map(|name| [name.as_bytes(), b"\0"].concat()).collect();
     blind.check_with_input(&["update-index", "--assume-unchanged", "-z", "--stdin"], Some(feed))?;
     Ok((blind, Some(dir)))
 }

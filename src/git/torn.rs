@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use super::handle::Git;
 use super::moves::Move;
-use super::objects::{Blob, LINK, SUBMODULE};
+use super::objects::Blob;
 use super::partial_checkout::is_beginning_of;
 use crate::problem::Problem;
 
@@ -30,8 +30,9 @@ pub(crate) fn among(
     let mut suspects: Vec<(&Move, &Blob, u64)> = Vec::new();
     for change in differences.iter().filter(|it| it.changes_file() && !it.path.contains('\n')) {
         let blob = change.to.as_ref().or(change.indexed.as_ref());
-        if let Some(blob) = blob.filter(|blob| blob.mode != LINK && blob.mode != SUBMODULE)
+        if let Some(blob) = blob.filter(|blob| blob.is_file())
             && !change.is_ceded
+            && change.written.is_none()
             && let Ok(meta) = git.top.join(&change.name).symlink_metadata()
             && meta.is_file()
             && meta.len().is_multiple_of(PAGE_BYTES)

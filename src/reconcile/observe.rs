@@ -41,6 +41,7 @@ use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
+use crate::reconcile::model::inside;
 use crate::reconcile::stack::Stacks;
 use crate::reconcile::stack::builds::Sources;
 use crate::state::{Record, ServiceRecord, torn_files};
@@ -174,7 +175,7 @@ pub fn observe(
             state,
             image_id: container.image_id.0.clone(),
             definition,
-            mounts: mounts_of(cx, &record, container, &abandoned),
+            mounts: mounts_of(cx, desired, &record, container, &abandoned),
             working_dir: elsewhere::directory_of(container, &record),
             joins,
             lost_networks,
@@ -295,6 +296,7 @@ fn abandoned_additions(desired: &Desired, record: &Record, containers: &[Contain
 /// The mounts of a container that the data guard checks.
 fn mounts_of(
     cx: &Context<'_>,
+    desired: &Desired,
     record: &Record,
     container: &Container,
     abandoned: &Keys,
@@ -302,9 +304,16 @@ fn mounts_of(
     if abandoned.contains(&container.key()) {
         return Vec::new();
     }
-    let known = record.service(&container.key());
-    let none = BTreeMap::new();
+    let (key, top) = (container.key(), cx.git.top());
+    let mut files = record.service(&key).map(|known| known.files.clone()).unwrap_or_default();
+    if let Some(declared) = desired.service(&key) {
+        // A tracked file that has been written would stay behind like any other data.
+        let moving = mounts::given_another_source(&container.mounts, &declared.mounts);
+        for path in moving.filter_map(|source| inside(source.to_str()?, top)) {
+            files.retain(|file, _| *file != path || !cx.worktree.diff().is_data(file));
+        }
+    }
     let mut own = container.mounts.clone();
     own.retain(|mount| !Path::new(&mount.source).starts_with(cx.state.opened()));
-    mounts::observed(&own, cx.git.top(), known.map_or(&none, |known| &known.files))
+    mounts::observed(&own, top, &files)
 }

@@ -7,6 +7,7 @@ pub mod removed_services;
 pub mod round;
 mod runs;
 pub mod syncing;
+mod unrecorded;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -105,6 +106,7 @@ pub fn plan_choice(
     let state = removed_services::under_former_names(request.config)?;
     let compose = clients.compose()?;
     let worktree = Worktree::new(clients, request.config, &state, git, None, choice);
+    unrecorded::learn_mounts(&worktree);
     Ok(preview(&Context::new(worktree, &compose), request, RunKind::PushPlan, None))
 }
 
@@ -194,7 +196,9 @@ pub fn with_preview_context<T>(
     let wanted = fetched.as_ref().map_or(last, |fetched| &fetched.target);
     let choice = target::choose(config, &state, reader, &position, wanted.clone(), None)?;
     let compose = clients.compose()?;
-    let cx = Context::new(Worktree::new(clients, config, &state, reader, None, &choice), &compose);
+    let worktree = Worktree::new(clients, config, &state, reader, None, &choice);
+    unrecorded::learn_mounts(&worktree);
+    let cx = Context::new(worktree, &compose);
     Ok(inspect(&cx, fetch_error))
 }
 

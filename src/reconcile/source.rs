@@ -14,6 +14,8 @@ pub mod pushed;
 pub mod repository;
 pub mod target;
 mod torn;
+pub mod tree_diff;
 pub mod unmoved;
 pub mod validate;
 pub mod worktree;
+pub mod writable;

@@ -16,7 +16,7 @@ use crate::decide::plan::{Desired, Lifetime, ServiceKey};
 use crate::docker::engine::{Container, Shown, State};
 use crate::docker::reference::Reference;
 use crate::docker::temporary_name::is_temporary;
-use crate::git::{Commit, differences};
+use crate::git::Commit;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::model::likeness::is_comparable;
@@ -240,8 +240,9 @@ impl StackTakeover<'_> {
 
     /// Returns true if the working tree has those paths as a commit does.
     fn is_on_disk(&self, commit: &Commit) -> Result<bool, Problem> {
-        let moves = differences::list(self.cx.git, commit)?.into_iter();
-        let other = Unmoved(moves.filter(|it| it.changes_file()).map(|it| it.path).collect());
+        let moves = self.cx.worktree.diff().differences_from(commit)?;
+        let other = moves.iter().filter(|it| it.changes_file()).map(|it| it.path.clone());
+        let other = Unmoved(other.collect());
         Ok(!self.files_behind().any(|path| other.touches(path)))
     }
 

@@ -56,6 +56,9 @@ pub(crate) struct Compared {
     /// The compose files in use that only this host has.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub overrides: BTreeSet<String>,
+    /// The tracked files that have been written in a writable mount.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub written_files: BTreeSet<String>,
     /// The cause of each refusal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refusals: Vec<(ServiceKey, String)>,

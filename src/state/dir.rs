@@ -31,6 +31,7 @@ const FILES: &[&str] = &[
     "failed-download.json",
     "torn-files.json",
     "ceded-files.json",
+    "written-files.json",
     "start-outage.json",
     "folders.json",
     "left-running.json",

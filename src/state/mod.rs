@@ -73,6 +73,7 @@ mod stored_key;
 pub(crate) mod succession;
 pub(crate) mod torn_files;
 mod unchecked_images;
+pub(crate) mod written_files;
 
 pub use attempt::Attempt;
 pub use builds::{BaseImages, BuildParts, BuiltImage, Recipe};

@@ -137,6 +137,9 @@ impl ServiceRecord {
     /// The key of a service's definition that has the id of each image that it mounts, by source.
     pub(crate) const MOUNTED_IMAGES: &str = "x-mounted-images";
 
+    /// The end of the id of an executable in [`ServiceRecord::files`].
+    pub(crate) const PROGRAM: &str = "+x";
+
     /// Lists source and id of the images that its containers mount.
     pub(crate) fn mounted_images(&self) -> impl Iterator<Item = (&str, &str)> {
         let all =

@@ -22,6 +22,10 @@ pub(crate) struct AnswersPart<'s> {
     /// The compose files in use that only this host has; absent if there are none.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     overrides: &'s BTreeSet<String>,
+    /// The tracked files that [have been written](rules/git.md#a-file-that-a-container-writes) in a writable
+    /// mount, and keep this host's content; absent if there are none.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    written_files: &'s BTreeSet<String>,
     /// What a run is doing now.
     deployment: Option<DeploymentPart<'s>>,
 }
@@ -84,6 +88,7 @@ impl<'s> AnswersPart<'s> {
             health: service.health().name(),
             compose_services: service.all().into_iter().filter_map(part).collect(),
             overrides: &service.overrides,
+            written_files: &service.written_files,
             deployment: deployment
                 .map(|(it, progress)| DeploymentPart { progress, steps: &it.steps }),
         }

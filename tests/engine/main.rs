@@ -102,6 +102,9 @@ mod git {
     pub mod commit_cost;
     pub mod repository;
     pub mod signatures;
+    #[allow(dead_code, reason = "as above")]
+    mod written;
+    mod written_files;
 }
 mod handover {
     mod main_cases;

@@ -117,6 +117,8 @@ mod git {
     mod ceding;
     pub mod large_repository;
     pub mod unreadable_files;
+    mod written;
+    mod written_cases;
 }
 mod handover {
     pub mod data;

@@ -155,8 +155,8 @@ causes! {
         OutsideSparse = "outside_sparse_checkout" in Resolve: "`git sparse-checkout add PATH`";
         /// A tracked file that compose reads is over 1 MiB.
         InputTooLarge = "input_too_large" in Resolve: "Split it, or keep it outside git.";
-        /// The commit adds a path that exists untracked, also one that [had left git](rules/git.md#taking-a-file-out-of-git).
-        UntrackedInTheWay = "untracked_in_the_way" in Fetch: "Move that file away, or take it out of git.";
+        /// The commit adds a path that exists untracked, also one that [had left git](rules/git.md#taking-a-file-out-of-git), or changes [a file that a container has written](rules/git.md#a-file-that-a-container-writes).
+        UntrackedInTheWay = "untracked_in_the_way" in Fetch: "Move that file away, or take it out of git. `renew accept` lets git replace a written one.";
         /// The clone lacks the commit.
         CommitGone = "commit_gone" in Rollback: "Push a good commit.";
         /// The owner of the tree may not read or replace a tracked file, [as after a container's `chown`](troubleshooting.md#a-container-that-takes-over-tracked-files).

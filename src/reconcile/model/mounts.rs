@@ -80,12 +80,15 @@ pub(super) fn host_path<'m>(model: Model<'m>, mount: &'m Value) -> Option<&'m st
 
 /// Lists the host paths that the services can write, through binds or volumes backed by a folder.
 pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
+    model.services().flat_map(|(_, service)| writable_by(model, service)).collect()
+}
+
+/// The same for one service.
+pub fn writable_by(model: Model<'_>, service: &Value) -> Vec<PathBuf> {
     let mut paths = Vec::new();
-    for (_, service) in model.services() {
-        for volume in service["volumes"].as_array().into_iter().flatten() {
-            if let Some(path) = host_path(model, volume).filter(|_| volume["read_only"] != true) {
-                paths.push(real(Path::new(&plain(path))));
-            }
+    for volume in service["volumes"].as_array().into_iter().flatten() {
+        if let Some(path) = host_path(model, volume).filter(|_| volume["read_only"] != true) {
+            paths.push(real(Path::new(&plain(path))));
         }
     }
     paths

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::FileTypeExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::decide::plan::{
-    ContainerFact, ContainerState, Desired, ImageFact, Mount, MountSource, ServiceKey,
+    ContainerFact, ContainerState, Desired, ImageFact, Mount, MountSource, Mounts, ServiceKey,
 };
 use crate::docker::engine;
 use crate::problem::Problem;
@@ -41,6 +41,19 @@ pub fn observed(
         found.push(Mount { target: clean(&mount.destination), source });
     }
     found
+}
+
+/// The host paths of the writable `mounts` of a container in whose place git has `declared` something else.
+pub fn given_another_source(
+    mounts: &[engine::ContainerMount],
+    declared: &Mounts,
+) -> impl Iterator<Item = PathBuf> {
+    let binds = mounts.iter().filter(|mount| mount.writable && mount.kind == "bind");
+    binds.filter_map(|mount| {
+        let path = real(Path::new(&mount.source));
+        let same = MountSource::Bind(path.to_string_lossy().into_owned());
+        (*declared.declared.get(&clean(&mount.destination))? != same).then_some(path)
+    })
 }
 
 fn holds_no_data(path: &Path, top: &Path, files: &BTreeMap<String, String>) -> bool {

@@ -10,7 +10,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::run::resolve_only;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::networks;
+use crate::reconcile::run::targets::{networks, written_files};
 use crate::reconcile::stack::containment::not_allowed;
 use crate::secrets::{self, hide};
 use crate::state::commits;
@@ -95,12 +95,14 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let memory = target.stacks.memory(&observation.record);
     let actions = wanted(&target.desired, &memory, &observation.observed);
     let mut found = dangers(&target.desired, &memory, &observation.observed);
+    found.extend(written_files::dangers(scope, &target));
     let left = actions
         .iter()
         .filter_map(|it| networks::left_behind(&target.desired, &observation, &it.key()));
     let left_networks = Vec::from_iter(left);
     let applies = |danger: &Danger| match danger.kind {
         DangerKind::ProjectMismatch => true,
+        _ if Danger::names_written_file(&danger.fingerprint) => true,
         // It can be accepted before any change is refused for it.
         DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
         _ => left_networks.contains(danger) || actions.iter().any(|it| danger.is_caused_by(it)),

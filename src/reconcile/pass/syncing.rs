@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use super::runs::Runs;
 use super::{
     PassRequest, Restart, Synced, git_deadline, head, removed_services, repository, stopped,
+    unrecorded,
 };
 use crate::config::Config;
 use crate::docker::compose::Compose;
@@ -265,6 +266,7 @@ impl Pass {
             target::fetch_and_choose(clients, config, &state, &repository, &lock)?;
         let compose = clients.compose()?;
         let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
+        unrecorded::learn_mounts(&worktree);
         let fallback;
         let (worktree, config_moved) = match repository
             .with_repair(&lock, |_| worktree.follow_branch(&lock, refuse_redirected_mounts))

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::decide::plan::{
-    Action, Desired, Reason, ServiceKey, Step, dangers, moves_mount_of, withholds,
+    Action, Danger, Desired, Reason, ServiceKey, Step, dangers, moves_mount_of, withholds,
 };
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::topology::follow_volume_names;
@@ -26,12 +26,13 @@ pub fn refuses(
 }
 
 /// Returns the acceptances whose danger still exists after a run. The others were used up, or no
-/// longer match git or the containers.
+/// longer match git or the containers. The planner does not know the dangers to `written` files.
 pub fn still_accepted(
     record: &Record,
     stacks: &Stacks,
     desired: &Desired,
     observation: &Observation,
+    written: Vec<Danger>,
 ) -> BTreeSet<String> {
     if record.accepted.is_empty() || stacks.fallen_back.is_some() {
         return record.accepted.clone();
@@ -41,7 +42,8 @@ pub fn still_accepted(
         follow_volume_names(stack, &mut compared);
     }
     let found = dangers(desired, &stacks.memory(&compared), &observation.observed);
-    let found: BTreeSet<String> = found.into_iter().map(|danger| danger.fingerprint).collect();
+    let found: BTreeSet<String> =
+        found.into_iter().chain(written).map(|danger| danger.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
 }
 

@@ -18,7 +18,7 @@ pub struct Obstacles<'a> {
     pub vetoes: &'a Vetoes,
     /// Files that did not move.
     pub unmoved: &'a Unmoved,
-    /// Ceded files that git tracks again. The host has them, although no record does.
+    /// Files of the host for which git has other content. They are there, although no record may have them.
     pub contested: &'a Unmoved,
     /// The state that the stacks declare.
     pub desired: &'a Desired,

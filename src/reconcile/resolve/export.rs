@@ -37,7 +37,7 @@ use surroundings::Surroundings;
 use trail::Trail;
 
 /// The suffix that marks an executable file in [`Export::mount_ids`].
-pub const PROGRAM: &str = "+x";
+pub const PROGRAM: &str = crate::state::ServiceRecord::PROGRAM;
 
 /// A commit in a folder of its own.
 pub struct Export {

@@ -248,6 +248,8 @@ fn store_attempt(
             false => accepted::end_used_mounts(&mut begun, &key),
         }
     }
+    // Nobody has agreed to give up what the old version writes after a rollback.
+    begun.accepted.retain(|accepted| !scope.cx.worktree.diff().has_used(accepted));
     begun.pending.networks.clone_from(&todo.extra_networks);
     begun.local_url_answered = plan.gate(scope).answered();
     let comparison = Comparison::new(plan, record);

@@ -27,6 +27,7 @@ mod tied;
 mod unpulled;
 mod versions;
 pub mod waits;
+pub mod written_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -80,7 +81,7 @@ pub struct Target {
     pub question: approval::Question,
     /// The references of the mounted images that a dry run would pull.
     to_be_pulled: BTreeSet<String>,
-    /// The files of the host that it tracks again, with other content.
+    /// The files of the host for which it has other content.
     pub contested: Unmoved,
     /// What the latest observation says of changed networks.
     pub network_facts: networks::NetworkFacts,
@@ -121,10 +122,12 @@ impl Target {
         if let Some(problem) = stacks.fallen_back.as_ref().filter(|_| record.projects.is_empty()) {
             return Err(problem.clone());
         }
+        cx.worktree.diff().learn_mounts(scope.name(), stacks.writable(), stacks.inputs());
+        cx.worktree.diff().learn_consents(scope.name(), &record.accepted);
         let mut target = Target {
             service: Arc::clone(service),
             directories: folders::with_former(scope, &stacks, record),
-            contested: cx.worktree.contested(),
+            contested: cx.worktree.contested(scope.name()),
             exposures: exposure::exposures(cx, &stacks.list),
             stacks,
             desired: Desired::default(),

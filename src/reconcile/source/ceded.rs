@@ -102,7 +102,7 @@ impl Ceded {
 }
 
 /// Returns true for a file that is named like `compose.yaml` or `docker-compose.prod.yml`, or that a service lists.
-fn has_compose_name(config: &Config, git: &Git<'_>, path: &Path) -> bool {
+pub(super) fn has_compose_name(config: &Config, git: &Git<'_>, path: &Path) -> bool {
     let mut listed = config.services.iter().flat_map(|service| service.stacks.iter().flatten());
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     is_yaml(path) && name.trim_start_matches("docker-").starts_with("compose.")

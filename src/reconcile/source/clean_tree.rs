@@ -4,15 +4,15 @@
 use crate::config::Config;
 use crate::git::{self, Commit, Git, TreePosition, fingerprint};
 use crate::state::clean_tree::{self, CleanTree};
-use crate::state::{StateDir, commits};
+use crate::state::{StateDir, commits, written_files};
 use crate::sys::clock::Clock;
 
 /// Returns the position of a working tree that is untouched since [`remember`], or that
 /// `git status` shows as clean and up to date. The tree id comes from the state.
 pub fn position(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosition> {
     let (remote, branch) = (&config.repo.remote, &config.repo.branch);
-    // Read the state first: without it, running `git status` is useless.
-    let (id, tree) = commits::head(state)?;
+    // Read the state first: without it, or with a written file, running `git status` is useless.
+    let (id, tree) = commits::head(state).filter(|_| written_files::load(state).is_empty())?;
     let head = Commit { id, tree };
     let is_untouched = clean_tree::load(state, &head.id).is_some_and(|clean| {
         fingerprint::take(git, remote, branch, &head, &clean.paths) == clean.fingerprint

@@ -6,13 +6,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::target::config_path;
+use super::writable::WritableMounts;
 use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
+use crate::docker::engine::ContainerMount;
 use crate::git::{Git, Move};
 use crate::maps::IntoMap;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::inside;
 use crate::reconcile::model::sharing::named_parents;
-use crate::state::{Record, StateDir, known_services, left_running};
+use crate::state::{Record, StateDir, known_services, left_running, written_files};
+use crate::sys::fs::real;
 
 /// The owners of paths and compose services.
 #[derive(Debug, Clone, Default)]
@@ -31,6 +35,8 @@ pub struct Ownership {
     config: Option<PathBuf>,
     /// The paths that containers of removed services mount. They move only with another service.
     kept: BTreeSet<String>,
+    /// The paths that containers can write.
+    writable: Arc<WritableMounts>,
 }
 
 /// A mounted path whose new content was part of a failed change.
@@ -90,8 +96,10 @@ impl Ownership {
             &config.identifying_files(),
             &config.heirs(),
         );
+        let (mut writable, mut released) = (WritableMounts::default(), BTreeMap::new());
         for name in former.removed.iter().filter(|name| config.service(name).is_none()) {
             let record = state.record(name).unwrap_or_default();
+            writable.add_recorded(name, &record, git.top());
             all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
         }
         for service in config.here() {
@@ -103,11 +111,18 @@ impl Ownership {
             all.add_parents(name, &record);
             // After a rollback, the release mounts files that git may have dropped.
             let mounted = record.services().flat_map(|(_, past)| past.files.keys().cloned());
-            all.add(name, mounted.collect());
+            let mounted = BTreeSet::from_iter(mounted);
+            all.add(name, mounted.clone());
+            released.insert(name, mounted);
+            writable.add_recorded(name, &record, git.top());
             let Record { mut paths, projects, attempts, .. } = record;
             if paths.is_empty() {
                 paths = folders(service, git.base());
-                paths.extend(mounted_from(clients, &paths, git.top()));
+                let mounts = mounts_from(clients, &paths, git.top());
+                paths.extend(mounts.iter().filter_map(|mount| inside(&mount.source, git.top())));
+                let sources =
+                    mounts.iter().filter(|it| it.writable).map(|it| real(it.source.as_ref()));
+                writable.add(name, sources, git.top());
             }
             all.add(name, paths);
             for (project, past) in projects {
@@ -123,7 +138,10 @@ impl Ownership {
                 }
             }
         }
-        all
+        writable.add_former(written_files::load(state), |service, path| {
+            released.get(service).is_some_and(|mounted| covers(mounted, path))
+        });
+        Ownership { writable: Arc::new(writable), ..all }
     }
 
     /// Returns a copy without the paths of other services, for a run that moves nothing.
@@ -132,8 +150,33 @@ impl Ownership {
         let used = [(service.to_owned(), self.paths(service))].into_map();
         let (recorded, failed) = (Arc::clone(&self.recorded), Arc::clone(&self.failed));
         let (begun, config) = (Arc::clone(&self.begun), self.config.clone());
-        let parents = Arc::clone(&self.parents);
-        Ownership { used, recorded, begun, parents, failed, config, kept: BTreeSet::new() }
+        let (parents, writable) = (Arc::clone(&self.parents), self.writable());
+        Ownership {
+            used,
+            recorded,
+            begun,
+            parents,
+            failed,
+            config,
+            kept: BTreeSet::new(),
+            writable,
+        }
+    }
+
+    /// The paths that containers can write.
+    pub fn writable(&self) -> Arc<WritableMounts> {
+        Arc::clone(&self.writable)
+    }
+
+    /// As [`WritableMounts::add`].
+    pub fn add_writable(&mut self, service: &str, sources: Vec<PathBuf>, top: &Path) {
+        // The runs of a round share the list, and a settled one has nothing to add.
+        for source in sources {
+            let path = inside(&source.to_string_lossy(), top);
+            if path.is_some_and(|path| !self.writable.writers(&path).contains(service)) {
+                Arc::make_mut(&mut self.writable).add(service, [source], top);
+            }
+        }
     }
 
     /// Notes the containers with which those of a record share something.
@@ -244,12 +287,13 @@ fn folders(service: &Service, base: &Path) -> BTreeSet<String> {
     folders
 }
 
-/// The paths of the tree at `top` that are mounted by the containers which compose has made in `folders`.
-fn mounted_from(clients: &Clients<'_>, folders: &BTreeSet<String>, top: &Path) -> Vec<String> {
-    let in_tree =
-        |path: &String| Some(Path::new(path).strip_prefix(top).ok()?.to_str()?.to_owned());
+/// The mounts of the containers which compose has made in some `folders` of the tree at `top`.
+fn mounts_from(
+    clients: &Clients<'_>,
+    folders: &BTreeSet<String>,
+    top: &Path,
+) -> Vec<ContainerMount> {
     // An engine that does not answer fails the runs.
     let made_in = |folder| clients.engine().ok()?.made_in(&top.join(folder)).ok();
-    let mounts = folders.iter().filter_map(made_in).flatten().flat_map(|it| it.mounts);
-    mounts.filter_map(|mount| in_tree(&mount.source)).filter(|path| !path.is_empty()).collect()
+    folders.iter().filter_map(made_in).flatten().flat_map(|it| it.mounts).collect()
 }

@@ -31,6 +31,8 @@ pub struct TargetChoice {
     pub target: Commit,
     /// The paths in which the working tree differs from the target, if already listed.
     pub differences: Option<Arc<Vec<Move>>>,
+    /// The written files, once they have been taken out of those paths.
+    pub(crate) kept: Option<Arc<Vec<Move>>>,
     /// The reason why the newest commit was not chosen.
     pub refused: Option<Problem>,
     /// The paths of the target, if validation had to list them.
@@ -71,7 +73,16 @@ impl TargetChoice {
         let (position, fallback) = (position.clone(), fallback.cloned());
         let (differences, listing, refused) = (None, None, Some(refused));
         let ceded = Arc::new(Ceded::stored(state));
-        Ok(TargetChoice { position, target, differences, refused, listing, ceded, fallback })
+        Ok(TargetChoice {
+            position,
+            target,
+            differences,
+            kept: None,
+            refused,
+            listing,
+            ceded,
+            fallback,
+        })
     }
 }
 
@@ -256,6 +267,7 @@ pub fn choose_commit(
         position,
         target: wanted,
         differences,
+        kept: None,
         refused: None,
         listing,
         ceded,

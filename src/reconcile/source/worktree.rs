@@ -14,9 +14,10 @@ use super::clean_tree;
 use super::path_owners::{FailedFile, Ownership, overlaps};
 use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
+use super::tree_diff::{DiffMemory, Differences, TreeDiff};
 use super::unmoved::Unmoved;
 use crate::config::{Config, Service};
-use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
+use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition, Written};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::clients::Clients;
 use crate::state::{Record, StateDir, torn_files};
@@ -77,14 +78,14 @@ pub struct Worktree<'a> {
     pub choice: &'a TargetChoice,
     position: RefCell<TreePosition>,
     ownership: RefCell<Ownership>,
-    differences: RefCell<Option<Arc<Vec<Move>>>>,
+    diff: RefCell<DiffMemory>,
 }
 
 /// The knowledge of a [`Worktree`], kept while its pass waits.
 pub struct TreeMemory {
     position: TreePosition,
     ownership: Ownership,
-    differences: Option<Arc<Vec<Move>>>,
+    diff: DiffMemory,
 }
 
 impl<'a> Worktree<'a> {
@@ -120,21 +121,21 @@ impl<'a> Worktree<'a> {
             choice,
             position: RefCell::new(choice.position.clone()),
             ownership: RefCell::new(ownership),
-            differences: RefCell::new(choice.differences.clone()),
+            diff: RefCell::new(DiffMemory::of(choice)),
         }
     }
 
     /// Ends the borrows, and keeps what has been learned.
     pub fn into_memory(self) -> TreeMemory {
-        let (ownership, differences) = (self.ownership.take(), self.differences.take());
-        TreeMemory { position: self.position.into_inner(), ownership, differences }
+        let (ownership, diff) = (self.ownership.take(), self.diff.take());
+        TreeMemory { position: self.position.into_inner(), ownership, diff }
     }
 
     /// Continues where an earlier value for the same choice ended.
     pub fn recall(&self, memory: TreeMemory) {
         self.position.replace(memory.position);
         self.ownership.replace(memory.ownership);
-        self.differences.replace(memory.differences);
+        self.diff.replace(memory.diff);
     }
 
     /// Returns the position of the tree after the moves so far.
@@ -149,7 +150,8 @@ impl<'a> Worktree<'a> {
     pub fn remaining(&self) -> Result<TargetChoice, Problem> {
         let mut choice = self.choice.clone();
         choice.position = self.position();
-        (choice.differences, choice.listing) = (Some(self.differences()?), None);
+        let Differences { moves, kept } = self.diff().get()?;
+        (choice.differences, choice.kept, choice.listing) = (Some(moves), Some(kept), None);
         Ok(choice)
     }
 
@@ -157,9 +159,15 @@ impl<'a> Worktree<'a> {
     pub fn remember_if_clean(&self) {
         let TreePosition { head, upstream, .. } = &self.position();
         let has_arrived = *head == self.choice.target && upstream.as_ref() == Some(head);
-        if has_arrived && self.differences().is_ok_and(|moves| moves.is_empty()) {
+        if has_arrived && self.diff().get().is_ok_and(|it| it.all().next().is_none()) {
             clean_tree::remember(self.config, self.state, self.git, head, self.clients.clock);
         }
+    }
+
+    /// The comparison with the target.
+    pub fn diff(&self) -> TreeDiff<'_> {
+        let Worktree { config, state, git, choice, ownership, diff, .. } = self;
+        TreeDiff { config, state, git, choice, ownership, memory: diff }
     }
 
     /// Returns the owners of paths and compose services.
@@ -183,7 +191,8 @@ impl<'a> Worktree<'a> {
     /// # Errors
     /// Fails if `check` refuses, an untracked file is in the way, or git fails.
     pub fn follow_branch(&self, lock: &Lock, check: MoveCheck) -> Result<bool, Problem> {
-        let changes = self.differences()?;
+        let Differences { moves: changes, kept } = self.diff().get()?;
+        self.diff().store_written(lock);
         if let Some(repository) = &self.repository {
             let commits = [&self.choice.position.head, &self.choice.target];
             repository.witness(lock).find(&changes, commits);
@@ -191,8 +200,8 @@ impl<'a> Worktree<'a> {
         let (free, mut staying): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.ownership.borrow().is_free(change));
         let (denied, moving): (Vec<&Move>, Vec<&Move>) =
-            free.into_iter().partition(|change| change.is_denied);
-        staying.extend(&denied);
+            free.into_iter().partition(|change| change.cannot_move());
+        staying.extend(denied.iter().copied().chain(kept.iter()));
         let config = target::config_path(self.config, self.git);
         let config_moves =
             moving.iter().any(|change| config.as_deref() == Some(Path::new(&change.path)));
@@ -203,13 +212,16 @@ impl<'a> Worktree<'a> {
         if let Some(change) = denied.first().filter(|_| behind) {
             let why = match change.is_contested() {
                 true => "it had left git, and this host has other content",
+                false if change.written.is_some() => "it was written on this host",
                 false => "the tree's owner may not read or replace it",
             };
             log::warn!("{} does not follow git: {why}", change.path);
         }
-        if behind || !moving.is_empty() || !self.choice.ceded.leaving.is_empty() {
+        let removed = self.diff().written_where(|written| written == Written::Removed);
+        let cedes = !removed.is_empty() || !self.choice.ceded.leaving.is_empty();
+        if behind || !moving.is_empty() || cedes {
             check(self, &self.choice.target, &moving)?;
-            self.cede(lock)?;
+            self.cede(lock, &removed)?;
             let saved = self.move_tree(self.git, &moving, &staying)?;
             self.report_saved_work(lock, saved, None);
         }
@@ -241,10 +253,10 @@ impl<'a> Worktree<'a> {
         Ok(Unmoved(used.map(|change| change.path.clone()).collect()))
     }
 
-    /// Selects the `unmoved` paths that cannot move.
-    pub(crate) fn denied(&self, unmoved: &Unmoved) -> Vec<String> {
-        let changes = self.differences().unwrap_or_default();
-        let denied = changes.iter().filter(|it| it.is_denied && unmoved.0.contains(&it.path));
+    /// Selects the `unmoved` paths that a service cannot move.
+    pub(crate) fn denied(&self, service: &str, unmoved: &Unmoved) -> Vec<String> {
+        let changes = self.diff().moves_for(service);
+        let denied = changes.iter().filter(|it| it.cannot_move() && unmoved.0.contains(&it.path));
         denied.map(|change| change.path.clone()).collect()
     }
 
@@ -264,11 +276,10 @@ impl<'a> Worktree<'a> {
         }
         self.recover_checkout()?;
         self.ownership.borrow_mut().add(service.name.as_str(), used.all.clone());
-        let changes = self.differences()?;
-        let (moving, staying): (Vec<&Move>, Vec<&Move>) =
-            changes.iter().partition(|change| self.moves_with(service, moving, change));
+        let changes = self.differences_for(service.name.as_str())?;
+        let due = Vec::from_iter(changes.iter().filter(|it| self.moves_with(service, moving, it)));
         let large = &used.large;
-        if moving.is_empty() && large.is_empty() {
+        if due.is_empty() && large.is_empty() {
             return Ok(());
         }
         let Some(repository) = &self.repository else { return Ok(()) };
@@ -277,8 +288,18 @@ impl<'a> Worktree<'a> {
         if !self.clients.stop.may_change() {
             return Err(Problem::interrupted());
         }
+        // The pulls may have taken minutes.
+        if self.diff().has_writable(&due) {
+            self.diff().forget();
+        }
+        let (changes, kept) =
+            (self.differences_for(service.name.as_str())?, self.diff().get()?.kept);
+        let (moving, mut staying): (Vec<&Move>, Vec<&Move>) =
+            changes.iter().partition(|change| self.moves_with(service, moving, change));
+        staying.extend(kept.iter());
         if !moving.is_empty() {
             check(self, &self.choice.target, &moving)?;
+            self.diff().note_replaced(&moving);
             let saved =
                 repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
             self.report_saved_work(&lock, saved, Some(used));
@@ -296,11 +317,12 @@ impl<'a> Worktree<'a> {
     fn moves_with(&self, service: &Service, moving: &Moving, change: &Move) -> bool {
         self.ownership.borrow().uses(service.name.as_str(), &change.path)
             && moving.includes(&change.path)
-            && !change.is_denied
+            && !change.cannot_move()
     }
 
     /// Restores `paths` from an earlier commit, except those that another service uses. A torn file,
-    /// and one that this service has failed with, is restored all the same. A ceded file stays the host's.
+    /// and one that this service has failed with, is restored all the same. A ceded file stays the host's, and
+    /// so does a written one.
     ///
     /// # Errors
     /// As [`Worktree::follow_branch`], or the commit is not there any more.
@@ -326,17 +348,20 @@ impl<'a> Worktree<'a> {
         let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
         // A later pass may have ceded more while this run was parked.
         let ceded = Ceded::stored(self.state);
-        let changes = ceded.adjust(self.git, changes);
+        let Differences { moves, kept } =
+            self.diff().sort(&target, Arc::new(ceded.adjust(self.git, changes)))?;
+        let changes = self.diff().with_consents(name, moves);
         let (ownership, torn) = (self.ownership.borrow(), torn_files::load(self.state));
         let mut moving = Vec::new();
-        for change in &changes {
+        for change in changes.iter() {
             let is_own = ownership.others(name, &change.path).is_empty()
                 || ownership.has_failed_with(name, &change.path)
                 || torn.iter().any(|file| file.path == change.path && file.is_in(self.git.top()));
             if is_own
-                && !self.is_config(change)
+                && !self.diff().is_config(change)
                 && change.changes_file()
                 && !change.is_ceded
+                && change.written.is_none()
                 && overlaps(paths, &change.path)
             {
                 moving.push(change);
@@ -352,14 +377,15 @@ impl<'a> Worktree<'a> {
         let lock = repository.lock()?;
         check(self, &target, &moving)?;
         let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
-        let moves = Moves { from, target: &target, moving, staying: Vec::new(), save_as };
-        *self.differences.borrow_mut() = None;
+        let staying = changes.iter().chain(kept.iter()).filter(|it| it.written.is_some()).collect();
+        let moves = Moves { from, target: &target, moving, staying, save_as };
+        self.diff().forget();
         let saved = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
         self.report_saved_work(&lock, git::saved::with_submodules(self.git, saved, save_as), None);
         let files = if count == 1 { "file" } else { "files" };
         log::info!("restored {count} {files} from commit {id}; git shows that as a local edit");
-        let behind = self.differences()?;
-        self.move_tree(self.git, &[], &behind.iter().collect::<Vec<_>>())?;
+        let behind = self.diff().get()?;
+        self.move_tree(self.git, &[], &Vec::from_iter(behind.all()))?;
         Ok(())
     }
 
@@ -369,13 +395,9 @@ impl<'a> Worktree<'a> {
             self.repository.filter(|repository| git::partial_checkout::exists(repository.git))
         {
             drop(repository.lock()?);
-            *self.differences.borrow_mut() = None;
+            self.diff().forget();
         }
         Ok(())
-    }
-
-    fn is_config(&self, change: &Move) -> bool {
-        target::config_path(self.config, self.git).as_deref() == Some(Path::new(&change.path))
     }
 
     /// Returns the timestamp under which local work is saved.
@@ -390,7 +412,7 @@ impl<'a> Worktree<'a> {
         staying: &[&Move],
     ) -> Result<Vec<SavedWork>, Problem> {
         // Drop the cache first: the checkout may fail halfway.
-        *self.differences.borrow_mut() = None;
+        self.diff().forget();
         let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
         let target = &self.choice.target;
         let moves =
@@ -408,7 +430,9 @@ impl<'a> Worktree<'a> {
             // Only the branch moved, so the differences can usually be derived without git.
             let remaining: Option<Vec<Move>> =
                 staying.iter().map(|change| change.after_index_update()).collect();
-            *self.differences.borrow_mut() = remaining.map(Arc::new);
+            if let Some(remaining) = remaining {
+                self.diff().assume(remaining);
+            }
         }
         let mut position = self.position.borrow_mut();
         if position.head != *target {
@@ -417,15 +441,14 @@ impl<'a> Worktree<'a> {
         Ok(git::saved::with_submodules(git, saved, save_as))
     }
 
-    /// Returns the paths that differ from the target. They are cached until the next move.
+    /// Returns the paths that are to move to the target.
     fn differences(&self) -> Result<Arc<Vec<Move>>, Problem> {
-        if let Some(known) = self.differences.borrow().as_ref() {
-            return Ok(Arc::clone(known));
-        }
-        let found = git::differences::list(self.git, &self.choice.target)?;
-        let found = Arc::new(self.choice.ceded.adjust(self.git, found));
-        *self.differences.borrow_mut() = Some(Arc::clone(&found));
-        Ok(found)
+        Ok(self.diff().get()?.moves)
+    }
+
+    /// The same for one service, to which a written file is no obstacle if it has a consent.
+    fn differences_for(&self, service: &str) -> Result<Arc<Vec<Move>>, Problem> {
+        Ok(self.diff().with_consents(service, self.differences()?))
     }
 
     /// Returns a note for each changed path that a service shares with others. Such a path moves

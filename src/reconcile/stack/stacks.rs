@@ -3,7 +3,7 @@
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::containment::Contained;
 use super::folders::TargetFiles;
@@ -20,6 +20,7 @@ use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::data::{Data, written_at};
+use crate::reconcile::model::mounts::writable;
 use crate::reconcile::model::{difference, opened};
 use crate::reconcile::resolve::Resolver;
 use crate::reconcile::resolve::decrypt::settings_hash;
@@ -28,6 +29,7 @@ use crate::reconcile::resolve::env_file::Env;
 use crate::reconcile::resolve::plain_files::PlainFiles;
 use crate::reconcile::resolve::reuse::is_current;
 use crate::reconcile::resolve::spec::StackSpec;
+use crate::reconcile::source::tree_diff::written::inputs_of_compose;
 use crate::reconcile::source::worktree::UsedPaths;
 use crate::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
 use crate::sys::sha256::sha256;
@@ -262,6 +264,16 @@ impl Stacks {
             paths.extend(resolved.submodules.iter().cloned());
         }
         paths
+    }
+
+    /// The paths of the host that their containers can write.
+    pub fn writable(&self) -> Vec<PathBuf> {
+        self.list.iter().flat_map(|stack| writable(stack.model())).collect()
+    }
+
+    /// The files of the repository that compose reads for them.
+    pub fn inputs(&self) -> BTreeSet<String> {
+        self.list.iter().flat_map(|stack| inputs_of_compose(&stack.resolved)).collect()
     }
 
     /// Returns the paths that the stacks use of the working tree at `top`.

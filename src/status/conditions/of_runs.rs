@@ -153,9 +153,10 @@ fn refusal(service: &ServiceStatus, message: String, resolution: String) -> Opti
     if is_refused(last) {
         return (last.gate != Known(Gate::Refused)).then(|| part.began(last.since));
     }
-    let is_hidden = last.error.is_some()
-        && last.waits.iter().any(|it| it.reason == Known(Reason::Refused))
-        && service.record.pending.consent.request.is_some();
+    let has_refusal = last.waits.iter().any(|it| it.reason == Known(Reason::Refused))
+        || !service.answers.written_files.is_empty();
+    let is_hidden =
+        last.error.is_some() && has_refusal && service.record.pending.consent.request.is_some();
     is_hidden.then_some(part)
 }
 

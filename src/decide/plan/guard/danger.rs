@@ -80,11 +80,28 @@ impl DangerKind {
 }
 
 impl Danger {
+    /// The first word of the fingerprint of a written file that git would replace. The exported kinds can gain
+    /// none, so it counts as a moved mount.
+    pub(crate) const WRITTEN_FILE: &str = "written_file";
+
+    /// Returns true for such a fingerprint.
+    pub(crate) fn names_written_file(fingerprint: &str) -> bool {
+        fingerprint.starts_with(Danger::WRITTEN_FILE)
+    }
+
+    /// The public word.
+    pub(crate) fn key(&self) -> &'static str {
+        match Danger::names_written_file(&self.fingerprint) {
+            true => Danger::WRITTEN_FILE,
+            false => self.kind.name(),
+        }
+    }
+
     /// Its key and description, with the compose service if it is about one.
     pub(crate) fn describe(&self) -> String {
         let only = self.services.first().filter(|_| self.services.len() == 1);
         let prefix = only.map(|name| format!("{name}: ")).unwrap_or_default();
-        format!("{}: {prefix}{}", self.kind.name(), self.description)
+        format!("{}: {prefix}{}", self.key(), self.description)
     }
 
     /// Returns true if `action` would cause this danger.

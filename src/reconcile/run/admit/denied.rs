@@ -1,17 +1,19 @@
 //! The obstacle of files that cannot follow git: the owner of the tree may not read or replace them, usually
-//! because a container took them over with `chown`, or they had left git and have the host's content. Changes
-//! nothing.
+//! because a container took them over with `chown`, or they have the host's content, since they had left git
+//! or were written here. Changes nothing.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::written_files;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::reconcile::stack::declared;
 use crate::text::sanitize::shell_word;
@@ -27,10 +29,15 @@ pub fn veto(scope: RunScope<'_>, plan: &mut Plan) {
 /// The `actions` that would give such a file to a new version. Healing is never among them.
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked {
     let mut blocked = Blocked::new();
+    if actions.iter().all(|action| action.step == Step::Nothing) {
+        return blocked;
+    }
     let comparison = Comparison::new(plan, &plan.observation.record);
+    // A file may have been written since the target was resolved.
+    let (paths, contested) = (paths(scope, plan), scope.cx.worktree.contested(scope.name()));
     for action in actions {
         let key = action.key();
-        let is_in_the_way = |path: &&String| match plan.target.contested.0.contains(*path) {
+        let is_in_the_way = |path: &&String| match contested.0.contains(*path) {
             true => {
                 (mounts(plan, &key, path) || defines(plan, &key, path))
                     && comparison.is_change(action)
@@ -38,7 +45,7 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked
             false => action.follows() && mounts(plan, &key, path),
         };
         if action.step != Step::Nothing
-            && let Some(path) = paths(scope, plan).iter().find(is_in_the_way)
+            && let Some(path) = paths.iter().find(is_in_the_way)
         {
             blocked.insert(key, problem(scope, plan, path));
         }
@@ -48,7 +55,14 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked
 
 fn paths(scope: RunScope<'_>, plan: &Plan) -> Vec<String> {
     // The step that moves the files reports a failure of git.
-    scope.cx.worktree.denied(&plan.target.unmoved(scope).unwrap_or_default())
+    let (worktree, unmoved) = (&scope.cx.worktree, plan.target.unmoved(scope).unwrap_or_default());
+    let mut paths = worktree.denied(scope.name(), &unmoved);
+    let (written, asked) = (
+        worktree.diff().written_files(scope.name()),
+        written_files::conflicts(scope, &plan.target),
+    );
+    paths.retain(|path| !written.contains(path) || asked.iter().any(|it| it.path == *path));
+    paths
 }
 
 fn mounts(plan: &Plan, key: &ServiceKey, path: &str) -> bool {
@@ -64,6 +78,18 @@ fn defines(plan: &Plan, key: &ServiceKey, path: &str) -> bool {
 
 fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
     let (top, file) = (scope.top(), scope.top().join(path));
+    if scope.cx.worktree.diff().awaits_consent(scope.name(), path) {
+        return Problem::setup(
+            Cause::UntrackedInTheWay,
+            format!("git has other content for {path}, but it was written on this host, and stays"),
+            format!(
+                "revert that change, or take the file out of git (`git rm --cached {}` in your own \
+                 clone); or if git's content is meant, {} lets renew save the host's and replace it",
+                shell_word(path),
+                WayOn::Accept.command(scope.name())
+            ),
+        );
+    }
     if plan.target.contested.0.contains(path) {
         return Problem::setup(
             Cause::UntrackedInTheWay,

@@ -95,6 +95,7 @@ impl Ending<'_> {
             refusals: refused.map(|action| (action.key(), headline(&action.detail))).collect(),
             strangers: containers.filter_map(|it| as_stranger(self.record, it)).collect(),
             overrides: self.overrides(),
+            written_files: self.scope.cx.worktree.diff().written_files(self.scope.name()),
             left_networks: positions.keys().filter_map(|key| self.left_network(key)).collect(),
             may_rest: positions.keys().filter(may_rest).cloned().collect(),
             basis: self.basis(),

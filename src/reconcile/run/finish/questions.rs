@@ -9,6 +9,7 @@ use crate::reconcile::report::Questions;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::written_files;
 use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::pending::PendingChange;
@@ -46,7 +47,8 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     // A run has only one problem, so the failure of a neighbour would hide the line to commit.
     if let Some(request) = new.pending.consent.request.as_ref().filter(|it| it.file.is_some())
         && applied.earlier_request.as_ref() != Some(request)
-        && plan.actions.iter().any(|action| action.reason == Reason::Refused)
+        && (plan.actions.iter().any(|action| action.reason == Reason::Refused)
+            || !written_files::conflicts(scope, &plan.target).is_empty())
     {
         tell(Reason::Refused.name(), &request.describe(), Some(EventName::Refused));
     }

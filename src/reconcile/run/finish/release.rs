@@ -22,7 +22,7 @@ use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::ports::Ports;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::{consent, shared_files};
+use crate::reconcile::run::targets::{consent, shared_files, written_files};
 use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::state::{Probation, Record, departed, releases};
@@ -70,7 +70,8 @@ pub fn store(
     report.notes.extend(note_ports(scope, plan, applied, &mut new));
     new.local_url_answered = plan.gate(scope).answered();
     new.delays = backoff::after_run(scope, plan, old, applied);
-    new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation);
+    let written = written_files::dangers(scope, target);
+    new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation, written);
     number_release(scope, plan, old, applied, &mut new);
     consent::settle(scope, &mut new);
     quarantine::carry_over(decision, old, &mut new);

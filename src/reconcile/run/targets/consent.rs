@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::networks::NetworkFacts;
 use super::versions::Versions;
-use super::{Target, listed_ids};
+use super::{Target, listed_ids, written_files};
 use crate::config::stack_settings::IdList;
 use crate::decide::plan::{Action, Danger, DangerKind, ServiceKey, dangers};
 use crate::reconcile::observe::Observation;
@@ -29,7 +29,11 @@ pub fn review(
     record: &mut Record,
 ) -> bool {
     let Consent { request, given, .. } = &record.pending.consent;
-    let is_idle = planned.iter().all(Action::is_idle) && request.is_none() && given.is_none();
+    let mut written = written_files::dangers(scope, target);
+    let is_idle = planned.iter().all(Action::is_idle)
+        && written.is_empty()
+        && request.is_none()
+        && given.is_none();
     // A commit can take back what another has accepted, but not in the middle of that change.
     let is_under_way =
         given.is_some() && record.attempts.values().flatten().any(|(_, it)| !it.ended);
@@ -48,7 +52,9 @@ pub fn review(
     let before = record.accepted.clone();
     let Consent { given, n_ended, used, .. } = record.pending.consent.clone();
     record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.dangers.contains(it)));
-    let refused = if has_say { acceptable(&at, &record.accepted) } else { Vec::new() };
+    written.retain(|danger| !record.accepted.contains(&danger.fingerprint));
+    let refused = has_say.then(|| acceptable(&at, &record.accepted)).flatten();
+    let refused = refused.map(|of_plan| [of_plan, written].concat()).unwrap_or_default();
     let stakes = BTreeSet::from_iter(refused.iter().map(stake_of));
     let given = given.filter(|given| counts(&given.id) && stakes.is_subset(&given.stakes));
 
@@ -95,14 +101,14 @@ fn id_of(scope: RunScope<'_>, record: &Record, stakes: &BTreeSet<String>) -> Str
     listed_ids::id_for(scope, &json!([hostname(), scope.name(), moment, stakes]).to_string())
 }
 
-/// The dangers of git's changes that nobody has `accepted` on the host; none if any of them needs that.
-fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Vec<Danger> {
+/// The dangers of git's changes that nobody has `accepted` on the host; `None` if any of them needs that.
+fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Danger>> {
     let Observation { record, observed, .. } = at.observation;
     let memory = at.stacks.memory(record);
     let mut refused = dangers(at.desired, &memory, observed);
     refused.retain(|danger| !accepted.contains(&danger.fingerprint));
     if refused.is_empty() {
-        return refused;
+        return Some(refused);
     }
     let changes = at.changes(observed);
     refused.retain(|danger| changes.iter().any(|action| danger.is_caused_by(action)));
@@ -119,7 +125,7 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Vec<Danger> {
         DangerKind::ProjectRenamed | DangerKind::ProjectLeft | DangerKind::Network => true,
         _ => false,
     };
-    if refused.iter().all(is_covered) { refused } else { Vec::new() }
+    refused.iter().all(is_covered).then_some(refused)
 }
 
 /// Returns true if git declares another mount at a `target` path than the release has.

@@ -6,21 +6,21 @@ use super::local_work::name_files;
 use super::{MoveCheck, Worktree};
 use crate::config::Service;
 use crate::events::{self, Event};
-use crate::git::{Move, ceding};
+use crate::git::{Move, Written, ceding};
 use crate::problem::Problem;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::ceded_files::{self, CededFile, CededFiles};
 use crate::sys::lock::Lock;
 
 impl Worktree<'_> {
-    /// Takes the files that the target cedes out of the index. They are listed first, so that after a
-    /// kill the next pass finishes the work and does not announce it again.
-    pub(super) fn cede(&self, lock: &Lock) -> Result<(), Problem> {
+    /// Takes the files that the target cedes out of the index, and the `written` ones that it removes. They are
+    /// listed first, so that after a kill the next pass finishes the work and does not announce it again.
+    pub(super) fn cede(&self, lock: &Lock, written: &BTreeSet<String>) -> Result<(), Problem> {
         let ceded = &self.choice.ceded;
-        let stored = ceded_files::load(self.state);
-        let news = self.newly_ceded(&stored);
+        let (stored, leaving) = (ceded_files::load(self.state), &ceded.leaving | written);
+        let news = newly_ceded(&leaving, &stored);
         let mut files = stored.clone();
-        files.retain(|path, _| ceded.paths.contains(path));
+        files.retain(|path, _| ceded.paths.contains(path) || leaving.contains(path));
         for path in &news {
             let services =
                 self.ownership().others("", path).into_iter().map(str::to_owned).collect();
@@ -29,7 +29,7 @@ impl Worktree<'_> {
         if files != stored {
             ceded_files::save(self.state, lock, files)?;
         }
-        if let Some(message) = &describe(&news) {
+        if let Some(message) = &describe(&news, written) {
             // The daemon logs every event by itself.
             if self.repository.is_some_and(|repository| repository.doorbell.is_none()) {
                 log::warn!("{message}");
@@ -37,28 +37,22 @@ impl Worktree<'_> {
             let event = Event::Announcement { reason: "file_kept", message };
             events::publish(self.config, self.clients.clock.now(), None, event);
         }
-        ceding::untrack(self.git, &self.choice.target, &ceded.leaving)
+        ceding::untrack(self.git, &self.choice.target, &leaving)
     }
 
     /// The notice that a sync would give of ceded files.
     pub(super) fn ceding_note(&self) -> Option<String> {
-        describe(&self.newly_ceded(&ceded_files::load(self.state)))
+        let written = self.diff().written_where(|written| written == Written::Removed);
+        let leaving = &self.choice.ceded.leaving | &written;
+        describe(&newly_ceded(&leaving, &ceded_files::load(self.state)), &written)
     }
 
-    fn newly_ceded(&self, stored: &CededFiles) -> Vec<String> {
-        let mut paths = Vec::from_iter(self.choice.ceded.leaving.iter().cloned());
-        paths.retain(|path| stored.get(path).is_none_or(|file| file.saved_in.is_some()));
-        paths
-    }
-
-    /// The ceded files that the target tracks again, with other content than the host has.
-    pub(crate) fn contested(&self) -> Unmoved {
-        if self.choice.ceded.paths.is_empty() {
-            return Unmoved::default();
-        }
-        // An error comes again when the differences are needed.
-        let changes = self.differences().unwrap_or_default();
-        Unmoved(changes.iter().filter(|it| it.is_contested()).map(|it| it.path.clone()).collect())
+    /// The files of the host for which the target has other content: ceded ones that it tracks again, and
+    /// written ones that a service may not replace.
+    pub(crate) fn contested(&self, service: &str) -> Unmoved {
+        let changes = self.diff().moves_for(service);
+        let contested = changes.iter().filter(|it| it.is_contested() || it.written.is_some());
+        Unmoved(contested.map(|change| change.path.clone()).collect())
     }
 
     /// Gives files that git has tracked again back to the host. A rollback would delete them otherwise, since
@@ -84,18 +78,25 @@ impl Worktree<'_> {
             }
         }
         let paths = files.iter().map(|change| change.path.clone()).collect();
-        *self.differences.borrow_mut() = None;
+        self.diff().forget();
         repository.with_repair(&repository.lock()?, |git| {
             ceding::untrack(git, &self.choice.target, &paths)
         })
     }
 }
 
-fn describe(paths: &[String]) -> Option<String> {
+fn newly_ceded(leaving: &BTreeSet<String>, stored: &CededFiles) -> Vec<String> {
+    let is_new = |path: &&String| stored.get(*path).is_none_or(|file| file.saved_in.is_some());
+    leaving.iter().filter(is_new).cloned().collect()
+}
+
+/// Says that some `paths` stay. The `written` ones need not be ignored.
+fn describe(paths: &[String], written: &BTreeSet<String>) -> Option<String> {
     let fate = match paths {
         [] => return None,
         [_] => "it stays on this host as an untracked file",
         _ => "they stay on this host as untracked files",
     };
-    Some(format!("git has removed and ignores {}: {fate}", name_files(paths)))
+    let deed = if written.is_empty() { "removed and ignores" } else { "removed" };
+    Some(format!("git has {deed} {}: {fate}", name_files(paths)))
 }

@@ -21,6 +21,7 @@ impl Worktree<'_> {
             return Vec::new();
         }
         let free = changes.iter().filter(|change| self.ownership.borrow().is_free(change));
+        let free = free.filter(|change| change.written.is_none());
         let mut notes = self.preview_saved_work(free.collect(), None);
         notes.extend(self.ceding_note());
         notes
@@ -33,7 +34,7 @@ impl Worktree<'_> {
         used: &UsedPaths,
         moving: &Moving,
     ) -> Vec<String> {
-        let Ok(changes) = self.differences() else { return Vec::new() };
+        let Ok(changes) = self.differences_for(service.name.as_str()) else { return Vec::new() };
         let own: Vec<&Move> =
             changes.iter().filter(|change| self.moves_with(service, moving, change)).collect();
         match own.is_empty() {

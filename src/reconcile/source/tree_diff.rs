@@ -1,0 +1,120 @@
+//! The paths in which the working tree differs from the target, as a pass knows them between two moves. Moves
+//! nothing.
+
+pub mod written;
+
+use std::cell::{Ref, RefCell};
+use std::path::Path;
+use std::sync::Arc;
+
+use super::path_owners::Ownership;
+use super::target::{self, TargetChoice};
+use crate::config::Config;
+use crate::git::{self, Git, Move};
+use crate::problem::Problem;
+use crate::state::StateDir;
+use written::WrittenMemory;
+
+/// Compares the working tree with the target. It asks git only if its memory has no answer.
+pub struct TreeDiff<'a> {
+    pub(super) config: &'a Config,
+    pub(super) state: &'a StateDir,
+    pub(super) git: &'a Git<'a>,
+    pub(super) choice: &'a TargetChoice,
+    pub(super) ownership: &'a RefCell<Ownership>,
+    pub(super) memory: &'a RefCell<DiffMemory>,
+}
+
+/// What a pass keeps of the comparison.
+#[derive(Default)]
+pub(super) struct DiffMemory {
+    known: Known,
+    written: WrittenMemory,
+}
+
+#[derive(Default)]
+enum Known {
+    #[default]
+    Nothing,
+    /// Git has failed to list the paths.
+    Failed,
+    /// They are as git has listed them, with the data among them.
+    Listed(Arc<Vec<Move>>),
+    Sorted(Differences),
+}
+
+/// The paths in which the working tree differs from a commit.
+#[derive(Clone, Default)]
+pub struct Differences {
+    /// Those that are to move.
+    pub moves: Arc<Vec<Move>>,
+    /// The written files that are right as they are.
+    pub kept: Arc<Vec<Move>>,
+}
+
+impl DiffMemory {
+    /// Begins with what was found when the target was chosen.
+    pub fn of(choice: &TargetChoice) -> DiffMemory {
+        let known = match (choice.differences.clone(), choice.kept.clone()) {
+            (Some(moves), Some(kept)) => Known::Sorted(Differences { moves, kept }),
+            (Some(listed), None) => Known::Listed(listed),
+            (None, _) => Known::Nothing,
+        };
+        DiffMemory { known, ..DiffMemory::default() }
+    }
+}
+
+impl Differences {
+    pub fn all(&self) -> impl Iterator<Item = &Move> {
+        self.moves.iter().chain(self.kept.iter())
+    }
+}
+
+impl TreeDiff<'_> {
+    /// Returns all paths that differ from the target.
+    pub(super) fn get(&self) -> Result<Differences, Problem> {
+        let target = &self.choice.target;
+        let found = match self.replace(Known::Failed) {
+            Known::Sorted(known) => known,
+            Known::Listed(listed) => self.sort(target, listed)?,
+            Known::Nothing | Known::Failed => {
+                let listed = git::differences::list(self.git, target)?;
+                self.sort(target, Arc::new(self.choice.ceded.adjust(self.git, listed)))?
+            }
+        };
+        self.replace(Known::Sorted(found.clone()));
+        Ok(found)
+    }
+
+    /// The same for a mere question, which does not try a failing git again. The error comes when files are
+    /// to move.
+    pub(super) fn get_or_none(&self) -> Differences {
+        if matches!(self.memory.borrow().known, Known::Failed) {
+            return Differences::default();
+        }
+        self.get().unwrap_or_default()
+    }
+
+    /// Has git asked again, because files may have changed.
+    pub(super) fn forget(&self) {
+        self.replace(Known::Nothing);
+    }
+
+    /// Takes this list in place of git's.
+    pub(super) fn assume(&self, listed: Vec<Move>) {
+        self.replace(Known::Listed(Arc::new(listed)));
+    }
+
+    /// Returns true for the configuration file.
+    pub(super) fn is_config(&self, change: &Move) -> bool {
+        target::config_path(self.config, self.git).as_deref() == Some(Path::new(&change.path))
+    }
+
+    fn replace(&self, known: Known) -> Known {
+        std::mem::replace(&mut self.memory.borrow_mut().known, known)
+    }
+
+    fn ownership(&self) -> Ref<'_, Ownership> {
+        self.ownership.borrow()
+    }
+}
