@@ -11,7 +11,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use self::ceded::Ceded;
+use self::ceded::{Ceded, WRITTEN};
 use self::data::Data;
 use super::point::{Point, Route, Source, Victim};
 use super::traps::Traps;
@@ -28,7 +28,7 @@ services:
     image: IMAGES/web:IMAGE
     environment: {TOKEN: \"${TOKEN}\", RELEASE: \"TURN\"}
     WEB_KEYS
-    volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\", \"./kept:/kept:ro\"]
+    volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\", \"./kept:/kept:ro\"WRITABLE]
 ";
 const SIDE: &str = "services:\n  cache:\n    image: IMAGES/cache:1\n    OTHER_KEYS\n";
 
@@ -265,6 +265,8 @@ impl World {
         let app = APP.replace("web:IMAGE", &image).replace("TURN", &turn);
         let web_keys = format!("{web_keys}{}", if self.starts_first { CHECKED } else { "" });
         let app = app.replace("WEB_KEYS", &web_keys).replace("OTHER_KEYS", how);
+        let writable = self.ceded.as_ref().map(|_| format!(", ./{WRITTEN}:/{WRITTEN}"));
+        let app = app.replace("WRITABLE", &writable.unwrap_or_default());
         let app = if self.data.is_some() { self.stack_with_data(push) } else { app };
         let mounted = self.mounted(self.pushes);
         // Remove the files of the previous commit, or each commit would have more effects than the last.

@@ -1,5 +1,5 @@
-//! Two mounted files. Each commit cedes one that the host has edited, and tracks the other again with the
-//! content that the host has.
+//! Three mounted files. Each commit cedes one that the host has edited, and tracks the second again with the
+//! content that the host has. The third stays tracked, and is written in a writable mount.
 
 use std::fs;
 
@@ -7,6 +7,9 @@ use super::{Push, World};
 use crate::support::{Output, Sandbox};
 
 const OF_GIT: &str = "git's";
+
+/// The file that is written.
+pub const WRITTEN: &str = "ledger";
 
 /// The files, as the last commit has them.
 pub struct Ceded {
@@ -16,10 +19,11 @@ pub struct Ceded {
 }
 
 impl Ceded {
-    /// Gives the host a commit that tracks both.
+    /// Gives the host a commit that tracks all.
     pub fn begin(sandbox: &Sandbox) -> Ceded {
         let ceded = Ceded { tracked: "kept/a", ignored: "kept/b", last: Push::Good };
-        sandbox.commit(&[(ceded.tracked, OF_GIT), (ceded.ignored, OF_GIT)], "Files to cede");
+        let files = [ceded.tracked, ceded.ignored, WRITTEN].map(|path| (path, OF_GIT));
+        sandbox.commit(&files, "Files to cede and to write");
         sandbox.host_pull();
         ceded
     }
@@ -34,6 +38,9 @@ impl Ceded {
         self.last = push;
         fs::write(sandbox.host.join(self.tracked), OF_GIT).expect("a file");
         fs::write(sandbox.host.join(self.ignored), of_host(turn)).expect("a file");
+        fs::write(sandbox.host.join(WRITTEN), of_host(turn)).expect("a file");
+        // The next run stores that list again.
+        let _ = fs::remove_file(sandbox.state().join("written-files.json"));
         for reference in own_references(sandbox) {
             sandbox.git(&sandbox.host, &["update-ref", "-d", &reference]);
         }
@@ -69,6 +76,9 @@ impl World {
         let Some(Ceded { tracked, ignored, last }) = self.ceded else { return Ok(()) };
         let in_index = if last == Push::Good { tracked } else { "" };
         let read = |path| fs::read_to_string(self.sandbox.host.join(path)).unwrap_or_default();
+        if read(WRITTEN) != of_host(self.pushes) {
+            return Err(format!("{WRITTEN} has {:?}", read(WRITTEN)));
+        }
         let found = [read(tracked), read(ignored), git(&["ls-files", "kept"])];
         if found != [OF_GIT, &of_host(self.pushes), in_index] {
             return Err(format!("{tracked}, {ignored} and the index have {found:?}"));

@@ -112,7 +112,8 @@ impl World {
             let path = line.rsplit(' ').next().unwrap_or_default();
             let is_mounted =
                 path == "web.conf" || path.starts_with("conf.d/") || path.starts_with("kept/");
-            self.current != self.pushes && (is_mounted || path == "compose.yaml")
+            let is_behind = self.current != self.pushes && (is_mounted || path == "compose.yaml");
+            is_behind || path == super::WRITTEN
         };
         if !status.lines().all(stays) {
             return Err(format!("the tree is not clean: {status}"));
