@@ -5,13 +5,14 @@
 //! finds the containers that mount them, and `members` the ties between those; `survey` chooses what
 //! is copied, by its `obstacles`, and `cover` says so for `doctor`; `copy` takes the snapshot; `traffic` and `neighbours`
 //! see who could write meanwhile; `unattended` judges a change that a kill has left alone; `restore`
-//! exchanges the folders; `moves` follows data that a person has moved; `outside` finds what belongs with a
-//! copy and would not go back with it.
+//! exchanges the folders; `moves` follows data that a person has moved, and `move_over` notes what
+//! was not copied from another directory; `outside` finds what belongs with a copy and would not go back with it.
 
 pub mod candidates;
 pub mod copy;
 pub mod cover;
 pub mod members;
+pub mod move_over;
 pub mod moves;
 pub mod neighbours;
 pub mod obstacles;

@@ -3,6 +3,7 @@
 //! The methods of [`Model`] read no disk. Submodules that do say so in their first lines.
 
 pub mod addresses;
+pub mod binds;
 pub mod build;
 pub mod complete;
 pub mod data;

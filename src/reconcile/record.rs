@@ -5,7 +5,7 @@ pub mod attempt;
 pub mod compared;
 mod deployment;
 pub mod downtime;
-mod elsewhere;
+pub mod elsewhere;
 pub mod explanation;
 mod headline;
 pub mod history;
@@ -394,8 +394,9 @@ pub fn goal(
         .filter(|(_, desired)| desired.project == action.project)
         .find_map(|(stack, desired)| Some((stack, desired.services.get(name)?)))?;
     let goal = declared_record(stack, name, declared, past, unmoved)?;
-    // A rollback brings an old definition back, but not the directory of another tool.
-    let elsewhere = goal.elsewhere.clone().filter(|_| !action.follows());
+    // After a rollback a container belongs to the other directory only if it has a mount there.
+    let stays = !action.follows() || !goal.binds_elsewhere.is_empty();
+    let elsewhere = goal.elsewhere.clone().filter(|_| stays);
     Some(ServiceRecord { elsewhere, ..goal })
 }
 

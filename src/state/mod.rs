@@ -41,6 +41,7 @@ pub mod local_work;
 mod locks;
 pub(crate) mod manifests;
 mod memory;
+pub(crate) mod move_over;
 mod order;
 pub mod pass_problems;
 pub mod pause;

@@ -11,6 +11,7 @@ use super::conduct::Conduct;
 use super::consent::Consent;
 use super::extra_network::ExtraNetwork;
 use super::file::is_zero;
+use super::move_over::MoveOver;
 use crate::decide::plan::{DesiredService, ServiceKey};
 use crate::sys::sha256::sha256;
 
@@ -43,6 +44,9 @@ pub struct Pending {
     pub(crate) shared_tags: Vec<SharedTag>,
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) consent: Consent,
+    /// What the compose services found that have moved over from another directory.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) moves_over: Vec<MoveOver>,
 }
 
 /// A tag that has left the image of another service's release.

@@ -1,6 +1,7 @@
 //! The compose projects and compose services of a release, as records store them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -161,12 +162,19 @@ impl ServiceRecord {
         if self.commit.is_empty() { of_release } else { &self.commit }
     }
 
-    /// Returns true if definition, image, files and env file are equal.
+    /// Returns true if definition, image, files and env file are equal, and both or neither use another directory.
     pub fn runs_as(&self, other: &ServiceRecord) -> bool {
         self.definition_sha256 == other.definition_sha256
             && self.image_id == other.image_id
             && self.files == other.files
             && self.env_sha256 == other.env_sha256
+            && self.uses_other_directory() == other.uses_other_directory()
+    }
+
+    /// Returns true if its containers mount something below the other directory that they come from.
+    pub(crate) fn uses_other_directory(&self) -> bool {
+        let mut sources = self.binds_elsewhere.values().map(Path::new);
+        self.elsewhere.as_ref().is_some_and(|other| sources.any(|it| it.starts_with(other)))
     }
 
     /// What git has declared for it: the reference, the definition and the mounted files.

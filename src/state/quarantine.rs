@@ -124,7 +124,12 @@ impl Quarantine {
     /// Returns true if the failed target differs from `good` in the image behind its tag alone.
     pub fn is_moved_tag(&self, good: &ServiceRecord) -> bool {
         let bad = &self.target;
-        let with_good_image = ServiceRecord { image_id: good.image_id.clone(), ..bad.clone() };
+        let with_good_image = ServiceRecord {
+            image_id: good.image_id.clone(),
+            elsewhere: good.elsewhere.clone(),
+            binds_elsewhere: good.binds_elsewhere.clone(),
+            ..bad.clone()
+        };
         bad.image == good.image
             && !["", &good.image_id].contains(&bad.image_id.as_str())
             && with_good_image.runs_as(good)

@@ -432,6 +432,7 @@ mod tests {
             include_str!("../../tests/golden/service-record-v1-in-force.json"),
             include_str!("../../tests/golden/service-record-v1-consent.json"),
             include_str!("../../tests/golden/service-record-v1-networks.json"),
+            include_str!("../../tests/golden/service-record-v1-move-over.json"),
             include_str!("../../tests/golden/service-record-v1-conduct.json"),
             include_str!("../../tests/golden/service-record-v1-seen.json"),
             include_str!("../../tests/golden/service-record-v1-partial.json"),

@@ -110,12 +110,37 @@ impl Record {
         earlier: Option<&ServiceRecord>,
         entry: Quarantine,
     ) {
+        let has_moved_over = self.has_moved_over(key);
         self.quarantine(key, entry);
         let services = &mut self.projects.entry(key.project.clone()).or_default().services;
         match earlier {
             Some(earlier) => services.insert(key.service.clone(), earlier.clone()),
             None => services.remove(&key.service),
         };
+        if has_moved_over {
+            self.keep_old_places(key);
+        }
+    }
+
+    /// Returns true unless the newest containers of a compose service belong to another directory.
+    pub(crate) fn has_moved_over(&self, key: &ServiceKey) -> bool {
+        let newest = self.attempt(key).map(|attempt| &attempt.goal).or(self.service(key));
+        newest.is_none_or(|version| version.elsewhere.is_none())
+    }
+
+    /// Lets the recorded version of a compose service that has moved over, and now goes back, keep the old place
+    /// of those mounts whose new one was vacant. All others get the place that its definition names. So do all
+    /// mounts after a move that renew has not seen begin, since data may have been copied for it.
+    ///
+    /// The consent to the other directory outlasts the rollback, so that the change can go forward again.
+    pub(crate) fn keep_old_places(&mut self, key: &ServiceKey) {
+        let found = self.pending.moves_over.iter().find(|it| it.key == *key).cloned();
+        let Some(version) = self.service_mut(key).filter(|it| it.elsewhere.is_some()) else {
+            return;
+        };
+        let (vacant, consents) = found.map(|it| (it.vacant, it.consents)).unwrap_or_default();
+        version.binds_elsewhere.retain(|target, _| vacant.contains_key(target));
+        self.accepted.extend(consents);
     }
 
     /// Numbers the record after compose services were set back to `earlier`. If a lasting one has

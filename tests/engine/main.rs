@@ -206,8 +206,10 @@ mod start_first {
     pub mod web;
 }
 mod takeover {
+    mod first_rollback;
     pub mod first_run;
     pub mod old_tool;
+    mod other_clone;
     pub mod upgrade;
 }
 mod small_host {

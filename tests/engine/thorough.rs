@@ -253,8 +253,10 @@ mod start_first {
 }
 mod takeover {
     pub mod existing_stacks;
+    mod first_rollback_cases;
     pub mod init;
     pub mod leave;
+    mod other_clone;
 }
 mod verify {
     pub mod broken_check;

@@ -8,7 +8,7 @@ mod renamed;
 
 pub use danger::{Danger, DangerKind};
 pub use dangers::{changed_topology, dangers, exposing};
-pub(crate) use dangers::{moves_mount_of, once_used, topology_fingerprint};
+pub(crate) use dangers::{is_mismatch_of, moves_mount_of, once_used, topology_fingerprint};
 pub use renamed::stay_as_one;
 
 use super::action::{Action, Reason, Step};

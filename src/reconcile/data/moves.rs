@@ -120,8 +120,8 @@ pub fn follow(record: &mut Record, go_back: impl Fn(&ServiceKey) -> bool) {
 pub fn left_behind(from: &Record, to: &Record) -> Vec<String> {
     let mut notes = Vec::new();
     for (key, present) in from.services() {
-        for (target, left) in written(present) {
-            let mut next = to.service(&key).into_iter().flat_map(written);
+        for (target, left) in written_in_fact(present) {
+            let mut next = to.service(&key).into_iter().flat_map(written_in_fact);
             if let Some((_, other)) = next.find(|(at, it)| *at == target && *it != left) {
                 notes.push(format!(
                     "{} goes back to {other}; its later writes stay in {left}",
@@ -149,6 +149,14 @@ fn redirect(service: &mut ServiceRecord, target: &str, to: &str) {
 
 fn written(past: &ServiceRecord) -> impl Iterator<Item = (String, Data)> + use<> {
     written_at(&past.definition)
+}
+
+/// As [`written`], with the places that a version has in another directory.
+fn written_in_fact(past: &ServiceRecord) -> impl Iterator<Item = (String, Data)> {
+    written(past).map(|(target, data)| {
+        let old = past.binds_elsewhere.get(&target).filter(|old| !is_gone(Path::new(old)));
+        (target, old.map_or(data, |old| Data::Path(old.into())))
+    })
 }
 
 fn name_of(data: &Data) -> String {

@@ -113,7 +113,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     found.retain(|danger| {
         applies(danger) || only_otherwise && danger.kind == DangerKind::MadeOtherwise
     });
-    found.iter_mut().for_each(|danger| target.network_facts.add_to(&mut danger.description));
+    found.iter_mut().for_each(|danger| target.add_facts_to(&mut danger.description));
     let (refused, found): (Vec<Danger>, Vec<Danger>) =
         found.into_iter().partition(|danger| danger.kind == DangerKind::NotAllowed);
     let keys = refused.iter().flat_map(|danger| {

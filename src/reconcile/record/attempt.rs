@@ -1,6 +1,6 @@
 //! Builds the record of a change that is stored before any container stops.
 
-use super::goal;
+use super::{elsewhere, goal};
 use crate::decide::plan::{Action, Desired, ServiceKey, Step};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::source::unmoved::Unmoved;
@@ -20,6 +20,12 @@ pub fn begin(
     outset: &Outset,
 ) -> Record {
     let mut begun = record.clone();
+    // The run that takes containers over may replace them too, and a rollback has to know their mounts.
+    for (key, _) in record.services().filter(|(_, past)| past.elsewhere.is_none()) {
+        if let Some(release) = begun.service_mut(&key) {
+            elsewhere::note(release, &key, observation, &desired.directories);
+        }
+    }
     for action in todo.iter().filter(|action| action.makes()) {
         if action.step == Step::Start && action.image.running.is_some() {
             continue;

@@ -21,6 +21,13 @@ pub fn note(
 ) {
     let mut present = observation.facts_of(key).filter(|it| it.state != ContainerState::Absent);
     let Some(fact) = present.find(|fact| fact.definition == Definition::Known) else { return };
+    // The container of a change that has not passed says nothing about the release.
+    if record.elsewhere.is_some()
+        && observation.unproven.contains(key)
+        && !record.containers.contains(&fact.id)
+    {
+        return;
+    }
     record.elsewhere = fact.working_dir.clone().filter(|dir| !directories.contains(dir));
     let container = observation.containers_of(key).find(|container| container.id.0 == fact.id);
     let mounts = container.filter(|_| record.elsewhere.is_some()).into_iter();

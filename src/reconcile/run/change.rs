@@ -27,7 +27,7 @@ use crate::problem::Problem;
 use crate::reconcile::apply::changed_networks::Way;
 use crate::reconcile::apply::outgoing::restore_names;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
-use crate::reconcile::data::moves;
+use crate::reconcile::data::{move_over, moves};
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::accepted;
@@ -259,7 +259,11 @@ fn store_attempt(
     changes.retain(|_| !scope.is_rollback());
     let outgoing = retain::outgoing(record, changes.iter().copied(), observation);
     begun.images.retained.extend(outgoing.clone());
-    let stored = (scope.cx.clients.engine())
+    let made = todo.actions.iter().filter(|action| action.makes()).map(Action::key);
+    let stored = made
+        .filter(|key| target.follows_git(key))
+        .try_for_each(|key| move_over::note(scope.cx, (stacks, desired), &key, &mut begun))
+        .and_then(|()| scope.cx.clients.engine())
         .and_then(|engine| moves::note(engine, (desired, scope.top()), &changes, &mut begun))
         .and_then(|()| lease::cover(scope, plan, record, &todo.actions))
         .and_then(|()| record.replace(begun));

@@ -86,6 +86,9 @@ pub fn quarantine(
         }
     }
     record.attempts.retain(|_, services| !services.is_empty());
+    for key in culprits.keys().chain(companions).filter(|key| current.has_moved_over(key)) {
+        record.keep_old_places(key);
+    }
     record.went_back = true;
     order_data(scope, failure, &mut record);
 

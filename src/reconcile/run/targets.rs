@@ -7,6 +7,7 @@ pub mod difference;
 pub mod fallback;
 mod folders;
 pub mod inherited;
+mod lacking_files;
 mod listed_ids;
 mod missing_file;
 mod mounted_images;
@@ -52,6 +53,7 @@ use crate::reconcile::stack::{Stacks, policy};
 use crate::reconcile::takeover;
 use crate::state::{OrderStage, Record, ServiceRecord};
 use fallback::Fallback;
+use lacking_files::LackingFiles;
 
 /// The most looks of one observation. Mounted images, a new wait and its image each need one more.
 const LOOKS_MAX: usize = 10;
@@ -85,6 +87,8 @@ pub struct Target {
     pub contested: Unmoved,
     /// What the latest observation says of changed networks.
     pub network_facts: networks::NetworkFacts,
+    /// What it says of the files in another directory.
+    lacking_files: LackingFiles,
     /// Mounts of renew's own directories.
     pub exposures: Vec<Exposure>,
     /// The reason why it is unknown if a window is open.
@@ -96,11 +100,17 @@ impl Target {
     pub fn actions(&self, observation: &Observation) -> Vec<Action> {
         let memory = self.stacks.memory(&observation.record);
         let mut actions = plan(&self.desired, &memory, &observation.observed);
-        actions.iter_mut().for_each(|action| self.network_facts.add_to(&mut action.detail));
+        actions.iter_mut().for_each(|action| self.add_facts_to(&mut action.detail));
         match &self.fallback {
             Some(fallback) => fallback.put_off(actions, &self.desired, &memory, observation),
             None => actions,
         }
+    }
+
+    /// Adds the facts that the planner lacks to a `text`, wherever that describes their danger.
+    pub fn add_facts_to(&self, text: &mut String) {
+        self.network_facts.add_to(text);
+        self.lacking_files.add_to(text);
     }
 
     /// Resolves the stacks of a service. Upgrades a `record` of an earlier version, and adds the
@@ -138,6 +148,7 @@ impl Target {
             released: None,
             question: approval::Question::default(),
             network_facts: networks::NetworkFacts::default(),
+            lacking_files: LackingFiles::default(),
             clock_problem: None,
             to_be_pulled: BTreeSet::new(),
         };
@@ -198,6 +209,8 @@ impl Target {
             self.question.enter(&self.decision, &mut seen.record);
             self.network_facts =
                 networks::NetworkFacts::find(cx.clients, &self.stacks, &self.desired, &seen)?;
+            self.lacking_files =
+                LackingFiles::find(scope.top(), (&self.stacks, &self.desired), &seen);
             let old = seen.outgoing.iter().map(|container| container.key());
             seen.observed.never_stopped =
                 old.filter(|key| self.restores(key) && seen.is_still_served(key)).collect();

@@ -176,6 +176,13 @@ impl Contained {
         asked.iter().filter(|ask| !self.allows(ask)).map(Ask::to_string).collect()
     }
 
+    /// Returns true if a compose service may mount a path of the host.
+    pub fn allows_path(&self, path: &str) -> bool {
+        let mut asked = BTreeSet::new();
+        self.check_path(path, &mut asked);
+        asked.iter().all(|ask| self.allows(ask))
+    }
+
     /// Lists the requests of a compose service for resources that it does not own, allowed or not.
     pub fn asked(&self, model: Model<'_>, reached: Option<&Reached>, name: &str) -> BTreeSet<Ask> {
         let mut asked = BTreeSet::new();

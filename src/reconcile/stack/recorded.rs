@@ -9,11 +9,13 @@ use serde_json::{Value, json};
 use super::{Stack, Stacks};
 use crate::decide::plan::{ServiceKey, Waits};
 use crate::decide::waves::Condition;
+use crate::reconcile::model::binds::{binds_of, target_of};
 use crate::reconcile::model::mounts::{clean, set_source};
 use crate::reconcile::model::values::below;
 use crate::reconcile::model::variables::plain;
 use crate::reconcile::model::{NOT_DEFINITION, SECTIONS};
 use crate::state::{ProjectRecord, Record, ServiceRecord};
+use crate::sys::fs::real;
 use crate::sys::host_path::is_gone;
 
 impl Stacks {
@@ -64,9 +66,10 @@ impl Stacks {
                         // A registry may have a stranger's image under the name of one that was built here.
                         stack.resolved.model["services"][name]["pull_policy"] = json!("never");
                     }
-                    if past.elsewhere.is_some() && !wait.restores() {
+                    if past.elsewhere.is_some() {
                         let service = &mut stack.resolved.model["services"][name];
                         mount_as_before(service, past, &wanted.unwrap_or_default());
+                        give_files_as_before(service, past);
                     }
                     mount_otherwise(&mut stack.resolved.model, name, past);
                     if let Some(needed) =
@@ -146,6 +149,37 @@ fn mount_as_before(service: &mut Value, past: &ServiceRecord, declared: &Value) 
         } else if let Some(now) = now.find(|now| now["target"] == volume["target"]) {
             volume.clone_from(now);
         }
+    }
+}
+
+/// Gives a `service` the untracked files of secrets and configs that its containers of another directory had.
+/// They become the binds that compose makes of them, because other services may share the top-level entries.
+fn give_files_as_before(service: &mut Value, past: &ServiceRecord) {
+    let declared = binds_of(&past.definition);
+    let mut binds = Vec::new();
+    for section in ["secrets", "configs"] {
+        let Some(usages) = service.get_mut(section).and_then(Value::as_array_mut) else { continue };
+        usages.retain(|usage| {
+            let target = target_of(section, usage);
+            let Some((new, old)) = declared.get(&target).zip(past.binds_elsewhere.get(&target))
+            else {
+                return true;
+            };
+            let (new, had) = (Path::new(new), Path::new(old));
+            if past.files.keys().any(|file| new.ends_with(file)) || real(new) == had || is_gone(had)
+            {
+                return true;
+            }
+            let [source, target] = [old, &target].map(|path| path.replace('$', "$$"));
+            binds.push(
+                json!({ "type": "bind", "source": source, "target": target, "read_only": true }),
+            );
+            false
+        });
+    }
+    if !binds.is_empty() {
+        binds.extend(service["volumes"].as_array().cloned().unwrap_or_default());
+        service["volumes"] = binds.into();
     }
 }
 

@@ -51,6 +51,16 @@ pub fn moves_mount_of(fingerprint: &str, key: &ServiceKey) -> bool {
     fingerprint.starts_with(&of_mount(key, "/"))
 }
 
+/// Returns true if a fingerprint is that of a project which belongs to another directory.
+pub fn is_mismatch_of(fingerprint: &str, project: &str) -> bool {
+    fingerprint.starts_with(&of_mismatch(project))
+}
+
+/// The beginning of such fingerprints.
+fn of_mismatch(project: &str) -> String {
+    format!("project_mismatch {project}: ")
+}
+
 /// The beginning of the fingerprints of a mount at this `target`.
 fn of_mount(ServiceKey { project, service }: &ServiceKey, target: &str) -> String {
     format!("mount_moved {project}/{service} {target}")
@@ -368,6 +378,6 @@ fn mismatch(stack: &DesiredStack, other: &str) -> Danger {
             "containers of project {project} belong to {other}, not to {directory}"
         ),
         way_out: "make sure that nobody else works on them".to_owned(),
-        fingerprint: format!("project_mismatch {project}: {other} -> {directory}"),
+        fingerprint: format!("{}{other} -> {directory}", of_mismatch(project)),
     }
 }

@@ -37,6 +37,8 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
     let signals = |name: &str| {
         matches!(scope.service.for_compose_service(name).planner.files, FilesAction::Signal(_))
     };
+    let mut moved_over = Vec::from_iter(release.services().map(|(key, _)| key));
+    moved_over.retain(|key| record.has_moved_over(key));
     record.data.due.extend(order.copies.clone());
     record.settings.released = release.settings;
     *record = Record {
@@ -53,6 +55,7 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
         went_back: false,
         ..std::mem::take(record)
     };
+    moved_over.iter().for_each(|key| record.keep_old_places(key));
     moves::follow(record, |_| true);
     record.images.supersede(&before.projects, &record.projects, usize::MAX);
     record.order = Some(RollbackOrder { stage: OrderStage::Rehearsed(before), ..order });

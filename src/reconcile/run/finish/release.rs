@@ -8,7 +8,7 @@ use super::{against_git, orphans, pending, quarantine, shared_tags};
 use crate::decide::in_force::Decision;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
-use crate::reconcile::data::delete_unused;
+use crate::reconcile::data::{delete_unused, move_over};
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::images::{pulled_tags, tags};
 use crate::reconcile::preflight::accepted::still_accepted;
@@ -74,6 +74,7 @@ pub fn store(
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation, written);
     number_release(scope, plan, old, applied, &mut new);
     consent::settle(scope, &mut new);
+    move_over::settle(observation, &mut new);
     quarantine::carry_over(decision, old, &mut new);
     quarantine::excuse_unstarted(scope, decision, applied, &mut new);
     shared_tags::note(scope, plan, old, &mut new, report);

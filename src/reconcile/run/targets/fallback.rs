@@ -147,7 +147,7 @@ impl Fallback {
                 if let Some(recorded) = recorded {
                     declared.files.clone_from(&recorded.files);
                     // Its other mounts are part of the release.
-                    if !recorded.mounted_otherwise.is_empty() {
+                    if !recorded.mounted_otherwise.is_empty() || recorded.elsewhere.is_some() {
                         recorded.compared_sha256().clone_into(&mut declared.definition);
                     }
                 }
