@@ -199,6 +199,7 @@ build-tests:
 setup: setup-rest
 	scripts/setup all
 	@scripts/gitea || echo "setup: the test with a real Gitea cannot run"
+	scripts/podman
 
 ## Installs the tools of `test-rest`.
 setup-rest:

@@ -159,6 +159,7 @@ mod preflight {
     mod holders;
     mod main_cases;
     mod obstacle;
+    mod writers;
 }
 mod push {
     pub mod main_path;

@@ -191,6 +191,7 @@ mod preflight {
     pub mod obstacle;
     pub mod pairs;
     pub mod unresolved;
+    pub mod writers;
 }
 mod push;
 mod reporting {

@@ -122,6 +122,7 @@ impl Engine {
     }
 
     /// The containers of any kind, running or not, that mount one of these volumes or paths of the host.
+    /// Podman finds only the volumes, so the caller has to know the engine before it asks for a path.
     pub(crate) fn mounting(
         &self,
         sources: &BTreeSet<String>,

@@ -43,6 +43,9 @@ pub fn may_be_held(
 /// The engine compares a path as it was written, and a link gives it other spellings. The mounts of a
 /// container never change, so an earlier list tells those.
 ///
+/// Only docker is known to look for a path of the host. From 4.4 on, podman compares it with the paths inside
+/// containers, and answers with an empty list (containers/podman, commit e479644177).
+///
 /// # Errors
 /// Fails if the engine does not answer.
 pub(super) fn mounting(clients: &Clients<'_>, data: &[Data]) -> Result<Vec<Container>, Problem> {
@@ -55,7 +58,8 @@ pub(super) fn mounting(clients: &Clients<'_>, data: &[Data]) -> Result<Vec<Conta
         };
     }
     if data.iter().any(|place| matches!(place, Data::Path(_))) {
-        let Some(look) = clients.round.earlier_look(clients.clock) else {
+        let look = clients.round.earlier_look(clients.clock);
+        let Some(look) = look.filter(|_| clients.info().is_some_and(|info| !info.is_podman)) else {
             return Ok(engine.every_container()?);
         };
         let mounts = look.all_containers(engine)?.iter().flat_map(|it| &it.mounts);

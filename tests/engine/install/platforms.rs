@@ -1,11 +1,14 @@
 //! renew on real podman, rootless docker and swarm: each behaves as `renew doctor` reports.
 
+use std::path::Path;
+
 use serde_json::json;
 
 use crate::fixtures::{ONE, one_pulled, shell};
 use crate::install::debian_package;
 use crate::operator::findings::finds;
-use crate::support::{Sandbox, wait_for};
+use crate::preflight::writers::finds_the_writers_of_a_folder;
+use crate::support::{Sandbox, needs, wait_for};
 
 const PODMAN: &str = r#"
 own=$1
@@ -82,6 +85,30 @@ pub fn assert_rolls_back(sandbox: &Sandbox) {
 #[test]
 fn podman_is_detected_and_works() {
     works_on(PODMAN, "ok engine, warn platform engine_podman");
+}
+
+/// The script that starts the podman 5 of `scripts/podman`. Its files lie over those of this machine, for it alone.
+fn podman_5() -> Option<String> {
+    let usr = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/podman/usr");
+    let script = format!(
+        "mount -t overlay overlay -o 'lowerdir={}:/usr' /usr\npodman --version | grep 'version 5'{PODMAN}",
+        usr.display()
+    );
+    needs::has("podman 5: make setup", usr.is_dir()).then_some(script)
+}
+
+#[test]
+fn podman_5_is_detected_and_works() {
+    let Some(podman) = podman_5() else { return };
+    works_on(&podman, "ok engine, warn platform engine_podman");
+}
+
+#[test]
+fn podman_5_hides_no_writer_of_a_folder() {
+    let (Some(podman), Some(mut sandbox)) = (podman_5(), Sandbox::open()) else { return };
+    let podman = podman.replace("ADDRESS", &sandbox.registry_address());
+    sandbox.on_an_engine_from(&podman, 2048, &json!({}));
+    finds_the_writers_of_a_folder(&sandbox, &sandbox.engine_socket());
 }
 
 /// Podman as Debian installs it: systemd holds its socket and runs its health checks.

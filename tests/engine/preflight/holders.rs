@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 
 use serde_json::{Value, json};
 
+use super::writers::finds_the_writers_of_a_folder;
 use crate::support::{Front, Sandbox, Turn, free_address, wait_for};
 
 const STACKS: usize = 5;
@@ -67,4 +68,25 @@ fn a_twin_that_writes_the_same_folder_through_a_link_is_found() {
     let run = sandbox.renew(["sync", "--json"]).expect(2).json();
     assert_eq!(run["services"][3]["error"]["reason"], "runs_already", "{run}");
     assert_eq!(sandbox.containers().len(), STACKS, "the twin, and all stacks but one");
+}
+
+/// Stands in for podman 5, which the thorough tests run: it calls itself so, and finds no path of the host.
+#[test]
+fn an_engine_whose_filter_finds_no_path_hides_no_writer() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let info = sandbox.docker(["info", "--format", "{{json .}}"]);
+    let mut info: Value = serde_json::from_str(&info).expect("JSON");
+    info["BuildahVersion"] = "1.39.3".into();
+    let answer = |body: &str| {
+        let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close";
+        Turn::Answer(format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
+    };
+    let socket = sandbox.root().join("engine.sock");
+    let engine =
+        Front::unix(&socket, sandbox.engine_socket().as_ref(), move |line, _| match line {
+            _ if line.ends_with("/info") => answer(&info.to_string()),
+            _ if line.contains("%22volume%22") && line.contains("%2F") => answer("[]"),
+            _ => Turn::Pass,
+        });
+    finds_the_writers_of_a_folder(&sandbox, &engine.address);
 }
