@@ -122,7 +122,7 @@ fn action_part(action: &Action) -> ActionPart<'_> {
     ActionPart {
         project: &action.project,
         compose_service: &action.compose_service,
-        action: action.step.name(),
+        action: action.verb(),
         pull: action.pulls(),
         build: action.builds(),
         reason: action.reason.name(),
@@ -166,7 +166,7 @@ fn planned_step(action: &Action) -> String {
         true => "pull+",
         false => "",
     };
-    format!("{first}{}", action.step.name())
+    format!("{first}{}", action.verb())
 }
 
 /// A table of the actions that `shown` selects. `step` fills the ACTION column.
@@ -219,9 +219,12 @@ fn left_undone(report: &Report) -> String {
 fn totals(report: &Report) -> String {
     let actions: Vec<&Action> =
         report.services.iter().flat_map(|service| &service.actions).collect();
-    let count = |step: Step| actions.iter().filter(|action| action.step == step).count();
+    let count = |step: Step| actions.iter().filter(|action| action.verb() == step.name()).count();
     let [recreate, start, remove] = [Step::Recreate, Step::Start, Step::Remove].map(count);
     let mut line = format!("{recreate} recreate, {start} start, {remove} remove");
+    if let count @ 1.. = actions.iter().filter(|action| action.only_stops()).count() {
+        line.push_str(&format!(", {count} stop"));
+    }
     if count(Step::Signal) > 0 {
         line.push_str(&format!(", {} signal", count(Step::Signal)));
     }
@@ -305,10 +308,11 @@ fn needs_row(action: &Action, logged: LoggedDetail) -> bool {
 fn attempted_step(service: &ServiceReport, action: &Action) -> String {
     let tried = service.tried.iter().any(|tried| tried.key() == action.key());
     let text = match action.step {
-        _ if tried => action.step.name(),
+        _ if tried => action.verb(),
         Step::Nothing => action.step.name(),
         Step::Recreate => "not recreated",
         Step::Start => "not started",
+        Step::Remove if action.only_stops() => "not stopped",
         Step::Remove => "not removed",
         Step::Signal => "not signalled",
     };

@@ -117,7 +117,7 @@ fn deployment(name: &str, plan: &Report) -> Vec<String> {
     for action in actions.filter(|action| action.step != Step::Nothing) {
         let image = action.image.declared.as_ref().map(|image| format!(" with {image}"));
         let (step, member, image) =
-            (action.step, &action.compose_service, image.unwrap_or_default());
+            (action.verb(), &action.compose_service, image.unwrap_or_default());
         lines.push(format!("  {step} {member}{image} ({})", action.reason));
     }
     if let Some(commit) = plan.commit.as_ref().filter(|_| !lines.is_empty()) {

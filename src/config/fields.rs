@@ -288,7 +288,7 @@ static TABLE: &[ConfigField] = &[
     field("services[].build", FieldType::Bool, Is("false"),
         "build the images that have a `build:` section, from the commit being deployed").overridable(),
     field("services[].remove_orphans", FieldType::Bool, Is("false"),
-        "remove containers of compose services that left the stack, unless they have an anonymous volume"),
+        "remove containers of compose services that left the stack, or stop them if they have an anonymous volume"),
     field("services[].health.local_url", FieldType::Url, Nothing,
         "answers 2xx while this host's instance is healthy").commit_may(Set),
     field("services[].health.peer_urls", FieldType::List(&FieldType::Url), NONE_YET,

@@ -67,6 +67,8 @@ named_enum! {
         Mode = "mode",
         /// A person who has stopped or frozen the container.
         Start = "start",
+        /// A person, who has to remove or change [another writer of its data](rules/ordering.md#one-writer).
+        Writer = "writer",
         /// The end of a pause.
         Pause = "pause",
         /// Its window.
@@ -187,7 +189,10 @@ impl WaitsFor {
     /// Returns true if the wait does not end by itself.
     pub fn needs_person(self) -> bool {
         use WaitsFor::*;
-        matches!(self, Approval | Accept | Follow | Resume | Build | Recreate | Mode | Start)
+        matches!(
+            self,
+            Approval | Accept | Follow | Resume | Build | Recreate | Mode | Start | Writer
+        )
     }
 
     /// Continues the words "waits for", for a `service` of this name.
@@ -201,6 +206,7 @@ impl WaitsFor {
             WaitsFor::Recreate => "a recreate by hand, as `recreate_on` says",
             WaitsFor::Mode => "a `mode` that applies changes",
             WaitsFor::Start => "somebody to start it",
+            WaitsFor::Writer => "somebody to take another container off its data",
             WaitsFor::Pause => "the end of its pause",
             WaitsFor::Window => "its window",
             WaitsFor::Peers => "other hosts",

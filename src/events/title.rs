@@ -2,7 +2,7 @@
 
 use super::line::EventName;
 use crate::decide::outcome::Outcome;
-use crate::decide::plan::{Reason, Step};
+use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Cause;
 use crate::state::StoredKey::Known;
 use crate::state::history::{HistoryEntry, PastAction};
@@ -20,6 +20,8 @@ pub(crate) enum Deed {
     Added(String),
     /// These have lost some or all.
     Removed(String),
+    /// It has stopped these orphans, which are kept.
+    Stopped(String),
     /// The stack has left git, and its containers are gone.
     TakenDown,
     /// These run again.
@@ -88,11 +90,13 @@ impl Deed {
             }
             Deed::Added(names) if names == service => "started a container".to_owned(),
             Deed::Removed(names) if names == service => "removed a container".to_owned(),
+            Deed::Stopped(names) if names == service => "stopped a container".to_owned(),
             Deed::Healed(names) if names == service => "runs again".to_owned(),
             Deed::Reconfigured => "reconfigured".to_owned(),
             Deed::Started => "started".to_owned(),
             Deed::Added(names) => format!("started {names}"),
             Deed::Removed(names) => format!("removed {names}"),
+            Deed::Stopped(names) => format!("stopped {names}"),
             Deed::TakenDown => "removed".to_owned(),
             Deed::Healed(names) => format!("healed {names}"),
             Deed::WentBack { with_data: true, is_held: false, .. } => {
@@ -152,6 +156,7 @@ pub(super) fn of_action(PastAction { compose_service, action, reason, .. }: &Pas
         Known(Step::Recreate) => "recreated".to_owned(),
         Known(Step::Remove) => "removed".to_owned(),
         Known(Step::Signal) => "sent a signal".to_owned(),
+        other if other.to_string() == Action::STOP => "stopped".to_owned(),
         other => format!("changed by a {other}"),
     };
     let why = match reason {

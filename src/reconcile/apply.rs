@@ -10,6 +10,7 @@ mod from_worktree;
 pub mod launch;
 mod leftovers;
 pub mod networks;
+pub mod orphans;
 pub mod outgoing;
 mod overlap;
 mod remove;

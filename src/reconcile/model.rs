@@ -319,6 +319,25 @@ impl<'m> Model<'m> {
     }
 }
 
+/// The restart policy of a compose service: its name in the engine, and its limit of tries.
+pub fn restart_policy(service: &Value) -> (String, u64) {
+    let (deployed, short) = (&service["deploy"]["restart_policy"], service["restart"].as_str());
+    let short = short.unwrap_or_default();
+    let (name, tries) = match short.split_once(':') {
+        _ if deployed.is_object() => {
+            (deployed["condition"].as_str().unwrap_or_default(), deployed["max_attempts"].as_u64())
+        }
+        Some((name, tries)) => (name, tries.parse().ok()),
+        None => (short, None),
+    };
+    let name = match name {
+        "" | "none" => "no",
+        "any" => "always",
+        other => other,
+    };
+    (name.to_owned(), tries.unwrap_or(0))
+}
+
 /// The time that the containers of a compose service get to stop.
 pub fn stop_grace(service: &Value) -> Duration {
     service["stop_grace_period"]

@@ -22,18 +22,21 @@ pub mod mounted_text;
 pub mod mounts;
 pub mod networks;
 pub mod origin;
+pub mod orphans;
 pub mod outgoing;
 pub mod read_back;
 pub mod sharing;
 pub mod topology;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{
-    ContainerFact, ContainerState, Definition, Desired, ImageFact, Mount, Observed, ServiceKey,
+    Action, ContainerFact, ContainerState, Definition, Desired, ImageFact, Mount, Observed,
+    ServiceKey,
 };
 use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
@@ -48,6 +51,7 @@ use crate::state::{Record, ServiceRecord, torn_files};
 use aging::Aging;
 use definition::{definition_of, has_files, made_from};
 use images::ImageSurvey;
+use orphans::StoppedOrphans;
 use sharing::Joins;
 
 /// The state of a service's containers and images at one moment.
@@ -62,6 +66,8 @@ pub struct Observation {
     pub record: Record,
     /// The compose services of those attempts and of the outgoing containers. They are not verified yet.
     pub unproven: BTreeSet<ServiceKey>,
+    /// The containers that renew has stopped as orphans.
+    pub stopped_orphans: StoppedOrphans,
 }
 
 impl Observation {
@@ -73,6 +79,17 @@ impl Observation {
     /// The containers of a compose service, without half-made replacements.
     pub fn containers_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
         self.containers.iter().filter(|c| c.belongs_to(key) && !is_temporary(&c.name))
+    }
+
+    /// Those of them that have what they mount. A stopped orphan has given that up.
+    pub fn holders_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
+        self.containers_of(key).filter(|container| !self.stopped_orphans.is_down(container))
+    }
+
+    /// Returns true if an action was to stop an orphan, and that is done.
+    pub fn has_stopped(&self, action: &Action) -> bool {
+        action.only_stops()
+            && self.containers_of(&action.key()).all(|it| self.stopped_orphans.is_at_rest(it))
     }
 
     /// The outgoing containers of a compose service.
@@ -149,6 +166,11 @@ pub fn observe(
     let (containers, outgoing) = list(cx, stacks, running)?;
     let mut joins = Joins::new(clients, desired, cx.replaced());
     let abandoned = abandoned_additions(desired, record, &containers);
+    let stopped_orphans = StoppedOrphans::among(&cx.state, &containers);
+    let declared: Keys = desired.services().chain(running.services()).map(|(key, _)| key).collect();
+    let released: Keys =
+        containers.iter().map(Container::key).filter(|key| was_released(record, key)).collect();
+    let record = &with_restarted(record, &containers, &stopped_orphans);
     let (mut record, mut unproven) =
         with_attempts(cx, stacks, desired, record, &containers, &mut joins);
     unproven
@@ -158,7 +180,15 @@ pub fn observe(
     let mut notes = condition::Notes::default();
     let mut facts = Vec::with_capacity(containers.len());
     for container in &containers {
-        let state = condition::state_of(clients, desired, container, &record, &mut notes)?;
+        let state = match stopped_orphans.is_down(container) {
+            true if declared.contains(&container.key()) => ContainerState::Absent,
+            true => ContainerState::Stopped(0),
+            false => condition::state_of(clients, desired, container, &record, &mut notes)?,
+        };
+        let never_had_data = state == ContainerState::Absent
+            && !stopped_orphans.is_down(container)
+            && !released.contains(&container.key());
+        let has_data = !never_had_data && !abandoned.contains(&container.key());
         let joins = match state {
             ContainerState::Absent => Vec::new(),
             _ => joins.for_container(container)?,
@@ -175,7 +205,7 @@ pub fn observe(
             state,
             image_id: container.image_id.0.clone(),
             definition,
-            mounts: mounts_of(cx, desired, &record, container, &abandoned),
+            mounts: if has_data { mounts_of(cx, desired, &record, container) } else { Vec::new() },
             working_dir: elsewhere::directory_of(container, &record),
             joins,
             lost_networks,
@@ -200,11 +230,28 @@ pub fn observe(
     mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = health::to_recreate(clients, desired, &record, &containers, &unproven)?;
-    let begun = begun_changes(&record, &facts, &outgoing, &unproven);
+    let mut begun = begun_changes(&record, &facts, &outgoing, &unproven);
+    begun.extend(stopped_orphans.unfinished((&containers, &facts), &record, &declared));
     let torn = torn_files::by_container(&cx.state);
     let observed =
         Observed { containers: facts, images, unhealthy, torn, begun, ..Observed::default() };
-    Ok(Observation { observed, containers, outgoing, record, unproven })
+    Ok(Observation { observed, containers, outgoing, record, unproven, stopped_orphans })
+}
+
+/// A record in which a stopped orphan that runs again counts as new, so that its start is verified.
+fn with_restarted<'r>(
+    record: &'r Record,
+    containers: &[Container],
+    stopped_orphans: &StoppedOrphans,
+) -> Cow<'r, Record> {
+    let mut record = Cow::Borrowed(record);
+    for container in containers.iter().filter(|it| stopped_orphans.is_up(it)) {
+        let attempts = record.to_mut().attempts.get_mut(&container.project);
+        if let Some(attempt) = attempts.and_then(|all| all.get_mut(&container.compose_service)) {
+            attempt.before.remove(&container.id.0);
+        }
+    }
+    record
 }
 
 /// The record with the attempts that took effect, and their compose services.
@@ -284,13 +331,16 @@ fn begun_changes(
 
 /// The compose services that a failed change has added, and that git has dropped again. No release had their data.
 fn abandoned_additions(desired: &Desired, record: &Record, containers: &[Container]) -> Keys {
-    let was_released = |key: &ServiceKey| record.service(key).or(record.orphan(key)).is_some();
     let was_tried =
         |key: &ServiceKey| record.attempt(key).is_some() || record.last_quarantine(key).is_some();
     let mut keys: Keys = containers.iter().map(Container::key).filter(was_tried).collect();
     keys.retain(|key| desired.leaving.is_none() && desired.service(key).is_none());
-    keys.retain(|key| !was_released(key));
+    keys.retain(|key| !was_released(record, key));
     keys
+}
+
+fn was_released(record: &Record, key: &ServiceKey) -> bool {
+    record.service(key).or(record.orphan(key)).is_some()
 }
 
 /// The mounts of a container that the data guard checks.
@@ -299,11 +349,7 @@ fn mounts_of(
     desired: &Desired,
     record: &Record,
     container: &Container,
-    abandoned: &Keys,
 ) -> Vec<Mount> {
-    if abandoned.contains(&container.key()) {
-        return Vec::new();
-    }
     let (key, top) = (container.key(), cx.git.top());
     let mut files = record.service(&key).map(|known| known.files.clone()).unwrap_or_default();
     if let Some(declared) = desired.service(&key) {

@@ -13,6 +13,7 @@ pub mod values;
 pub mod vanished;
 pub mod vetoes;
 pub mod window;
+pub mod writers;
 
 mod addresses;
 mod claims;

@@ -111,6 +111,7 @@ fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment
         }
         let is_only_reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
         if !is_only_reported
+            && !deployment.observation.has_stopped(action)
             && deployment.desired.service(&key).is_none()
             && deployment.observation.containers_of(&key).next().is_some()
             && let Some(past) = old.service(&key)

@@ -103,7 +103,7 @@ impl<'a> Scripts<'a> {
     fn env(&self, key: &str, actions: &[Action]) -> Vec<(&'static str, OsString)> {
         let mut list = String::new();
         for action in actions {
-            let (step, reason) = (action.step.name(), action.reason.name());
+            let (step, reason) = (action.verb(), action.reason.name());
             // Writing to a string cannot fail.
             let _ = writeln!(list, "{step} {} {} {reason}", action.project, action.compose_service);
         }

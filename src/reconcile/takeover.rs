@@ -22,6 +22,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::model::likeness::is_comparable;
 use crate::reconcile::model::{difference, opened};
 use crate::reconcile::observe::networks;
+use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::reconcile::observe::sharing::Joins;
 use crate::reconcile::record::declared_record;
 use crate::reconcile::source::target::may_deploy;
@@ -115,6 +116,7 @@ fn find_unrecorded(
     let mut all = engine.containers(project)?;
     let has_run = [State::Running, State::Restarting, State::Paused, State::Exited];
     all.retain(|c| has_run.contains(&c.state) && !is_temporary(&c.name));
+    all.retain(|c| !is_stopped_orphan(&cx.state, c));
     all.sort_by_key(|c| (c.compose_service.clone(), c.number));
     let mut all_unrecorded = Vec::new();
     for name in std::iter::once(first).chain(unknown) {

@@ -3,6 +3,7 @@
 
 pub mod anchors;
 pub(crate) mod approvals;
+pub(crate) mod arrivals;
 mod attempt;
 pub mod backup;
 mod builds;
@@ -69,6 +70,7 @@ pub mod slot_dir;
 pub mod slots;
 mod snapshot_choice;
 pub(crate) mod start_outage;
+pub(crate) mod stopped_orphans;
 mod store;
 mod stored_key;
 pub(crate) mod succession;

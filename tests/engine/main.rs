@@ -74,6 +74,7 @@ mod data_guards {
     mod needless_questions;
     mod network_back;
     mod orphans;
+    mod stopped_orphans;
 }
 mod faults {
     pub mod concurrency;
@@ -108,6 +109,7 @@ mod git {
 }
 mod handover {
     mod main_cases;
+    mod one_writer;
     mod ports;
     mod writers;
 }

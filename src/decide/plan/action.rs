@@ -34,6 +34,9 @@ impl Action {
     /// The detail of an adoption on which there is nothing more to say.
     pub const ADOPTED: &str = "first seen; taken over as it runs";
 
+    /// The [`Action::verb`] of a removal that only stops.
+    pub(crate) const STOP: &str = "stop";
+
     /// The key of its compose service.
     pub fn key(&self) -> ServiceKey {
         ServiceKey::new(&self.project, &self.compose_service)
@@ -51,6 +54,16 @@ impl Action {
             Step::Start => self.containers.is_empty(),
             Step::Remove | Step::Signal | Step::Nothing => false,
         }
+    }
+
+    /// Returns true for a removal that stops its containers and keeps them.
+    pub(crate) fn only_stops(&self) -> bool {
+        self.step == Step::Remove && self.gist == Gist::OnlyStops
+    }
+
+    /// The name of its step in all output.
+    pub(crate) fn verb(&self) -> &'static str {
+        if self.only_stops() { Action::STOP } else { self.step.name() }
     }
 
     /// Returns true if renew has to build its image first.
@@ -107,7 +120,7 @@ impl Action {
 
     /// The step and its reason, to be quoted when the action is cancelled.
     pub fn wanted(&self) -> String {
-        format!("wanted: {} ({})", self.step.name(), self.reason.name())
+        format!("wanted: {} ({})", self.verb(), self.reason.name())
     }
 
     /// [`Action::wanted`], followed by the detail.
@@ -136,7 +149,8 @@ named_enum! {
         Recreate = "recreate",
         /// A container that should run is started, or created if it is missing.
         Start = "start",
-        /// Containers are stopped and removed; their volumes stay.
+        /// Containers are stopped and removed; their volumes stay. The action is called `stop` for an
+        /// [orphan that is kept](rules/drift.md#orphans).
         Remove = "remove",
         /// Running containers get a signal and keep running.
         Signal = "signal",
@@ -199,7 +213,7 @@ named_enum! {
         Damaged = "damaged",
         /// A container of the project whose compose service is in no compose file of any service any more.
         /// - actions: `remove`, `none`
-        /// - what you can do: removed with `remove_orphans`, but not with an anonymous volume or while a service of `renew.json` does not resolve; and by [`on_removed`](rules/stacks.md#a-folder-that-leaves)
+        /// - what you can do: `remove_orphans` removes it, or [stops it](rules/drift.md#orphans) if it has an anonymous volume, but not while a service of `renew.json` does not resolve; it is also removed by [`on_removed`](rules/stacks.md#a-folder-that-leaves)
         Orphan = "orphan",
         /// Everything is as declared.
         /// - actions: `none`

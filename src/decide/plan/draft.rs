@@ -46,13 +46,14 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
         }
         let all: Vec<_> = observed.containers_of(&key).collect();
         let renamed = desired.renamed.iter().find(|renamed| renamed.leaves(&key));
+        let volume = observed.volume_to_keep(&key);
         let (step, detail) = match (renamed, &desired.orphans) {
             (Some(renamed), _) => (Step::Remove, describe_rename(renamed, &all)),
-            (None, Orphans::Remove) => match (&desired.leaving, observed.anonymous_volume(&key)) {
+            (None, Orphans::Remove) => match (&desired.leaving, &volume) {
                 (Some(leaving), _) => (Step::Remove, leaving.detail()),
                 (None, Some(volume)) => (
-                    Step::Nothing,
-                    format!("no longer in any compose file; kept, because {volume}"),
+                    if owes_stop(&key, observed) { Step::Remove } else { Step::Nothing },
+                    format!("no longer in any compose file; stopped and kept, because {volume}"),
                 ),
                 (None, None) => {
                     (Step::Remove, "no longer in any compose file of this project".to_owned())
@@ -66,6 +67,7 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
                 (Step::Nothing, format!("kept, because another stack may declare it: {why}"))
             }
         };
+        let is_kept = volume.is_some() && renamed.is_none() && desired.leaving.is_none();
         let mut action = Action {
             project: container.project.clone(),
             compose_service: container.compose_service.clone(),
@@ -73,7 +75,7 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
             pull: false,
             reason: if renamed.is_some() { Reason::Config } else { Reason::Orphan },
             detail,
-            gist: Gist::Other,
+            gist: if is_kept && step == Step::Remove { Gist::OnlyStops } else { Gist::Other },
             image: ImagePair { running: Some(container.image_id.clone()), ..ImagePair::default() },
             containers: all.iter().map(|c| c.id.clone()).collect(),
         };
@@ -87,6 +89,11 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
         Some(leaving) => leaving.select(&actions),
         None => actions,
     }
+}
+
+/// Returns true if an orphan runs, or may start with the engine.
+fn owes_stop(key: &ServiceKey, observed: &Observed) -> bool {
+    observed.is_up(key) || observed.begun.contains(key)
 }
 
 /// Describes the removal of the old containers of a compose service whose project was renamed.

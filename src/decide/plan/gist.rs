@@ -26,6 +26,8 @@ pub enum Gist {
     Obstacle(String),
     /// Somebody has made the change by hand.
     StartedByHand,
+    /// The removal only stops the containers, which are kept for their anonymous volumes.
+    OnlyStops,
 }
 
 /// Names some networks, as in "networks back, front".

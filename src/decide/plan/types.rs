@@ -276,7 +276,8 @@ pub struct Observed {
     pub unhealthy: BTreeSet<String>,
     /// The files that a power cut had torn when a container started, by its id.
     pub torn: BTreeMap<String, BTreeSet<String>>,
-    /// Compose services with a change that renew began and has not verified.
+    /// Compose services with a change that renew began and has not verified. That includes an orphan whose
+    /// stop is not complete, and one that was stopped and is declared again.
     pub begun: BTreeSet<ServiceKey>,
     /// Compose services that go back to old containers which have served throughout.
     pub never_stopped: BTreeSet<ServiceKey>,
@@ -297,9 +298,12 @@ impl Observed {
 
     /// Describes the first anonymous volume of a compose service.
     pub(crate) fn anonymous_volume(&self, key: &ServiceKey) -> Option<String> {
-        let mut mounts = self.present(key).into_iter().flat_map(|container| &container.mounts);
-        let mount = mounts.find(|it| matches!(it.source, MountSource::Anonymous(_)))?;
-        Some(format!("{} is {}, which a revert would not find again", mount.target, mount.source))
+        describe_anonymous(self.present(key).into_iter())
+    }
+
+    /// The same for an orphan. A container that counts as missing may have taken a volume over.
+    pub(super) fn volume_to_keep(&self, key: &ServiceKey) -> Option<String> {
+        describe_anonymous(self.containers_of(key))
     }
 
     /// Returns true if a container of the compose service is running.
@@ -316,6 +320,12 @@ impl Observed {
     pub(super) fn is_up(&self, key: &ServiceKey) -> bool {
         self.containers_of(key).any(ContainerFact::is_up)
     }
+}
+
+fn describe_anonymous<'c>(containers: impl Iterator<Item = &'c ContainerFact>) -> Option<String> {
+    let mut mounts = containers.flat_map(|container| &container.mounts);
+    let mount = mounts.find(|it| matches!(it.source, MountSource::Anonymous(_)))?;
+    Some(format!("{} is {}, which a revert would not find again", mount.target, mount.source))
 }
 
 /// One container.

@@ -222,6 +222,18 @@ impl Engine {
         self.delete(id, "v=false&force=true")
     }
 
+    /// Gives a container the restart policy with this name and this limit of tries.
+    pub(crate) fn set_restart_policy(
+        &self,
+        id: &ContainerId,
+        (name, tries): (&str, u64),
+    ) -> Result<(), EngineError> {
+        let path = format!("/containers/{}/update", escape(id.as_str()));
+        refuse_own(id, &path)?;
+        let policy = json!({ "RestartPolicy": { "Name": name, "MaximumRetryCount": tries } });
+        self.post_json(&path, &policy).map(drop)
+    }
+
     /// Gives a container another name.
     ///
     /// # Errors

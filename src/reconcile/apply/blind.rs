@@ -8,6 +8,7 @@ use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::condition::{suspended_by, was_stopped};
+use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::reconcile::preflight::vanished;
 use crate::state::{Record, StateDir, pause};
 
@@ -31,6 +32,7 @@ pub fn start_stopped(
         if container.state == State::Exited
             && policy.mode == Mode::Apply
             && policy.planner.heal != Heal::Nothing
+            && !is_stopped_orphan(state, &container)
             && record.contains(container.id.as_str())
             && let Some(stopped) = engine.inspect(&container.id)?
             && !completed.contains(&container.key())

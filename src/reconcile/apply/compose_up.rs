@@ -245,13 +245,13 @@ fn stop_first(work: &StackWork<'_>, names: &[&str]) {
 fn make_room(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> {
     let engine = work.apply.clients.engine()?;
     let model = work.stack.model();
-    for Turn { taker, giver, stays, .. } in work.apply.turns {
+    for Turn { taker, giver, .. } in work.apply.turns {
         let is_named = taker.project == work.stack.project() && names.contains(&&*taker.service);
-        if !is_named || stays.is_some() {
+        if !is_named {
             continue;
         }
         let Some(wanted) = model.service(&taker.service) else { continue };
-        let own: Vec<&Container> = work.apply.observation.containers_of(taker).collect();
+        let own: Vec<&Container> = work.apply.observation.holders_of(taker).collect();
         for old in work.apply.observation.containers_of(giver) {
             let claims = claimed(old, &own, model, wanted);
             // The container may have been replaced by now.

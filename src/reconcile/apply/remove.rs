@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use super::orphans;
 use super::work::Apply;
 use crate::decide::answers::Phase;
-use crate::decide::plan::{Action, Reason, Sequence};
+use crate::decide::plan::{Action, Reason, Sequence, Step};
 use crate::docker::engine::{Container, ContainerId, Engine, EngineError};
 use crate::problem::Problem;
 use crate::reconcile::clients::tracker::Doing;
@@ -28,18 +29,39 @@ pub(super) fn is_in_the_way(apply: &Apply<'_>, leaving: &Action, actions: &[Acti
     if apply.stacks.had_another_name(&leaving.project) {
         return true;
     }
-    for taker in actions.iter().filter(|action| action.makes()).map(Action::key) {
-        let Some((stack, declared)) = declared(&apply.stacks.list, &taker) else { continue };
-        let own: Vec<&Container> = apply.observation.containers_of(&taker).collect();
-        for container in &apply.observation.containers {
-            if leaving.containers.contains(&container.id.0)
-                && !claimed(container, &own, stack.model(), declared).is_empty()
-            {
-                return true;
+    // An orphan that has stopped for a network or a snapshot is not started again.
+    let has_stopped =
+        leaving.containers.iter().any(|id| apply.clients.own_stops.borrow().contains(id));
+    leaving.only_stops() && has_stopped
+        || actions.iter().any(|taker| !needed_by(apply, taker, leaving).is_empty())
+}
+
+/// The reason why an action has to wait, if a container that was in its way could not be stopped.
+pub(super) fn held_up(
+    apply: &Apply<'_>,
+    taker: &Action,
+    actions: &[Action],
+) -> Result<Option<String>, Problem> {
+    for leaving in actions.iter().filter(|action| action.step == Step::Remove) {
+        for container in needed_by(apply, taker, leaving) {
+            if apply.clients.engine()?.inspect(&container.id)?.is_some_and(|it| it.has_process()) {
+                return Ok(Some(format!("{} is in its way, and still runs", container.name)));
             }
         }
     }
-    false
+    Ok(None)
+}
+
+/// The containers of a removal that have something which the new containers of a `taker` need.
+fn needed_by<'a>(apply: &Apply<'a>, taker: &Action, leaving: &Action) -> Vec<&'a Container> {
+    let key = taker.key();
+    let made = declared(&apply.stacks.list, &key).filter(|_| taker.makes());
+    let Some((stack, declared)) = made else { return Vec::new() };
+    let own: Vec<&Container> = apply.observation.holders_of(&key).collect();
+    let all = apply.observation.containers.iter();
+    all.filter(|container| leaving.containers.contains(&container.id.0))
+        .filter(|container| !claimed(container, &own, stack.model(), declared).is_empty())
+        .collect()
 }
 
 /// Returns true for an orphan in a project with a failed service. The orphan may be that service
@@ -53,19 +75,24 @@ pub(super) fn is_still_needed(leaving: &Action, sequence: Sequence, verdicts: &V
         })
 }
 
-/// Stops and removes the containers of one action.
+/// Stops the containers of one action, and removes them unless they are to be kept.
 pub(super) fn remove(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> {
     let name = action.compose_service.as_str();
     let grace = apply.stop_grace(&action.key());
     for id in &action.containers {
         log::info!(
             target: STEP_LOG,
-            "{}: remove a container of {name} ({})",
+            "{}: {} a container of {name} ({})",
             apply.service.name.as_str(),
+            action.verb(),
             action.detail
         );
         apply.clients.show(Doing::new(Phase::Removing, name));
-        stop_and_remove(apply.clients.engine()?, &ContainerId(id.clone()), grace)?;
+        let (engine, id) = (apply.clients.engine()?, &ContainerId(id.clone()));
+        match action.only_stops() {
+            true => orphans::stop((engine, apply.state), &action.project, id, grace)?,
+            false => stop_and_remove(engine, id, grace)?,
+        }
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use super::launch::Launched;
 use super::overlap::Overlap;
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
-use super::{compose_up, networks, outgoing, restart, signal, start};
+use super::{compose_up, networks, orphans, outgoing, remove, restart, signal, start};
 use crate::config::value::choice::OnFailure;
 use crate::decide::answers::Phase;
 use crate::decide::plan::{Action, Reason, Sequence, Step};
@@ -95,6 +95,8 @@ impl StartedWave {
             let Some(action) = action else { continue };
             if let Some(why) = start::held_up(work, &running_hooks, action) {
                 self.judged.insert((*name).to_owned(), Verdict::Undecided(why));
+            } else if let Some(why) = remove::held_up(work.apply, action, work.actions)? {
+                self.judged.insert((*name).to_owned(), Verdict::Undecided(why));
             } else if let Some(existing) = self.begin(work, action)? {
                 by_compose.insert(name, (action, existing));
             }
@@ -143,6 +145,7 @@ impl StartedWave {
                     return Ok(None);
                 }
             },
+            Step::Start if orphans::ready_to_start(work, action)? => Ok(Some(Existing::Keep)),
             _ if outgoing::can_put_back(work, &action.key()) => {
                 outgoing::put_back(work.apply, action).map(|()| None)
             }

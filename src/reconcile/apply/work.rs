@@ -63,7 +63,9 @@ impl Apply<'_> {
     pub(super) fn stop_grace(&self, key: &ServiceKey) -> Duration {
         let stacks = self.stacks.list.iter().filter(|stack| stack.project() == key.project);
         let declared = stacks.filter_map(|stack| stack.model().service(&key.service));
-        let recorded = self.observation.record.service(key).map(|past| &past.definition["service"]);
+        let record = &self.observation.record;
+        let recorded =
+            record.service(key).or(record.orphan(key)).map(|past| &past.definition["service"]);
         declared.map(stop_grace).max().or(recorded.map(stop_grace)).unwrap_or(STOP_GRACE)
     }
 }

@@ -16,10 +16,13 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::model::data::written_by;
 use crate::reconcile::observe::listeners::without_var;
+use crate::reconcile::observe::orphans::is_stopped_orphan;
+use crate::state::StateDir;
 use crate::sys::fs::real;
 
 /// The surroundings of one circle.
 pub struct Outside<'a> {
+    pub state: &'a StateDir,
     pub members: &'a Members<'a>,
     pub listed: &'a Listed,
     pub ties: &'a DataTies,
@@ -35,6 +38,7 @@ impl Outside<'_> {
         let Members { engine, keys, .. } = self.members;
         let mut others = engine.lasting_containers()?;
         others.retain(|it| !keys.contains(&it.key()) && !it.is_renew());
+        others.retain(|it| !is_stopped_orphan(self.state, it));
         // What an inactive profile or an earlier commit has left is no other service.
         others.retain(|it| {
             it.state != State::Exited || keys.iter().all(|key| key.project != it.project)

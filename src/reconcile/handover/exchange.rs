@@ -32,6 +32,11 @@ impl PredictedRun {
         })
     }
 
+    /// Returns true if the run stops a container and keeps it.
+    pub fn only_stops(&self, id: &ContainerId) -> bool {
+        self.actions.iter().any(|action| action.only_stops() && action.containers.contains(&id.0))
+    }
+
     /// Returns true if the run creates a container of `wanted` that needs the claim.
     pub fn takes(&self, wanted: &ServiceKey, claim: &Claim) -> bool {
         let made = self.actions.iter().any(|action| action.makes() && action.belongs_to(wanted));

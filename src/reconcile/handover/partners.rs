@@ -15,6 +15,7 @@ use crate::docker::engine::{Container, ContainerId};
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::context::{Context, DeclaredStacks};
+use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::reconcile::preflight::{Blocked, Claim, claims_of};
 use crate::reconcile::stack::{Stack, Stacks};
 
@@ -37,7 +38,7 @@ pub fn exchange(
     let containers = cx.clients.engine()?.all_compose_containers()?;
     let mut owned = Vec::new();
     let mut given = Vec::new();
-    for container in &containers {
+    for container in containers.iter().filter(|it| !is_stopped_orphan(&cx.state, it)) {
         let Some(owner) = owner(cx, own, container) else { continue };
         if owner == own {
             let released = claims_of(container)
@@ -68,7 +69,7 @@ pub fn exchange(
             handover.is_given = giver.gives_up(container, &handover.thing);
         }
     }
-    // Data that no service releases is meant to be shared.
+    // Data that no service releases is not handed over. The preflight knows if it may be shared.
     transfers.retain(|transfer| transfer.handover.is_given || !transfer.handover.thing.is_data());
     if transfers.is_empty() {
         return Ok(Exchange { unresolved, ..Exchange::default() });
@@ -118,12 +119,17 @@ fn able_sides(
 ) -> BTreeSet<Side> {
     let mut able = BTreeSet::new();
     let mut blocked = BTreeSet::new();
-    for Transfer { handover, .. } in transfers {
+    for Transfer { handover, container } in transfers {
         if handover.is_given {
             able.insert(handover.giver.clone());
         }
         let taker = &handover.taker;
+        // An orphan that only stops keeps its name, so it runs on until a person has freed that.
+        let giver = predictions.get(&handover.giver.service);
+        let stays_taken = matches!(handover.thing, Claim::Name(_))
+            && giver.is_some_and(|giver| giver.only_stops(container));
         if !cx.queue.has_run(&taker.service)
+            && !stays_taken
             && let Some(prediction) = predictions.get(&taker.service)
             && prediction.takes(&taker.key, &handover.thing)
         {
@@ -142,7 +148,7 @@ fn able_sides(
 /// Fails if the engine does not answer.
 pub fn containers_of_others(cx: &Context<'_>, own: &str) -> Result<Vec<ContainerId>, Problem> {
     let mut all = cx.clients.engine()?.all_compose_containers()?;
-    all.retain(|container| is_of_another(cx, own, container));
+    all.retain(|it| is_of_another(cx, own, it) && !is_stopped_orphan(&cx.state, it));
     Ok(all.into_iter().map(|container| container.id).collect())
 }
 
@@ -170,7 +176,7 @@ fn owner(cx: &Context<'_>, own: &str, container: &Container) -> Option<String> {
 }
 
 /// Resolves the target of another service, at most once in a pass.
-fn stacks_of(cx: &Context<'_>, other: &Service) -> DeclaredStacks {
+pub fn stacks_of(cx: &Context<'_>, other: &Service) -> DeclaredStacks {
     let name = other.name.as_str();
     if let Some(known) = cx.declared.borrow().get(name) {
         return Arc::clone(known);

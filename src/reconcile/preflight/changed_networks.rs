@@ -107,7 +107,7 @@ pub fn stranded(
     blocked
 }
 
-/// Lists the containers of a stack's project that the actions replace or take back.
+/// Lists the containers of a stack's project that the actions replace, take back or stop for good.
 pub fn leaving<'a>(
     preflight: &Preflight<'a>,
     (stack, desired): (&Stack, &DesiredStack),
@@ -116,7 +116,8 @@ pub fn leaving<'a>(
     for action in preflight.actions.iter().filter(|action| action.project == desired.project) {
         let key = action.key();
         let is_replaced = action.makes() && desired.service(&key).is_some();
-        let is_undone = action.step == Step::Remove && !stack.recorded.is_empty();
+        let is_undone =
+            action.step == Step::Remove && !stack.recorded.is_empty() || action.only_stops();
         let own = preflight.observation.containers.iter().filter(|it| it.belongs_to(&key));
         if is_replaced || is_undone {
             let own = own.filter(|it| is_replaced || action.containers.contains(&it.id.0));

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::writers::written_in;
 use super::{Blocked, Claim, claimed, keeps, may_get};
 use crate::decide::closure::closure;
 use crate::decide::needs::{Edge, Graph};
@@ -12,13 +13,11 @@ use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::Model;
-use crate::reconcile::model::data::reaches;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::stack::{Stack, declared};
 
 /// The resolution of a handover whose other half is blocked.
-const FIX_THE_OTHER: &str = "fix what blocks the other service; the next run changes both";
+pub const FIX_THE_OTHER: &str = "fix what blocks the other service; the next run changes both";
 
 /// A handover of a resource between two compose services of the same plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,8 +33,6 @@ pub struct Turn {
     pub taker_first: bool,
     /// True if the plan puts the taker off until a later run.
     pub taker_waits: bool,
-    /// The resolution to report, if the plan leaves the giver as it is.
-    pub stays: Option<&'static str>,
 }
 
 impl Turn {
@@ -65,7 +62,7 @@ pub fn turns(
         }
         let wanted = declared(if taker_waits { target } else { stacks }, &taker);
         let Some((stack, wanted)) = wanted else { continue };
-        let own: Vec<&Container> = observation.containers_of(&taker).collect();
+        let own: Vec<&Container> = observation.holders_of(&taker).collect();
         let others = actions.iter().filter(|action| action.step == Step::Recreate).map(Action::key);
         for giver in others.filter(|giver| *giver != taker) {
             let Some((giver_stack, definition)) = declared(stacks, &giver) else { continue };
@@ -75,13 +72,9 @@ pub fn turns(
                 .find(|claim| !keeps(giver_stack.model(), definition, claim));
             if let Some(claim) = given {
                 let taker_first = may_get(giver_stack.model(), definition, &claim);
-                let (taker, what, stays) = (taker.clone(), claim.to_string(), None);
-                turns.push(Turn { taker, giver, what, taker_first, taker_waits, stays });
+                let (taker, what) = (taker.clone(), claim.to_string());
+                turns.push(Turn { taker, giver, what, taker_first, taker_waits });
             }
-        }
-        if !taker_waits && !target.is_empty() {
-            let data = new_data(&taker, stack, wanted, observation);
-            turns.extend(still_written(&taker, &data, target, actions));
         }
     }
     turns
@@ -95,10 +88,8 @@ pub fn new_data(
     wanted: &Value,
     observation: &Observation,
 ) -> Vec<(ServiceKey, Claim)> {
-    let past = observation.record.service(taker);
-    let wrote = past.map(|past| reaches(Model::new(&past.definition), &past.definition["service"]));
-    let wrote = wrote.unwrap_or_default();
-    let own: Vec<&Container> = observation.containers_of(taker).collect();
+    let wrote = observation.record.service(taker).map(written_in).unwrap_or_default();
+    let own: Vec<&Container> = observation.holders_of(taker).collect();
     let mut found = Vec::new();
     for other in &observation.containers {
         if matches!(other.state, State::Exited | State::Created) || other.belongs_to(taker) {
@@ -113,40 +104,10 @@ pub fn new_data(
     found
 }
 
-/// Lists the handovers of `new_data` whose giver stays as it is in this run. The engine refuses a
-/// second user of a port, but it lets two containers write the same data and corrupt it.
-fn still_written(
-    taker: &ServiceKey,
-    new_data: &[(ServiceKey, Claim)],
-    target: &[Stack],
-    actions: &[Action],
-) -> Vec<Turn> {
-    let mut turns = Vec::new();
-    for action in actions.iter().filter(|a| !matches!(a.step, Step::Recreate | Step::Remove)) {
-        let giver = action.key();
-        let theirs = declared(target, &giver);
-        let given = new_data.iter().find(|(writer, claim)| {
-            *writer == giver
-                && !theirs
-                    .is_some_and(|(stack, definition)| keeps(stack.model(), definition, claim))
-        });
-        if let Some((_, claim)) = given {
-            let (taker, what) = (taker.clone(), claim.to_string());
-            let stays = Some(resolution(action.reason));
-            let (taker_first, taker_waits) = (false, false);
-            turns.push(Turn { taker, giver, what, taker_first, taker_waits, stays });
-        }
-    }
-    turns
-}
-
 /// Returns the advice for a handover whose giver keeps its containers for this reason.
-fn resolution(reason: Reason) -> &'static str {
+pub fn resolution(reason: Reason) -> &'static str {
     match reason {
-        Reason::Orphan => {
-            "remove the container that nobody declares; `remove_orphans` does that, unless it has an \
-             anonymous volume"
-        }
+        Reason::Orphan => "set `remove_orphans`, or remove the container that nobody declares",
         Reason::Blocked
         | Reason::Unverified
         | Reason::Deferred
@@ -182,24 +143,23 @@ pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
     loop {
         let is_stuck = |key: &ServiceKey| stuck.contains(key) || waits.contains_key(key);
         let next = turns.iter().find_map(|turn| {
-            let Turn { taker, giver, what, stays, .. } = turn;
-            let resolution = stays.unwrap_or(FIX_THE_OTHER);
-            match (is_stuck(taker), is_stuck(giver) || stays.is_some()) {
+            let Turn { taker, giver, what, .. } = turn;
+            match (is_stuck(taker), is_stuck(giver)) {
                 (true, false) => {
                     let until = format!("{} can be created and take it over", taker.service);
                     let message = format!("{} keeps {what} until {until}", giver.service);
-                    Some((giver, message, resolution))
+                    Some((giver, message))
                 }
                 (false, true) => {
                     let first = format!("{} has and cannot give up yet", giver.service);
                     let message = format!("{} waits for {what}, which {first}", taker.service);
-                    Some((taker, message, resolution))
+                    Some((taker, message))
                 }
                 (true, true) | (false, false) => None,
             }
         });
-        let Some((key, message, resolution)) = next else { return waits };
-        waits.insert(key.clone(), Problem::engine(Cause::NotReached, message, resolution));
+        let Some((key, message)) = next else { return waits };
+        waits.insert(key.clone(), Problem::engine(Cause::NotReached, message, FIX_THE_OTHER));
     }
 }
 
@@ -279,7 +239,7 @@ mod tests {
             let key = |name: &str| ServiceKey::new("p", name);
             let (what, taker_first) = ("port 80/tcp".to_owned(), false);
             let (taker, giver) = (key(taker), key(giver));
-            Turn { taker, giver, what, taker_first, taker_waits: false, stays: None }
+            Turn { taker, giver, what, taker_first, taker_waits: false }
         };
         text.split_whitespace().map(one).collect()
     }

@@ -107,7 +107,13 @@ impl<'a> Preflight<'a> {
         Ok(self.networks()?.iter().find(|network| network.name == name || network.id == name))
     }
 
-    /// Returns true if a container is removed in this run, or gives way in a handover.
+    /// Like [`Preflight::is_leaving`], but not for an orphan that only stops, and so keeps its name.
+    pub(super) fn is_removed(&self, id: &ContainerId) -> bool {
+        let mut stops = self.actions.iter().filter(|action| action.only_stops());
+        self.is_leaving(id) && !stops.any(|action| action.containers.contains(&id.0))
+    }
+
+    /// Returns true if a container is removed or stopped in this run, or gives way in a handover.
     pub(super) fn is_leaving(&self, id: &ContainerId) -> bool {
         let mut removals = self.actions.iter().filter(|action| action.step == Step::Remove);
         removals.any(|action| action.containers.contains(&id.0)) || self.given.contains(id)

@@ -22,7 +22,7 @@ pub(super) fn check(
     };
     let id = ContainerId(wanted.clone());
     let Some(found) = preflight.clients.engine()?.inspect(&id)? else { return Ok(None) };
-    let stays = found.name == wanted && !preflight.is_leaving(&found.id);
+    let stays = found.name == wanted && !preflight.is_removed(&found.id);
     let claim = Claim::Name(wanted.clone());
     if !stays || candidate.owns(&found.labels) || preflight.gives_up(&found.labels, &claim) {
         return Ok(None);

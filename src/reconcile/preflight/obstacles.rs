@@ -28,6 +28,8 @@ pub struct Obstacles<'a> {
     pub depends_on: BTreeMap<String, Dependencies>,
     /// Compose services that fall back to the current release. Their files stay behind on purpose.
     pub restored: Option<&'a Waits>,
+    /// Each compose service that takes data over from an orphan, with that orphan.
+    pub heirs: Vec<(ServiceKey, ServiceKey)>,
 }
 
 impl Obstacles<'_> {
@@ -116,14 +118,24 @@ pub fn possible(
 ) -> Vec<Action> {
     let done = |action: &Action| find(tried, &action.key()).is_some();
     let acting = planned.iter().filter(|action| action.step != Step::Nothing && !done(action));
-    let stuck: BTreeSet<ServiceKey> =
+    let mut stuck: BTreeSet<ServiceKey> =
         acting.filter(|action| !obstacles.allow(action)).map(Action::key).collect();
+    // An orphan stays beside anything that is stuck, and so it goes on writing its data.
+    while let Some((heir, _)) = obstacles.heirs.iter().find(|(heir, orphan)| {
+        let is_vetoed =
+            find(planned, orphan).is_some_and(|removal| !done(removal) && !may(removal));
+        !stuck.contains(heir)
+            && (is_vetoed || stuck.iter().any(|key| key.project == orphan.project))
+    }) {
+        stuck.insert(heir.clone());
+    }
     let mut todo = together(planned, obstacles.desired, observed, |action: &Action| {
         let waits = action.makes() && obstacles.waits_for_dependency(action, &stuck, observed);
         // An orphan may be the blocked service under its old name.
         let stays = action.reason == Reason::Orphan
             && stuck.iter().any(|key| key.project == action.project);
-        done(action) || obstacles.allow(action) && !waits && !stays && may(action)
+        let is_able = obstacles.allow(action) && !stuck.contains(&action.key());
+        done(action) || is_able && !waits && !stays && may(action)
     });
     todo.retain(|action| !done(action));
     for renamed in &obstacles.desired.renamed {

@@ -19,6 +19,9 @@ use crate::reconcile::report::Gate;
 use crate::reconcile::stack::secrets;
 use crate::reconcile::wait::{Halt, Resumable, WaitReason};
 
+/// The key of the obstacle for which the gate refuses an action.
+pub const QUORUM: &str = "quorum";
+
 /// The pause between two probes of `local_url` after a change.
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
@@ -109,7 +112,7 @@ impl<'a> QuorumGate<'a> {
         let Some(refused @ Judgement::Refused { .. }) = &*cached else { return Ok(()) };
         for action in actions.iter_mut().filter(|action| stops(action, observation)) {
             let detail = format!("quorum: {refused}; {}", action.wanted());
-            action.explain(Gist::Obstacle("quorum".to_owned()), detail);
+            action.explain(Gist::Obstacle(QUORUM.to_owned()), detail);
             (action.step, action.reason, action.pull) = (Step::Nothing, Reason::Refused, false);
         }
         Ok(())

@@ -28,6 +28,8 @@ pub enum Source {
     OldImage,
     /// An image could not be pulled or built.
     Image,
+    /// A new container waits for another writer of its data, which no run will take away.
+    Writer,
     /// A new container is known to fail, for example because its port is taken.
     Preflight,
     /// A changed network cannot be recreated.
@@ -96,8 +98,10 @@ impl Source {
     fn keeps(self) -> Keeps {
         use Source::*;
         match self {
-            Move | WayBack | Resolve | EarlyStart | Job | Down | OldImage | Image | Preflight
-            | Network | Snapshot | Script | Lease | Privilege | Turn => Keeps::FilesAndCommit,
+            Move | WayBack | Resolve | EarlyStart | Job | Down | OldImage | Image | Writer
+            | Preflight | Network | Snapshot | Script | Lease | Privilege | Turn => {
+                Keeps::FilesAndCommit
+            }
             Refusal | Deferral => Keeps::Files,
             DeniedFile | Attempt | Failure | Delay | Quarantine | Record => Keeps::Commit,
             Update | NotRequested => Keeps::Nothing,
@@ -110,8 +114,8 @@ impl Source {
         match self {
             Move | WayBack | Resolve | EarlyStart | Image | Snapshot | Attempt | Script | Lease
             | Update | Turn | NotRequested | Record => true,
-            Job | Down | OldImage | Preflight | Network | Refusal | Deferral | DeniedFile
-            | Failure | Delay | Quarantine | Privilege => false,
+            Job | Down | OldImage | Writer | Preflight | Network | Refusal | Deferral
+            | DeniedFile | Failure | Delay | Quarantine | Privilege => false,
         }
     }
 }

@@ -37,7 +37,10 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
             with_data: !entry.set_aside.is_empty(),
             is_held: record.hold.is_some(),
         }
-    } else if !removed.is_empty() && record.services().next().is_none() {
+    } else if !removed.is_empty()
+        && record.services().next().is_none()
+        && names(&Action::only_stops).is_empty()
+    {
         Deed::TakenDown
     } else if !with_new_image.is_empty() {
         let (versions, names) = (versions_of(&with_new_image), with_new_image.iter());
@@ -49,6 +52,8 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
         Deed::Updated { parts: (!is_whole && !is_named).then(|| listed(names)), versions }
     } else if !added.is_empty() && baseline.images.is_empty() {
         Deed::Started
+    } else if !removed.is_empty() && added.is_empty() && removed == names(&Action::only_stops) {
+        Deed::Stopped(listed(removed))
     } else if !removed.is_empty() && added.is_empty() {
         Deed::Removed(listed(removed))
     } else if !added.is_empty() && removed.is_empty() {

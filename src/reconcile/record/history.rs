@@ -377,7 +377,7 @@ fn past_action(
     PastAction {
         project: action.project.clone(),
         compose_service: action.compose_service.clone(),
-        action: Known(action.step),
+        action: action.verb().into(),
         reason: Known(action.reason),
         detail: action.detail.clone(),
         went_back: Some(action.gist == Gist::WentBack),

@@ -17,6 +17,7 @@ pub mod preflight;
 pub mod running_hooks;
 pub mod succession;
 pub mod way_back;
+pub mod writers;
 
 use super::applied::Applied;
 use super::backoff;
@@ -102,6 +103,7 @@ impl Admission {
                         }
                     };
                     plan.vetoes.add_services(Source::Preflight, impossible);
+                    writers::veto_lasting(scope, plan, tried, predict_run)?;
                     succession::await_renamed(scope, plan, predict_run);
                     plan.vetoes.spare_updates(&plan.actions);
                 }

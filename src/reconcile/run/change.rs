@@ -16,7 +16,7 @@ pub mod todo;
 
 use std::thread;
 
-use super::admit::{lease, succession};
+use super::admit::{lease, succession, writers};
 use super::applied::Applied;
 use super::comparison::Comparison;
 use super::images::old_images;
@@ -257,6 +257,10 @@ fn store_attempt(
         todo.actions.iter().filter(|action| comparison.is_change(action)).chain(by_hand).collect();
     let replaces_release = !changes.is_empty();
     changes.retain(|_| !scope.is_rollback());
+    // Only a later rollback of another service reads this, so it is no reason to give the change up.
+    if let Err(problem) = writers::note_arrivals(scope, plan, &todo.actions, record.lock) {
+        log::warn!("{}: {problem}", scope.name());
+    }
     let outgoing = retain::outgoing(record, changes.iter().copied(), observation);
     begun.images.retained.extend(outgoing.clone());
     let made = todo.actions.iter().filter(|action| action.makes()).map(Action::key);

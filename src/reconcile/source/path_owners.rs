@@ -27,6 +27,8 @@ pub struct Ownership {
     recorded: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// The services that have begun to deploy each compose service, and have not verified it.
     begun: Arc<BTreeMap<ServiceKey, Vec<String>>>,
+    /// The services that had each compose service, which has left git and still has containers.
+    left: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// The names of the containers whose namespaces or volumes each service shares.
     parents: Arc<BTreeMap<String, BTreeSet<String>>>,
     /// The mounted files with which each service has failed.
@@ -115,7 +117,7 @@ impl Ownership {
             all.add(name, mounted.clone());
             released.insert(name, mounted);
             writable.add_recorded(name, &record, git.top());
-            let Record { mut paths, projects, attempts, .. } = record;
+            let Record { mut paths, projects, attempts, left, .. } = record;
             if paths.is_empty() {
                 paths = folders(service, git.base());
                 let mounts = mounts_from(clients, &paths, git.top());
@@ -129,6 +131,12 @@ impl Ownership {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
                     Arc::make_mut(&mut all.recorded).entry(key).or_default().push(name.to_owned());
+                }
+            }
+            for (project, past) in left {
+                for compose_service in past.services.into_keys() {
+                    let key = ServiceKey::new(&project, &compose_service);
+                    Arc::make_mut(&mut all.left).entry(key).or_default().push(name.to_owned());
                 }
             }
             for (project, services) in attempts {
@@ -155,6 +163,7 @@ impl Ownership {
             used,
             recorded,
             begun,
+            left: Arc::clone(&self.left),
             parents,
             failed,
             config,
@@ -231,10 +240,10 @@ impl Ownership {
     }
 
     /// Like [`Ownership::recorded_owners`], or else the services whose first start of it is not
-    /// verified. Its containers exist by then.
+    /// verified. Its containers exist by then. An orphan belongs to the service that had it.
     pub(crate) fn container_owners(&self, compose_service: &ServiceKey) -> &[String] {
         let owners = self.recorded.get(compose_service).or(self.begun.get(compose_service));
-        owners.map_or(&[], Vec::as_slice)
+        owners.or(self.left.get(compose_service)).map_or(&[], Vec::as_slice)
     }
 
     /// Adds the paths that a service uses at the target.

@@ -26,6 +26,7 @@ use crate::reconcile::model::data::written_by;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::crash_loop::{USUAL_SOAK, exits, is_loop};
+use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::state::StateDir;
 use crate::state::conduct::Checks;
 use crate::sys::ports::inside::listens;
@@ -110,6 +111,7 @@ impl Neighbours {
         let listed = clients.clock.now();
         let mut suspects = around(&all, failing, &setting.key);
         suspects.retain(|it| signalled.contains_key(&it.id) || !is_long_up(it, listed, setting));
+        suspects.retain(|it| !is_stopped_orphan(&setting.state, it));
         let caller = Caller::new(failing, &setting.state);
         let look = Look { clients, setting, caller, all: &all, now };
         let mut list = Vec::new();

@@ -15,6 +15,8 @@ use crate::reconcile::clients::Clients;
 use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
+use crate::reconcile::observe::orphans::is_stopped_orphan;
+use crate::state::compared::Compared;
 use crate::state::running_change::RunningChange;
 use crate::state::{Record, StateDir};
 
@@ -41,12 +43,17 @@ impl<'a> Surroundings<'a> {
         open: &[OpenProblem],
     ) -> Result<Surroundings<'a>, Problem> {
         let (state, mut all) = (StateDir::at(&config.state_dir), Vec::new());
-        for listed in containers {
-            all.extend(clients.engine()?.inspect(&listed.id)?.map(|seen| (listed.key(), seen)));
+        let (mut stops, mut orphans) = (BTreeMap::new(), BTreeSet::new());
+        for name in config.here().map(|service| service.name.as_str()) {
+            stops.extend(state.record(name).map(|record| record.stopped).unwrap_or_default());
+            orphans.extend(Compared::of(&state, name).unwrap_or_default().orphans);
         }
-        let mut stops = BTreeMap::new();
-        for record in config.here().filter_map(|it| state.record(it.name.as_str()).ok()) {
-            stops.extend(record.stopped);
+        for listed in containers {
+            // Nobody is going to start an orphan again, so its excuse would never end.
+            let is_dropped = orphans.contains(&listed.key()) && listed.state != State::Running;
+            if !is_dropped && !is_stopped_orphan(&state, listed) {
+                all.extend(clients.engine()?.inspect(&listed.id)?.map(|seen| (listed.key(), seen)));
+            }
         }
         let failed =
             open.iter().filter(|it| is_of_containers(it)).filter_map(|it| match &it.concern {

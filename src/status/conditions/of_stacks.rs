@@ -67,7 +67,10 @@ pub(super) fn leftovers(stored: &ServiceStatus, _: &Circumstances<'_>) -> Vec<At
     let mut warnings = Vec::new();
     for key in service.orphans() {
         let (why, other_way) = match service.orphans_with_volume.contains(key) {
-            true => (", since it has an anonymous volume", "if that data is not needed,"),
+            true => (
+                ", since it has an anonymous volume, which pruning would delete",
+                "if that data is not needed,",
+            ),
             false => ("", "set `remove_orphans` in renew.json, or"),
         };
         let message =

@@ -30,9 +30,7 @@ fn it_is_announced_once_is_not_healed_and_comes_back_with_its_rows() {
     sandbox.shell_in("db", "echo order >/rows/1");
     push(&sandbox, &web("2", ""));
     sandbox.plan_then_sync(0).output.shows(&["kept, because /rows is anonymous volume"]);
-    sandbox.runs(&["db", "web"]);
-    let db = &sandbox.ids()["db"][0];
-    sandbox.docker(["stop", db]);
+    sandbox.runs(&["web"]);
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(sandbox.container("db")["State"]["Running"], false);
     sandbox.renew(["wait"]).expect(0);
@@ -46,16 +44,26 @@ fn it_is_announced_once_is_not_healed_and_comes_back_with_its_rows() {
 }
 
 #[test]
-fn a_new_name_does_not_start_on_the_data_of_the_kept_one() {
+fn a_new_name_starts_on_the_data_once_the_kept_one_has_stopped() {
     let stack = |name| web("1", "") + &beside(name, "db:1", "volumes: ['../data:/data']");
     let Some(sandbox) = running(json!({ "remove_orphans": true }), &stack("db")) else { return };
+    // The orphan stays as it is while anything else of its project is blocked.
     let before = sandbox.ids();
-    push(&sandbox, &stack("renamed"));
-    sandbox.renew(["sync"]).expect(2).logs(&["remove the container that nobody declares"]);
+    let blocked = beside("side", "web:1", "devices: [/dev/no-such-device]");
+    push(&sandbox, &(stack("renamed") + &blocked));
+    sandbox.plan_then_sync(2);
     sandbox.only_changed(&before, &[]);
-    sandbox.docker(["rm", "-fv", &before["db"][0]]);
-    sandbox.renew(["sync"]).expect(0);
-    sandbox.runs(&["renamed", "web"]);
+    for (old, new) in [("db", "renamed"), ("renamed", "db")] {
+        push(&sandbox, &stack(new));
+        sandbox.plan_then_sync(0);
+        sandbox.runs(&[new, "web"]);
+        let time = |name, pointer| {
+            chrono::DateTime::parse_from_rfc3339(text(&sandbox.container(name), pointer))
+                .expect("a time")
+        };
+        assert_eq!(sandbox.container(old)["State"]["Running"], false);
+        assert!(time(old, "/State/FinishedAt") < time(new, "/State/StartedAt"));
+    }
 }
 
 #[test]

@@ -27,6 +27,28 @@ fn notices(sandbox: &Sandbox, count: usize) -> Vec<String> {
 }
 
 #[test]
+fn a_stopped_orphan_excuses_no_hang() {
+    let Some(host) = SickHost::open() else { return };
+    host.sandbox.amend_config(|config| config["defaults"]["remove_orphans"] = true.into());
+    let mut shop = stack("shop", 1);
+    shop["networks"] = json!({ "default": {} });
+    shop["services"]["redis"] = json!({
+        "image": "IMAGES/web:1", "restart": "always", "stop_grace_period": "0s", "volumes": ["/data"],
+    });
+    shop["services"]["web"].as_object_mut().expect("a map").remove("network_mode");
+    shop["services"]["web"]["environment"] = json!({ "CACHE_URL": "redis://valkey:6379" });
+    host.push("shop", &shop);
+    host.sandbox.renew(["sync"]).expect(0);
+    shop["services"].as_object_mut().expect("a map").remove("redis");
+    host.push("shop", &shop);
+    host.sandbox.renew(["sync"]).expect(0);
+    host.sandbox.docker(["stop", &host.name("shop-redis")]);
+    host.set("shop-web", "unhealthy");
+    host.sync_later().expect(0);
+    assert_eq!(host.told(), ["shop failed"]);
+}
+
+#[test]
 fn a_hang_is_told_once_with_the_words_of_its_check() {
     let Some(host) = SickHost::open() else { return };
     let sandbox = &host.sandbox;

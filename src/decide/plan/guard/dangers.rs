@@ -20,7 +20,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
     found.extend(desired.leaving.iter().flat_map(|leaving| removal(leaving, observed)));
     for stack in &desired.stacks {
         add_files_elsewhere(&mut found, stack, desired, memory, observed);
-        found.extend(moved_mounts(stack, observed));
+        found.extend(moved_mounts(stack, memory, observed));
         found.extend(mounts_of_removed(stack, memory, observed));
         found.extend(scaled_to_zero(stack, memory, observed));
         found.extend(moved_by_images(stack, observed));
@@ -66,11 +66,13 @@ fn of_mount(ServiceKey { project, service }: &ServiceKey, target: &str) -> Strin
     format!("mount_moved {project}/{service} {target}")
 }
 
-/// Finds the mounts that a new container would lose. A container that never ran has no data.
-fn moved_mounts(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
+/// Finds the mounts that a new container would lose. A container that never ran has no data, but a stopped
+/// orphan that returns has, although it counts as missing.
+fn moved_mounts(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Danger> {
     let mut found: Vec<Danger> = Vec::new();
     let in_project = observed.containers.iter().filter(|c| c.project == stack.project);
-    for container in in_project.filter(|c| c.state != ContainerState::Absent) {
+    let returns = |key: ServiceKey| observed.begun.contains(&key) && memory.service(&key).is_none();
+    for container in in_project.filter(|c| c.state != ContainerState::Absent || returns(c.key())) {
         let name = &container.compose_service;
         let Some(service) = stack.services.get(name) else { continue };
         let image = observed.image_of(&container.key(), &service.image);

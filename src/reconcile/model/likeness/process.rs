@@ -8,6 +8,7 @@ use super::sides::{Sides, Words, entries, items, text, words};
 use crate::decide::duration::parse_ns;
 use crate::maps::IntoMap;
 use crate::reconcile::model::mounts::{clean, seccomp_profile};
+use crate::reconcile::model::restart_policy;
 
 const UNMASKED: &str = "systempaths=unconfined";
 
@@ -101,24 +102,10 @@ pub(super) fn stop_grace_period(it: &Sides<'_>) -> bool {
 }
 
 pub(super) fn restart(it: &Sides<'_>) -> bool {
-    let policy = |name: &str, tries: &str| {
-        let name = match name {
-            "" | "none" => "no",
-            "any" => "always",
-            other => other,
-        };
-        (name.to_owned(), tries.parse::<u64>().unwrap_or(0))
-    };
-    let (deployed, short) = (&it.service["deploy"]["restart_policy"], text(&it.service["restart"]));
-    let meant = match short.split_once(':') {
-        _ if deployed.is_object() => {
-            policy(&text(&deployed["condition"]), &text(&deployed["max_attempts"]))
-        }
-        Some((name, tries)) => policy(name, tries),
-        None => policy(&short, ""),
-    };
     let had = it.host_config("RestartPolicy");
-    meant == policy(&text(&had["Name"]), &text(&had["MaximumRetryCount"]))
+    let name = had["Name"].as_str().filter(|name| !name.is_empty()).unwrap_or("no");
+    let tries = had["MaximumRetryCount"].as_u64().unwrap_or(0);
+    restart_policy(it.service) == (name.to_owned(), tries)
 }
 
 /// The engine adds its own driver and options.

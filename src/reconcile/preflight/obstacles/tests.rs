@@ -122,6 +122,7 @@ fn impossible_actions_are_blocked() {
         vetoes.add_services(Source::Delay, delayed.clone());
         let depends_on = BTreeMap::new();
         let obstacles = Obstacles {
+            heirs: Vec::new(),
             vetoes,
             unmoved,
             contested: &free,
@@ -152,6 +153,7 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
         let depends_on = BTreeMap::from([("p".to_owned(), waits.clone())]);
         let (desired, record) = (&desired, &record);
         let obstacles = Obstacles {
+            heirs: Vec::new(),
             vetoes,
             unmoved,
             contested: &free,

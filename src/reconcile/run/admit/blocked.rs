@@ -3,21 +3,48 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, Gist, ServiceKey, Step};
+use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
+use crate::reconcile::preflight::handover_sequence::new_data;
 use crate::reconcile::preflight::obstacles::{Obstacles, possible};
 use crate::reconcile::preflight::vetoes::Extent;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::source::unmoved::Unmoved;
+use crate::reconcile::stack::declared;
 
 /// All obstacles to a plan, given the files that are `unmoved`.
 pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
     let (Plan { vetoes, target, .. }, record) = (plan, &plan.observation.record);
     let (desired, depends_on) = (target.effective(), target.stacks.depends_on());
     let (contested, restored) = (&target.contested, Some(target.waits()));
-    Obstacles { vetoes, unmoved, contested, desired, record, depends_on, restored }
+    Obstacles {
+        vetoes,
+        unmoved,
+        contested,
+        desired,
+        record,
+        depends_on,
+        restored,
+        heirs: heirs(plan),
+    }
+}
+
+/// Each compose service that takes data over from an orphan which the plan removes, with that orphan.
+fn heirs(Plan { target, observation, actions, .. }: &Plan) -> Vec<(ServiceKey, ServiceKey)> {
+    let removals =
+        actions.iter().filter(|it| (it.step, it.reason) == (Step::Remove, Reason::Orphan));
+    let (orphans, mut heirs) = (BTreeSet::from_iter(removals.map(Action::key)), Vec::new());
+    for heir in actions.iter().filter(|it| it.makes() && !orphans.is_empty()).map(Action::key) {
+        let Some((stack, definition)) = declared(&target.effective_stacks().list, &heir) else {
+            continue;
+        };
+        let writers =
+            new_data(&heir, stack, definition, observation).into_iter().map(|(key, _)| key);
+        heirs.extend(writers.filter(|key| orphans.contains(key)).map(|key| (heir.clone(), key)));
+    }
+    heirs
 }
 
 /// Predicts the files that are still unmoved after the move step.

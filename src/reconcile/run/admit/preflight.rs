@@ -1,6 +1,6 @@
 //! The checks that look at the plan of one service alone. Changes no container.
 
-use super::{blocked, denied, left_files, missing_images, namespaces, paused_dependents};
+use super::{blocked, denied, left_files, missing_images, namespaces, paused_dependents, writers};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::docker::engine::ContainerId;
@@ -110,6 +110,7 @@ pub fn impossible(
     for (key, problem) in snapshot_need::blocked(scope, plan, actions)
         .into_iter()
         .chain(missing_images::blocked(plan, actions))
+        .chain(writers::blocked(scope, plan, actions, leaving)?)
     {
         impossible.entry(key).or_insert(problem);
     }

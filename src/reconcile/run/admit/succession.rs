@@ -102,8 +102,12 @@ pub fn await_renamed(scope: RunScope<'_>, plan: &mut Plan, predict_run: PredictR
     }
 }
 
-/// The actions of a successor, if all others release what it needs.
-fn foreseen(cx: &Context<'_>, service: &Service, predict_run: PredictRun) -> Vec<Action> {
+/// The actions of another service, if all others release what it needs.
+pub(super) fn foreseen(
+    cx: &Context<'_>,
+    service: &Service,
+    predict_run: PredictRun,
+) -> Vec<Action> {
     let was_preview = cx.previews_partner.replace(true);
     let PredictedRun { actions, .. } = predict_run(cx, service);
     cx.previews_partner.set(was_preview);

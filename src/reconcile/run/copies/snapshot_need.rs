@@ -156,7 +156,7 @@ pub fn outside_tie(
     }
     // The record knows only the data that was copied.
     let circle = &ties.circle(&circle.members);
-    Outside { members: &plan.members(scope)?, listed, ties, circle }.tie()
+    Outside { state: &scope.cx.state, members: &plan.members(scope)?, listed, ties, circle }.tie()
 }
 
 impl SnapshotPlan {

@@ -62,7 +62,7 @@ impl Ending<'_> {
         let (mut positions, mut orphans) = (BTreeMap::new(), BTreeSet::new());
         for action in &actions {
             let key = action.key();
-            if action.reason == Reason::Orphan && action.step == Step::Nothing {
+            if super::orphans::is_kept(self.plan, action) {
                 orphans.insert(key);
                 continue;
             }
@@ -312,6 +312,7 @@ impl Ending<'_> {
                 WaitsFor::OtherChange
             }
             None => WaitsFor::NextRun,
+            Some(_) if vetoes.services_of(Source::Writer).contains_key(&key) => WaitsFor::Writer,
             Some(it) if it.cause == Cause::NotReached => WaitsFor::OtherChange,
             Some(it) if is_from(Source::Turn, it) || is_from(Source::Lease, it) => WaitsFor::Peers,
             Some(it) if it.trouble == Trouble::Refused && is_from(Source::Script, it) => {

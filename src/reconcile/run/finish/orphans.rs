@@ -1,38 +1,108 @@
-//! Tells people of the orphans that are kept for their anonymous volumes. Changes no container.
+//! Tells people of the orphans that are kept for their anonymous volumes, and forgets those that are gone or
+//! have returned.
 
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Orphans, Reason, Step};
+use crate::decide::plan::{Action, Changes, Orphans, Reason, ServiceKey, Step};
+use crate::docker::engine::ContainerId;
 use crate::events::Event;
+use crate::problem::Problem;
+use crate::reconcile::apply::orphans::restore_policy;
+use crate::reconcile::model::data::is_anonymous;
 use crate::reconcile::record::publish;
+use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 use crate::state::compared::remove_orphan;
+use crate::state::stopped_orphans::{self, Stage};
 
-/// The orphans that a plan keeps, and that have an anonymous volume.
+/// Returns true if a run leaves the containers of an action as orphans: it has stopped them, or had nothing to do.
+pub fn is_kept(plan: &Plan, action: &Action) -> bool {
+    action.reason == Reason::Orphan
+        && (action.step == Step::Nothing || plan.observation.has_stopped(action))
+}
+
+/// The orphans that a run keeps, and that have an anonymous volume.
 pub fn with_volume(plan: &Plan) -> Keys {
-    let kept =
-        plan.actions.iter().filter(|it| (it.step, it.reason) == (Step::Nothing, Reason::Orphan));
-    let keys = kept.map(|action| action.key());
+    let keys = plan.actions.iter().filter(|action| is_kept(plan, action)).map(Action::key);
     keys.filter(|key| plan.observation.observed.anonymous_volume(key).is_some()).collect()
 }
 
-/// Sends the notice of each that leaves the release with the `new` record, and would be removed otherwise.
-pub fn announce(scope: RunScope<'_>, plan: &Plan, old: &Record, new: &Record) {
+/// Sends the notice of each that the run has stopped, or that leaves the release with the `new` record.
+pub fn announce(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    (old, new): (&Record, &Record),
+) {
     if plan.target.desired.orphans != Orphans::Remove {
         return;
     }
     for key in with_volume(plan) {
-        if old.service(&key).is_some() && new.service(&key).is_none() {
-            let message = &format!(
-                "git no longer declares {} of {}, but its container is kept, since it has an \
-                 anonymous volume; if that data is not needed, run {}",
-                key.service,
-                scope.name(),
-                remove_orphan(&key)
-            );
+        let has_left = old.service(&key).is_some() && new.service(&key).is_none();
+        if has_left || applied.action(&key).is_some() {
+            let message = &describe(scope, plan, &key);
             let event = Event::Announcement { reason: Reason::Orphan.name(), message };
             publish::event(scope.cx.clients, scope.cx.config, event);
         }
     }
+}
+
+fn describe(scope: RunScope<'_>, plan: &Plan, key: &ServiceKey) -> String {
+    let observation = &plan.observation;
+    let mounts = observation.containers_of(key).flat_map(|container| &container.mounts);
+    let anonymous = mounts.filter(|mount| is_anonymous(&mount.name));
+    let volumes = Vec::from_iter(anonymous.map(|it| format!("{} at {}", it.name, it.destination)));
+    let mut stages = observation.containers_of(key).map(|it| observation.stopped_orphans.stage(it));
+    let caveat = match stages.any(|stage| stage == Some(Stage::StoppedWithPolicy)) {
+        true => "; the engine cannot take its restart policy away, so it may start with the host",
+        false => "",
+    };
+    format!(
+        "git no longer declares {} of {}, so its container is stopped, and kept for its anonymous volume {}; \
+         a revert finds that data again, a new name does not, and pruning containers and volumes deletes \
+         it{caveat}; if it is not needed, run {}",
+        key.service,
+        scope.name(),
+        volumes.join(", "),
+        remove_orphan(key)
+    )
+}
+
+/// Forgets the stopped orphans that run as a part of the `new` release, and those that are gone.
+///
+/// # Errors
+/// Fails if the engine refuses or does not answer, or the state cannot be written.
+pub fn forget_former(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &Applied,
+    (old, new): (&Record, &Record),
+) -> Result<(), Problem> {
+    let (Plan { target, observation, .. }, state) = (plan, &scope.cx.state);
+    for container in
+        observation.containers.iter().filter(|it| observation.stopped_orphans.is_up(it))
+    {
+        let key = container.key();
+        let is_managed = target
+            .effective()
+            .service(&key)
+            .is_some_and(|it| it.policy.changes != Changes::Observed);
+        if let Some(past) = new.service(&key).filter(|_| is_managed) {
+            // Somebody else may have started it.
+            restore_policy(scope.cx.clients.engine()?, &container.id, &past.definition["service"])?;
+            stopped_orphans::forget(state, &container.id.0)?;
+        }
+    }
+    if applied.tried.is_empty() && old.left == new.left {
+        return Ok(());
+    }
+    for project in target.stacks.projects() {
+        for id in stopped_orphans::of_project(state, &project) {
+            if scope.cx.clients.engine()?.inspect(&ContainerId(id.clone()))?.is_none() {
+                stopped_orphans::forget(state, &id)?;
+            }
+        }
+    }
+    Ok(())
 }

@@ -98,7 +98,10 @@ pub fn store(
     let stored = write(scope, plan, (old, n_kept), &mut new);
     if stored.is_ok() {
         against_git::note(scope, plan, (applied, decision), &new);
-        orphans::announce(scope, plan, old, &new);
+        orphans::announce(scope, plan, applied, (old, &new));
+        if let Err(problem) = orphans::forget_former(scope, plan, applied, (old, &new)) {
+            log::warn!("{}: {problem}", scope.name());
+        }
     }
     scope.cx.worktree.add_parents(scope.name(), &new);
     shared_files::tell_others(scope, &new);

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::decide::plan::{
-    Action, Builder, DangerKind, Definition, Desired, HealingPlan, ImageFact, Memory, Observed,
-    ServiceKey, Wait, Waits, dangers, plan, put_off, resting,
+    Action, Builder, DangerKind, Definition, Desired, Gist, HealingPlan, ImageFact, Memory,
+    Observed, ServiceKey, Step, Wait, Waits, dangers, plan, put_off, resting,
 };
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::clients::Clients;
+use crate::reconcile::model::data::is_anonymous;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::fixed_name;
 use crate::reconcile::stack::Stacks;
@@ -117,7 +118,14 @@ impl Fallback {
         });
         healed.retain(|action| !repeats_failed_one_shot(action, &observation.record));
         let healed = HealingPlan { actions: &healed, current: &self.desired };
-        put_off(actions, &healed, declared, memory, &observation.observed, &self.waits)
+        let mut actions =
+            put_off(actions, &healed, declared, memory, &observation.observed, &self.waits);
+        for action in &mut actions {
+            if let Some(wait) = self.waits.get(&action.key()).filter(|wait| wait.restores()) {
+                keep_former_orphan(action, wait, observation);
+            }
+        }
+        actions
     }
 
     /// Returns `observed` with every unrecorded container of a restored compose service marked as
@@ -154,6 +162,27 @@ impl Fallback {
             }
         }
         observed
+    }
+}
+
+/// Stops an orphan again whose return has failed. Any other addition is removed then, but the anonymous volume
+/// of this one has the data of a release.
+fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observation) {
+    let (key, record) = (action.key(), &observation.record);
+    let containers = Vec::from_iter(observation.containers_of(&key));
+    let mut mounts = containers.iter().flat_map(|container| &container.mounts);
+    let was_kept = record.service(&key).is_none() && record.orphan(&key).is_some();
+    if !was_kept || !mounts.any(|mount| is_anonymous(&mount.name)) {
+        return;
+    }
+    if containers.iter().all(|container| observation.stopped_orphans.is_at_rest(container)) {
+        action.step = Step::Nothing;
+        action.containers.clear();
+    } else {
+        action.step = Step::Remove;
+        action.containers = containers.iter().map(|container| container.id.0.clone()).collect();
+        let detail = format!("{}; it is kept for its anonymous volume", wait.description());
+        action.explain(Gist::OnlyStops, detail);
     }
 }
 

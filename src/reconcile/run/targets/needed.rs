@@ -22,9 +22,6 @@ pub fn removals(
     let present = record.services().filter(|(_, past)| past.replicas > 0 && !past.completed);
     let mut removed = Vec::from_iter(present.map(|(key, _)| key));
     removed.retain(|key| decision.follows_git(key) && is_removed(desired, key));
-    removed.retain(|key| {
-        desired.service(key).is_some() || observation.observed.anonymous_volume(key).is_none()
-    });
     if removed.is_empty() || desired.leaving.is_some() {
         return found;
     }

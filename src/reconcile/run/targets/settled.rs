@@ -63,6 +63,7 @@ fn has_work(
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
         || target.desired.stacks.iter().any(|stack| !stack.sealed.is_empty())
         || !observation.unproven.is_empty()
+        || observation.containers.iter().any(|it| observation.stopped_orphans.is_up(it))
         || observation.record.awaits_way_back()
         || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
         || !observation.record.images.private.is_empty()

@@ -1,0 +1,86 @@
+//! What the planner is told of the containers that renew has stopped and kept for their anonymous volumes.
+//!
+//! Such a container stands in for one that was removed. So once git or a rollback declares its compose
+//! service again, it counts as missing: its start is then an addition, which no `heal` forbids, which waits
+//! for windows and for other writers of its data, and which is verified and undone like any other.
+
+use std::collections::BTreeMap;
+
+use crate::decide::needs::Keys;
+use crate::decide::plan::{ContainerFact, ContainerState};
+use crate::docker::engine::{Container, State};
+use crate::state::stopped_orphans::{self, Stage};
+use crate::state::{Record, StateDir};
+
+/// The containers of a service that renew has begun to stop as orphans, by id.
+#[derive(Default)]
+pub struct StoppedOrphans(BTreeMap<String, Stage>);
+
+impl StoppedOrphans {
+    /// Finds them among some `containers`.
+    pub fn among(state: &StateDir, containers: &[Container]) -> StoppedOrphans {
+        let mut found = BTreeMap::new();
+        for Container { id, .. } in containers {
+            found.extend(stopped_orphans::load(state, &id.0).map(|it| (id.0.clone(), it.stage)));
+        }
+        StoppedOrphans(found)
+    }
+
+    /// How far renew has come with a container; `None` if it is none of them.
+    pub fn stage(&self, container: &Container) -> Option<Stage> {
+        self.0.get(&container.id.0).copied()
+    }
+
+    /// Returns true if a container is one of them, and does not run.
+    pub fn is_down(&self, container: &Container) -> bool {
+        self.stage(container).is_some() && is_down(container)
+    }
+
+    /// Returns true if a container is one of them, and runs: before its stop, or since a new start.
+    pub fn is_up(&self, container: &Container) -> bool {
+        self.stage(container).is_some() && !is_down(container)
+    }
+
+    /// Returns true if nothing is left to do to keep a container down.
+    pub fn is_at_rest(&self, container: &Container) -> bool {
+        self.is_down(container) && self.stage(container) != Some(Stage::Changing)
+    }
+
+    /// The compose services that owe a start whatever `heal` says, since they are `declared` again, or
+    /// else a stop if they are to be kept.
+    ///
+    /// A stop is owed by a container that has exited too, since the engine may start it with the host.
+    /// Only a job that has completed is left as it is, so that a revert does not run it again.
+    pub(super) fn unfinished(
+        &self,
+        (containers, facts): (&[Container], &[ContainerFact]),
+        record: &Record,
+        declared: &Keys,
+    ) -> Keys {
+        let mut keys = Keys::new();
+        for (container, fact) in containers.iter().zip(facts) {
+            let key = container.key();
+            let past = record.service(&key).or(record.orphan(&key));
+            let has_completed = past.is_some_and(|past| past.completed);
+            let is_owed = match fact.state {
+                _ if declared.contains(&key) => self.is_down(container),
+                ContainerState::Exited(_) if has_completed => false,
+                ContainerState::Exited(0) | ContainerState::Absent if past.is_none() => false,
+                // The run that has stopped it was cut off before its release.
+                _ if record.service(&key).is_some() => true,
+                _ => !self.is_at_rest(container),
+            };
+            keys.extend(is_owed.then_some(key));
+        }
+        keys
+    }
+}
+
+/// Returns true for a container of any service that renew has stopped as an orphan, and that does not run.
+pub fn is_stopped_orphan(state: &StateDir, container: &Container) -> bool {
+    is_down(container) && stopped_orphans::load(state, &container.id.0).is_some()
+}
+
+fn is_down(container: &Container) -> bool {
+    !matches!(container.state, State::Running | State::Restarting | State::Paused)
+}
