@@ -38,7 +38,7 @@ struct ComposePart<'s> {
     compose_service: &'s str,
     /// Its answer against git.
     git: &'static str,
-    /// A person, for `approval`, `accept`, `follow`, `resume`, `build`, `recreate`, `mode` or `start`; or else `pause`,
+    /// A person, for `approval`, `accept`, `follow`, `resume`, `build`, `recreate`, `mode`, `start` or `writer`; or else `pause`,
     /// `window`, `peers`, `tool`, `image`, `other_change`, `verification` or `next_run`.
     waits_for: Option<String>,
     /// An explanation of that answer, whose wording may change.
