@@ -14,7 +14,7 @@ use crate::reconcile::model::Model;
 use crate::reconcile::model::data::{is_anonymous, reaches, written_by};
 use crate::reconcile::observe::sharing::shared;
 use crate::reconcile::stack::Stack;
-use crate::state::{OrderStage, Record};
+use crate::state::{OrderStage, Record, stopped_orphans};
 use crate::sys::fs::Stamp;
 use crate::sys::path::is_yaml;
 use crate::text::yaml::Yaml;
@@ -137,11 +137,22 @@ impl StepBack<'_> {
             Some("only a file of this host declares it")
         } else if added.is_some_and(|it| it.completed) {
             None
-        } else if found.mounts().iter().any(|it| is_anonymous(&it.name)) {
+        } else if found.mounts().iter().any(|it| is_anonymous(&it.name))
+            && !self.has_returning_orphan()
+        {
             Some("a new container would not find its anonymous volume")
         } else {
             added?.unlike.as_ref().map(|_| "it has settings that are not in git")
         }
+    }
+
+    /// Returns true if the earlier release brings a stopped orphan back. An addition may have taken its place,
+    /// so that is stopped in turn, as by a revert.
+    fn has_returning_orphan(&self) -> bool {
+        let own = self.earlier.services().filter(|(key, _)| key.project == self.project);
+        let mut ids =
+            own.filter_map(|(key, _)| self.later.orphan(&key)).flat_map(|it| &it.containers);
+        ids.any(|id| stopped_orphans::load(&self.cx.state, id).is_some())
     }
 
     fn is_joined(&self, found: &Unrecorded) -> bool {

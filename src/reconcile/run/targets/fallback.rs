@@ -166,13 +166,18 @@ impl Fallback {
 }
 
 /// Stops an orphan again whose return has failed. Any other addition is removed then, but the anonymous volume
-/// of this one has the data of a release.
+/// of this one has the data of a release. So has that of an addition in whose place a rollback by hand starts
+/// an orphan again.
 fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observation) {
     let (key, record) = (action.key(), &observation.record);
     let containers = Vec::from_iter(observation.containers_of(&key));
     let mut mounts = containers.iter().flat_map(|container| &container.mounts);
-    let was_kept = record.service(&key).is_none() && record.orphan(&key).is_some();
-    if !was_kept || !mounts.any(|mount| is_anonymous(&mount.name)) {
+    let is_marked = |container| observation.stopped_orphans.stage(container).is_some();
+    let makes_way = matches!(wait, Wait::Hold(_))
+        && observation.containers.iter().any(|it| it.project == key.project && is_marked(it));
+    let was_released = record.orphan(&key).is_some() || containers.iter().copied().any(is_marked);
+    let is_kept = record.service(&key).is_none() && (was_released || makes_way);
+    if !is_kept || !mounts.any(|mount| is_anonymous(&mount.name)) {
         return;
     }
     if containers.iter().all(|container| observation.stopped_orphans.is_at_rest(container)) {
