@@ -212,22 +212,13 @@ pub fn observe(
         });
     }
     clients.fallback.patience.set(down::patience(running, &facts, &record, clients.clock.now()));
-    let sources = Sources::of(stacks, service);
-    let aging = Aging::of(desired, &sources);
-    let survey = ImageSurvey { clients, service, aging: &aging, containers: &containers };
-    let mut images = BTreeMap::new();
-    if let Some(fallback) = fallback {
-        images = survey.facts(fallback, &BTreeMap::new(), &record)?;
-        mounts::add_image_volumes(clients, fallback, &facts, &record, &mut images)?;
-    }
-    images.extend(survey.facts(desired, &builds::bases(service, &sources), &record)?);
-    images::find_lacking_platforms(clients, desired, &record, &mut images)?;
-    origin::note(&mut record, &images);
-    mark_failed(&record, &mut images);
-    aging.apply(clients, &facts, stacks, &mut record, &mut images)?;
-    builds::compare(clients, &sources, &record, &mut images)?;
-    builds::stage(&sources, desired, &mut images);
-    mounts::add_image_volumes(clients, desired, &facts, &record, &mut images)?;
+    let images = images_of(
+        clients,
+        (service, stacks),
+        (desired, fallback),
+        (&containers, &facts),
+        &mut record,
+    )?;
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = health::to_recreate(clients, desired, &record, &containers, &unproven)?;
     let mut begun = begun_changes(&record, &facts, &outgoing, &unproven);
@@ -236,6 +227,33 @@ pub fn observe(
     let observed =
         Observed { containers: facts, images, unhealthy, torn, begun, ..Observed::default() };
     Ok(Observation { observed, containers, outgoing, record, unproven, stopped_orphans })
+}
+
+/// Collects the facts about the images of `desired` and of the `fallback`, and notes their origin in the `record`.
+fn images_of(
+    clients: &Clients<'_>,
+    (service, stacks): (&Service, &Stacks),
+    (desired, fallback): (&Desired, Option<&Desired>),
+    (containers, facts): (&[Container], &[ContainerFact]),
+    record: &mut Record,
+) -> Result<BTreeMap<String, ImageFact>, Problem> {
+    let sources = Sources::of(stacks, service);
+    let aging = Aging::of(desired, &sources);
+    let survey = ImageSurvey { clients, service, aging: &aging, containers };
+    let mut images = BTreeMap::new();
+    if let Some(fallback) = fallback {
+        images = survey.facts(fallback, &BTreeMap::new(), record)?;
+        mounts::add_image_volumes(clients, fallback, facts, record, &mut images)?;
+    }
+    images.extend(survey.facts(desired, &builds::bases(service, &sources), record)?);
+    images::find_lacking_platforms(clients, desired, record, &mut images)?;
+    origin::note(record, &images);
+    mark_failed(record, &mut images);
+    aging.apply(clients, facts, stacks, record, &mut images)?;
+    builds::compare(clients, &sources, record, &mut images)?;
+    builds::stage(&sources, desired, &mut images);
+    mounts::add_image_volumes(clients, desired, facts, record, &mut images)?;
+    Ok(images)
 }
 
 /// A record in which a stopped orphan that runs again counts as new, so that its start is verified.

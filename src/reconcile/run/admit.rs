@@ -103,7 +103,8 @@ impl Admission {
                         }
                     };
                     plan.vetoes.add_services(Source::Preflight, impossible);
-                    writers::veto_lasting(scope, plan, tried, predict_run)?;
+                    let foreseen = |other: &_| succession::foreseen(scope.cx, other, predict_run);
+                    writers::veto_lasting(scope, plan, tried, foreseen)?;
                     succession::await_renamed(scope, plan, predict_run);
                     plan.vetoes.spare_updates(&plan.actions);
                 }

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::handover::PredictRun;
-use super::succession::foreseen;
+use crate::config::Service;
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::{Cause, Problem};
@@ -37,12 +36,13 @@ pub fn blocked(
     Ok(blocked)
 }
 
-/// Adds a veto of its own for each of those waits that only a person can end.
+/// Adds a veto of its own for each of those waits that only a person can end. The actions of other
+/// services are `foreseen`.
 pub fn veto_lasting(
     scope: RunScope<'_>,
     plan: &mut Plan,
     tried: &[Action],
-    predict_run: PredictRun,
+    foreseen: impl Fn(&Service) -> Vec<Action>,
 ) -> Result<(), Problem> {
     let vetoed = plan.vetoes.services_of(Source::Preflight);
     let is_waiting =
@@ -54,9 +54,7 @@ pub fn veto_lasting(
     for wait in (Search { scope, plan, actions, leaving: &[] }).waits()? {
         let owner = wait.owner.as_ref().and_then(|name| scope.cx.config.service(name));
         let theirs = match owner {
-            Some(owner) if owner.name != scope.service.name => {
-                foreseen(scope.cx, owner, predict_run)
-            }
+            Some(owner) if owner.name != scope.service.name => foreseen(owner),
             _ => plan.actions.clone(),
         };
         if is_waiting(&wait.taker) && wait.needs_person(scope.cx, &theirs) {
