@@ -115,7 +115,8 @@ crossings: setup-test
 	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' cargo test $(CARGO_FLAGS) --test engine -- crossings:: --skip histories:: --nocapture
 
 ## Tests random histories from SEED on. OF=stacks selects stacks whose waits
-## overlap, OF=data a stack with a busy customer, and OF=reporting hangs.
+## overlap, OF=writers programs that move with their data, OF=data a stack
+## with a busy customer, and OF=reporting hangs.
 histories: setup-rest
 	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 

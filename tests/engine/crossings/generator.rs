@@ -24,6 +24,8 @@ pub trait Stage: Sized {
     const NAME: &str;
     /// A kill comes at one of so many first effects of a run.
     const N_EFFECTS: usize;
+    /// The seeds of `make test-rest`.
+    const SAMPLE: &[u64] = &[1, 2, 3];
 
     /// Any step can be dropped: one that makes no sense at its place does something else, or nothing.
     type Step: Copy + Display + FromStr;
@@ -49,7 +51,7 @@ struct Turn<Step> {
 pub fn assert_promises<S: Stage>() {
     if prerequisites::are_met() && needs::root() {
         let n_lanes = std::env::var("LANES").map_or(LANES, |it| it.parse().expect("a number"));
-        assert_eq!(search::failures(&search::seeds(&[1, 2, 3]), n_lanes, try_seed::<S>), [""; 0]);
+        assert_eq!(search::failures(&search::seeds(S::SAMPLE), n_lanes, try_seed::<S>), [""; 0]);
     }
 }
 

@@ -15,6 +15,7 @@ mod ledger;
 mod search;
 mod steps;
 mod table;
+mod writers;
 
 use std::collections::BTreeSet;
 
