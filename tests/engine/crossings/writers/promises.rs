@@ -72,7 +72,9 @@ impl World {
         if !lost.is_empty() {
             let may_replace = self.consents.remove(&store) || !is_data;
             self.check(may_replace, "what was written to a tracked file must stay", &about)?;
-            let is_saved = lost.iter().all(|row| saved.contains(row));
+            // A stop follows the replacement, and so its row was never in the file that was given up.
+            let mut given_up = lost.iter().filter(|row| !row.starts_with("stop"));
+            let is_saved = given_up.all(|row| saved.contains(row));
             self.check(is_saved, "what is replaced must be saved", &about)?;
             self.rows.retain(|(it, row)| *it != place || kept.contains(row));
             self.ceded.remove(&store);
@@ -165,9 +167,16 @@ impl World {
     /// Returns true if nothing keeps a stack from git's version: neither by itself, nor through the other one.
     pub fn is_free(&self, stack: usize) -> bool {
         let other = 1 - stack;
-        let is_tied = self.gives_data(stack) || self.gives_data(other);
+        // A writer that is stopped or lost may come back, so the present containers do not tell.
+        let is_tied = !self.past_stores(stack).is_disjoint(&self.past_stores(other));
         let waits_for_other = self.is_swapping() || is_tied && self.is_held_back(other);
         !self.is_held_back(stack) && !waits_for_other
+    }
+
+    /// The stores that any commit has declared in a stack.
+    fn past_stores(&self, stack: usize) -> BTreeSet<usize> {
+        let members = self.commits.iter().flat_map(|commit| commit.declared());
+        members.filter(|(_, it)| it.stack == stack).flat_map(|(_, it)| it.stores.clone()).collect()
     }
 
     /// Returns true if each stack waits for data of the other. The rules name this limit.

@@ -365,6 +365,10 @@ impl World {
                 self.git.members.iter_mut().for_each(|member| member.version += 1);
             }
         }
+        // The advice for a file that git tracks again is to take it out again.
+        for store in self.contested().into_iter().filter(|store| self.ceded.contains(store)) {
+            self.git.change_placeholder(store, |it| it.is_tracked = false);
+        }
         self.push();
         for stack in 0..STACKS.len() {
             if self.waits[stack].contains(&Wait::Pause) {
