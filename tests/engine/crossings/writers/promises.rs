@@ -169,7 +169,10 @@ impl World {
         let other = 1 - stack;
         // A writer that is stopped or lost may come back, so the present containers do not tell.
         let is_tied = !self.past_stores(stack).is_disjoint(&self.past_stores(other));
-        let waits_for_other = self.is_swapping() || is_tied && self.is_held_back(other);
+        let mut own = self.containers.iter().filter(|it| it.stack == stack);
+        let has_arrived = self.has_target(stack) && own.all(|it| self.is_declared(it));
+        let may_wait = is_tied && !has_arrived;
+        let waits_for_other = self.is_swapping() || may_wait && self.is_held_back(other);
         !self.is_held_back(stack) && !waits_for_other
     }
 
