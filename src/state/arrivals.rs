@@ -23,7 +23,7 @@ pub(crate) struct Arrival {
     pub key: ServiceKey,
     /// The volume or the path, as messages name it.
     pub data: String,
-    /// The compose services whose containers could write that data then.
+    /// The compose services that shared that data then.
     pub beside: BTreeSet<ServiceKey>,
 }
 

@@ -20,6 +20,7 @@ use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::model::sharing;
 use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::observe::{Observation, mounts};
+use crate::reconcile::preflight::writers::written_in;
 use crate::state::ServiceRecord;
 
 /// A compose service before and after a change. An empty record stands for its absence.
@@ -237,7 +238,7 @@ impl Versions<'_> {
     }
 
     /// Returns true if this one uses a namespace of `other`, mounts the same changed file, or took
-    /// a port or a name from it.
+    /// a port, a name or data from it.
     fn is_bound_to(&self, other: &Versions<'_>) -> bool {
         let (mine, theirs) = (&self.new.definition["service"], &other.new.definition["service"]);
         let joins = sharing::ties(mine).into_iter().any(|tie| match tie.parent {
@@ -250,9 +251,24 @@ impl Versions<'_> {
         let given_up = &claims(&other.old.definition["service"]) - &claims(theirs);
         joins
             || !claims(mine).is_disjoint(&given_up)
+            || self.took_data_from(other)
             || self
                 .changed_files()
                 .any(|path| other.changed_files().any(|its| path.starts_with(its)))
+    }
+
+    /// Returns true if it has begun to write data that `other` has let go of. One of them alone cannot go back,
+    /// or that data would have two writers, or none.
+    fn took_data_from(&self, other: &Versions<'_>) -> bool {
+        let only_in = |version: &ServiceRecord, without: &ServiceRecord| {
+            let (mut data, also) = (written_in(version), written_in(without));
+            data.retain(|place| !also.iter().any(|it| it.contains(place)));
+            data
+        };
+        let given_up = only_in(&other.old, &other.new);
+        only_in(&self.new, &self.old)
+            .iter()
+            .any(|taken| given_up.iter().any(|it| it.overlaps(taken)))
     }
 
     fn changed_files(&self) -> impl Iterator<Item = &Path> {

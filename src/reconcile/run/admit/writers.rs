@@ -83,7 +83,13 @@ pub fn note_arrivals(
         let found = writers::of((cx.clients, &cx.state), &new)?;
         for data in new {
             let others = found.iter().filter(|(_, theirs)| theirs.overlaps(&data));
-            let beside = others.map(|(container, _)| container.key()).collect();
+            let mut beside = BTreeSet::from_iter(others.map(|(container, _)| container.key()));
+            // In its own service, git says who shares the data. A giver may still be there.
+            beside.retain(|other| !plan.actions.iter().any(|it| it.belongs_to(other)));
+            let own = plan.target.desired.services().map(|(other, _)| other);
+            beside.extend(
+                own.filter(|it| *it != key && has_data(&plan.target.stacks.list, it, &data)),
+            );
             all.push(Arrival { key: key.clone(), data: data.to_string(), beside });
         }
     }
@@ -216,7 +222,7 @@ impl Search<'_> {
                 continue;
             };
             let made = (stack.model(), definition);
-            if target.follows_git(&taker) && !self.scope.is_rollback() {
+            if target.follows_git(&taker) {
                 waits
                     .extend(self.of_newcomer(&taker, &writers::new_to(&taker, made, observation))?);
             } else {
@@ -265,10 +271,7 @@ impl Search<'_> {
             };
             let has_come_later =
                 all.iter().any(|it| it.key == writer && it.data == data.to_string());
-            // The release of its own service says who belongs together there.
-            let is_own = self.plan.observation.record.service(&writer).is_some();
             if has_come_later
-                && !is_own
                 && !all.iter().any(has_met)
                 && let Some(owner) = self.deployer_of(&container)?
             {
