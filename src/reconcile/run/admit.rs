@@ -79,7 +79,7 @@ impl Admission {
                     plan.target.question.close();
                 }
                 Check::Job => snapshot_need::await_job(scope, plan, record, tried)?,
-                Check::Down => down::fall_back(scope, plan, record, tried)?,
+                Check::Down => down::fall_back(scope, plan, record, tried, predict_run)?,
                 Check::Lease if scope.service.lease.is_none() => {}
                 Check::Lease if scope.is_preview() => {
                     applied.slot = Some(lease::foresee(scope, plan, record)?)

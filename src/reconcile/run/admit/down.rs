@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use super::handover::{PredictRun, waiting_givers};
 use super::preflight::denied_privileges;
 use super::{missing_images, networks};
 use crate::decide::in_force::{Waiter, Why};
@@ -20,6 +21,7 @@ pub fn fall_back(
     plan: &mut Plan,
     record: &Record,
     tried: &[Action],
+    predict_run: PredictRun,
 ) -> Result<(), Problem> {
     let mut down = plan.remaining(tried);
     down.retain(|action| {
@@ -30,6 +32,10 @@ pub fn fall_back(
     }
     let mut impossible = networks::on_the_way_forward(scope, plan, &plan.remaining(tried))?;
     impossible.extend(super::preflight::impossible(scope, plan, &down, &[])?);
+    // A giver keeps its port or its data in order to serve, so it must not stay down meanwhile.
+    if down.iter().any(|action| action.step == Step::Recreate) {
+        impossible.extend(waiting_givers(scope, plan, &plan.remaining(tried), predict_run)?);
+    }
     let tied = missing_images::blocked(plan, &down);
     let mut blocked = BTreeSet::new();
     for action in &down {

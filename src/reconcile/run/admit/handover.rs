@@ -175,6 +175,19 @@ pub fn predict(
     Ok(impossible)
 }
 
+/// Predicts the compose services whose `actions` have to wait for a taker in another service.
+pub fn waiting_givers(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    actions: &[Action],
+    predict_run: PredictRun,
+) -> Result<Blocked, Problem> {
+    if scope.cx.previews_partner.get() {
+        return Ok(Blocked::new());
+    }
+    Ok(exchange(scope, plan, actions, predict_run)?.blocked_givers(scope.name()))
+}
+
 /// Finds the handovers with other services that `actions` involve.
 fn exchange(
     scope: RunScope<'_>,
