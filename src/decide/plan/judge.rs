@@ -34,7 +34,8 @@ pub fn action_for(
         let has_newer = image.registry == Registry::Newer && service.policy.fetch.follows();
         decision.pull |= decision.step == Step::Start && is_added && has_newer;
         if decision.step == Step::Start && observed.containers_of(key).next().is_some() {
-            decision.detail = "its container has never started, or is dead".to_owned();
+            decision.detail =
+                "its container has never started, is dead, or was kept as an orphan".to_owned();
         }
         decision
     } else {

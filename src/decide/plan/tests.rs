@@ -159,7 +159,10 @@ fn a_container_that_never_started_is_not_called_none() {
     let mut world = world();
     world.only(Absent, "new");
     let actions = plan(&world.desired, &world.memory, &world.observed);
-    assert_eq!(actions[0].detail, "its container has never started, or is dead");
+    assert_eq!(
+        actions[0].detail,
+        "its container has never started, is dead, or was kept as an orphan"
+    );
 }
 
 #[test]
