@@ -212,8 +212,8 @@ fn written_files(service: &ServiceAnswers) -> Option<String> {
         _ => ("were", "them"),
     };
     Some(format!(
-        "{} keeps {}, which {was} written on this host: restore {it} (`git restore` in renew's clone, \
-         then restart what mounts {it}), or take {it} out of git",
+        "{} keeps {}, which {was} written on this host: take {it} out of git; or to drop what was \
+         written, restore {it} (`git restore` in renew's clone) and restart what mounts {it}",
         service.name,
         join_first(&files, ", ")
     ))

@@ -169,14 +169,19 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
 
 /// Sets the index entries of staying files to the target, so that the files show as modified, and
 /// drops entries that are neither in the target nor on disk. Paths that are added or removed later
-/// keep their state: a file without an entry would never move again. So does a contested one, whose
-/// entry may be all that tells which version was put there.
+/// keep their state: a file without an entry would never move again. The entry of a written file is the
+/// version that was put there, since its releases may let go of it.
 fn update_index(git: &Git<'_>, moves: &Moves<'_>, failing: &[&Move]) -> Result<(), Problem> {
     let mut feed = Vec::new();
     for change in moves.staying.iter().chain(failing) {
-        let (Some(to), Some(indexed)) = (&change.to, &change.indexed) else { continue };
-        if to != indexed && !change.is_left_out && change.written != Some(Written::Contested) {
-            push_entry(&mut feed, &to.mode, &to.oid, &change.name);
+        let entry = match change.written {
+            Some(Written::Kept | Written::Contested) => change.last_put.as_ref(),
+            Some(Written::Removed) | None => change.indexed.as_ref().and(change.to.as_ref()),
+        };
+        if let Some(entry) =
+            entry.filter(|it| Some(*it) != change.indexed.as_ref() && !change.is_left_out)
+        {
+            push_entry(&mut feed, &entry.mode, &entry.oid, &change.name);
         }
     }
     let nothing = "0".repeat(moves.target.id.len());

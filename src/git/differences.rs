@@ -68,6 +68,7 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             is_touched: is_zero(&line.new.oid),
             has_grown: grown.contains(line.name.as_os_str()),
             written: None,
+            last_put: None,
         });
     }
     mark_denied(git, &mut moves);
@@ -94,6 +95,7 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             is_touched: false,
             has_grown: false,
             written: None,
+            last_put: None,
         };
         // A submodule whose commit is not available cannot move.
         if !updates::list(git, &[&change], target)?.is_empty() {

@@ -51,6 +51,8 @@ pub struct Move {
     pub(super) has_grown: bool,
     /// Set if the file has been written in a writable mount.
     pub(crate) written: Option<Written>,
+    /// The version that was put there before it was written.
+    pub(crate) last_put: Option<Blob>,
 }
 
 /// How a file that has been written in a writable mount stands to a commit.

@@ -4,16 +4,17 @@
 //! Suppose that git has an empty `acme.json`, and that a proxy has stored its certificates there. Two
 //! questions decide what becomes of that file.
 //!
-//! *Has it been written?* A file also differs from the target while its change waits, or after a pull by
-//! hand. But then some commit of the remote has that content at that path. Commits that were made on this
-//! host prove nothing, since `git commit -a` takes the certificates along.
-//!
 //! *Which version was put there last?* The index knows if git has written the file itself. But the entry of
 //! a file that stays behind is set to the target, so that it shows as modified. Such an entry has no size
 //! and no time, and then the releases that mount the file know better.
+//!
+//! *Has it been written?* It has if it differs from what git itself wrote there. Otherwise it may only stay
+//! behind while its change waits, or have come with a pull by hand. But then some commit of the remote has that
+//! content at that path. Commits that were made on this host prove nothing, since `git commit -a` takes the
+//! certificates along.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 
 use super::differences::parse_raw;
 use super::handle::Git;
@@ -47,8 +48,9 @@ pub(crate) fn is_possible(git: &Git<'_>, change: &Move) -> bool {
         && git.top.join(&change.name).symlink_metadata().is_ok_and(|meta| meta.is_file())
 }
 
-/// Finds those of the `suspects` that have been written. They are a part of all `differences` to `target`.
-/// A file that a power cut has torn does not count, nor one that git may not read.
+/// Finds those of the `suspects` that have been written, each with the version that was put there last. They are
+/// a part of all `differences` to `target`. A file that a power cut has torn does not count, nor one that git may
+/// not read.
 ///
 /// # Errors
 /// When git fails.
@@ -57,14 +59,11 @@ pub(crate) fn find(
     target: &Commit,
     (suspects, differences): (&[&Move], &[Move]),
     released: &Released,
-) -> Result<BTreeMap<String, Written>, Problem> {
+) -> Result<BTreeMap<String, (Written, Blob)>, Problem> {
+    let checked_out = index::checked_out(git, suspects.iter().map(|it| it.name.as_os_str()))?;
     let history = History { git, target, released: released_versions(git, suspects, released)? };
-    let written = with_own_content(&history, suspects)?;
-    if written.is_empty() {
-        return Ok(BTreeMap::new());
-    }
+    let written = with_own_content(&history, suspects, &checked_out)?;
 
-    let checked_out = index::checked_out(git, written.iter().map(|it| it.name.as_os_str()))?;
     let mut indexed = Vec::new();
     for change in written.iter().filter(|it| checked_out.contains_key(&it.name)) {
         indexed.extend(change.indexed.as_ref().map(|blob| (*change, blob.oid.clone())));
@@ -74,34 +73,38 @@ pub(crate) fn find(
     let removed = ceding::removed(git, differences);
     let mut found = BTreeMap::new();
     for Move { path, to, indexed, .. } in written {
-        let has_last_version = match history.released.get(path) {
-            Some(versions) if !put_by_git.contains(path) => {
-                versions.iter().any(|it| Some(it) == to.as_ref())
-            }
-            Some(_) | None => indexed == to,
+        let released = history.released.get(path).filter(|_| !put_by_git.contains(path));
+        // Of several releases, the first to have the target's version has moved the file for all.
+        let released =
+            released.and_then(|all| all.iter().max_by_key(|it| Some(*it) == to.as_ref()));
+        let Some(last) = released.or(indexed.as_ref()) else { continue };
+        let written = match to {
+            Some(to) if to == last => Written::Kept,
+            None if removed.contains_key(path) => Written::Removed,
+            Some(_) | None => Written::Contested,
         };
-        let written = match has_last_version {
-            true => Written::Kept,
-            false if removed.contains_key(path) => Written::Removed,
-            false => Written::Contested,
-        };
-        found.insert(path.clone(), written);
+        found.insert(path.clone(), (written, last.clone()));
     }
     Ok(found)
 }
 
-/// Selects the files whose content is in no commit, and is not the beginning of git's either.
+/// Selects the files whose content git has not brought, and which is not the beginning of git's either. Git
+/// itself wrote the indexed version of those that are `checked_out`.
 fn with_own_content<'m>(
     history: &History<'_>,
     suspects: &[&'m Move],
+    checked_out: &BTreeMap<OsString, u64>,
 ) -> Result<Vec<&'m Move>, Problem> {
     let (mut written, to_read): (Vec<&Move>, Vec<&Move>) =
         suspects.iter().partition(|change| change.has_grown);
+    let put_by_git = |change: &'m Move| {
+        change.indexed.as_ref().filter(|_| checked_out.contains_key(&change.name))
+    };
     let (mut contents, mut unread) = (Vec::new(), Vec::new());
     for change in &to_read {
         // Line endings and filters are judged by the version that the file most likely is.
         let released = history.released.get(&change.path).and_then(|all| all.first());
-        let expected = released.or(change.indexed.as_ref());
+        let expected = put_by_git(change).or(released).or(change.indexed.as_ref());
         match &change.on_disk {
             Some(file) if expected == change.to.as_ref() => {
                 contents.push((*change, file.oid.clone()))
@@ -114,12 +117,17 @@ fn with_own_content<'m>(
         contents.extend(hashes.remove(change.name.as_os_str()).map(|file| (change, file.oid)));
     }
 
-    let committed = history.committed(&contents)?;
-    contents.retain(|(change, _)| !committed.contains(&change.path));
-    let own = Vec::from_iter(contents.iter().map(|(change, _)| (*change).clone()));
-    let torn = torn::among(history.git, &own, BTreeSet::new)?;
-    contents.retain(|(change, _)| !torn.contains(&history.git.top.join(&change.name)));
-    written.extend(contents.into_iter().map(|(change, _)| change));
+    let (rewritten, doubtful): (Vec<_>, Vec<_>) =
+        contents.into_iter().partition(|(change, oid)| {
+            put_by_git(change)
+                .is_some_and(|put| change.to.iter().chain([put]).all(|it| it.oid != *oid))
+        });
+    let committed = history.committed(&doubtful)?;
+    let mut own = Vec::from_iter(rewritten.iter().chain(&doubtful).map(|(change, _)| *change));
+    own.retain(|change| !committed.contains(&change.path));
+    let torn =
+        torn::among(history.git, &Vec::from_iter(own.iter().copied().cloned()), BTreeSet::new)?;
+    written.extend(own.into_iter().filter(|it| !torn.contains(&history.git.top.join(&it.name))));
     Ok(written)
 }
 

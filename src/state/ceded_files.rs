@@ -14,15 +14,18 @@ const NAME: &str = "ceded-files.json";
 /// The ceded files by their path in the repository.
 pub(crate) type CededFiles = BTreeMap<String, CededFile>;
 
-/// A file that a commit has removed and ignored.
+/// A file that a commit has removed, and that is ignored or has been written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CededFile {
-    /// The services that used it then. Only an earlier renew reads this.
+    /// The services that used it then.
     #[serde(default)]
     pub services: BTreeSet<String>,
     /// A commit with the host's content, if an earlier renew has replaced that by git's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved_in: Option<String>,
+    /// The id of the version that git had put there, if the file was written in a writable mount.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written_over: Option<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -61,5 +64,7 @@ mod tests {
         let list = List::parse(golden, "golden".as_ref()).unwrap();
         assert!(list.ceded["shop/.env"].services.contains("shop"));
         assert_eq!(render(&list), golden);
+        let golden = include_bytes!("../../tests/golden/ceded-files-v1-written.json");
+        assert_eq!(render(&List::parse(golden, "golden".as_ref()).unwrap()), golden);
     }
 }

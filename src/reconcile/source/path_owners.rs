@@ -15,7 +15,7 @@ use crate::maps::IntoMap;
 use crate::reconcile::clients::Clients;
 use crate::reconcile::model::inside;
 use crate::reconcile::model::sharing::named_parents;
-use crate::state::{Record, StateDir, known_services, left_running, written_files};
+use crate::state::{Record, StateDir, ceded_files, known_services, left_running, written_files};
 use crate::sys::fs::real;
 
 /// The owners of paths and compose services.
@@ -146,7 +146,11 @@ impl Ownership {
                 }
             }
         }
-        writable.add_former(written_files::load(state), |service, path| {
+        let mut written = written_files::load(state);
+        let ceded =
+            ceded_files::load(state).into_iter().filter(|(_, it)| it.written_over.is_some());
+        written.extend(ceded.map(|(path, file)| (path, file.services)));
+        writable.add_former(written, |service, path| {
             released.get(service).is_some_and(|mounted| covers(mounted, path))
         });
         Ownership { writable: Arc::new(writable), ..all }

@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 use super::ceded::Ceded;
 use super::clean_tree;
-use super::path_owners::{FailedFile, Ownership, overlaps};
+use super::path_owners::{FailedFile, Ownership, covers, overlaps};
 use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
 use super::tree_diff::{DiffMemory, Differences, TreeDiff};
 use super::unmoved::Unmoved;
 use crate::config::{Config, Service};
-use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition, Written};
+use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::clients::Clients;
 use crate::state::{Record, StateDir, torn_files};
@@ -217,7 +217,7 @@ impl<'a> Worktree<'a> {
             };
             log::warn!("{} does not follow git: {why}", change.path);
         }
-        let removed = self.diff().written_where(|written| written == Written::Removed);
+        let removed = self.diff().removed_data();
         let cedes = !removed.is_empty() || !self.choice.ceded.leaving.is_empty();
         if behind || !moving.is_empty() || cedes {
             check(self, &self.choice.target, &moving)?;
@@ -240,7 +240,7 @@ impl<'a> Worktree<'a> {
     /// # Errors
     /// Fails if git fails.
     pub fn unmoved(&self, service: &str, paths: BTreeSet<String>) -> Result<Unmoved, Problem> {
-        self.ownership.borrow_mut().add(service, paths);
+        self.ownership.borrow_mut().add(service, paths.clone());
         let ownership = self.ownership.borrow();
         let changes = match self.differences() {
             // No path moves during an unfinished merge, or while git cannot compare the tree.
@@ -250,6 +250,8 @@ impl<'a> Worktree<'a> {
             changes => changes?,
         };
         let used = changes.iter().filter(|change| ownership.uses(service, &change.path));
+        // A contested file may never move, so a service that has let go of it must not wait for that.
+        let used = used.filter(|change| change.written.is_none() || covers(&paths, &change.path));
         Ok(Unmoved(used.map(|change| change.path.clone()).collect()))
     }
 

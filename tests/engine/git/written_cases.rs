@@ -8,9 +8,12 @@ use super::written::{
     FILES, MOUNTS, assert_host_has, assert_rows, on_host, pushed, running, saved, stack,
     stack_with, write,
 };
-use crate::change::asking::{closed_window, configure, events, push};
+use crate::change::asking::{closed_window, configure, events, push, web};
 use crate::fixtures::shell;
 use crate::support::Sandbox;
+
+const SIDE: &str =
+    "name: SANDBOX-side\nservices: {side: {image: 'IMAGES/web:1', network_mode: none}}";
 
 /// A sandbox in which the stack was started by hand, and has written the row `a`.
 fn started_by_hand() -> Option<Sandbox> {
@@ -187,7 +190,62 @@ fn a_commit_that_removes_them_leaves_them_to_the_host() {
         assert_eq!(FILES.map(|path| saved(&sandbox, path)), [[""], ["seed"]], "no data is saved");
         let all = events(&sandbox, "changed");
         assert_eq!(all.iter().filter(|event| event["reason"] == "file_kept").count(), 1);
+
+        sandbox.author("revert --no-edit HEAD");
+        sandbox.author("push -q origin HEAD:main");
+        sandbox.plan_then_sync(0);
+        write(&sandbox, "b");
+        sandbox.settled();
+        assert_rows(&sandbox, "a b");
     }
+}
+
+#[test]
+fn a_stack_that_is_turned_off_and_on_finds_them_again() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    sandbox.config(json!([{ "discover": "apps/*", "on_removed": "down" }]));
+    let own = format!("name: SANDBOX\n{}", stack("1"));
+    let files =
+        [("apps/x/acme.json", ""), ("apps/x/data/db", "seed\n"), ("apps/x/compose.yaml", &own)];
+    sandbox.commit(&[&files[..], &[("apps/y/compose.yaml", SIDE)]].concat(), "Two stacks");
+    sandbox.renew(["sync"]).expect(0);
+    write(&sandbox, "a");
+    sandbox.author("mv apps/x apps/_x");
+    sandbox.commit(&[], "Turn it off");
+    sandbox.renew(["sync"]).expect(0);
+    assert!(!sandbox.ids().contains_key("web"));
+    sandbox.author("mv apps/_x apps/x");
+    sandbox.commit(&[], "Turn it on");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.settled();
+    assert_eq!(sandbox.shell_in("web", "echo $(cat /acme.json /data/db)"), "a seed a");
+}
+
+#[test]
+fn a_file_that_is_written_back_to_an_older_version_stays() {
+    let Some(sandbox) = running() else { return };
+    sandbox.commit(&[("data/conf", "better\n")], "A setting");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.shell_in("web", "echo good >/data/conf");
+    sandbox.settled();
+    assert_eq!(on_host(&sandbox, "data/conf"), "good");
+}
+
+#[test]
+fn a_file_that_the_old_container_overwrites_as_it_stops_is_named_at_once() {
+    let Some(sandbox) = pushed() else { return };
+    let saving = "    network_mode: none
+    healthcheck: {test: [NONE]}
+    command: [sh, -c, 'trap \"echo mine >/data/conf; exit\" TERM; touch /ready; sleep 999 & wait']
+    volumes: [./data:/data]
+";
+    push(&sandbox, &web("1", saving));
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.shell_in("web", "until [ -e /ready ]; do sleep 0.1; done");
+    sandbox.commit(&[("data/conf", "better\n")], "A setting");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.renew(["wait"]).shows(&["keeps data/conf"]);
 }
 
 #[test]
@@ -254,9 +312,8 @@ fn the_content_of_another_file_or_a_saved_one_is_data_too() {
 #[test]
 fn the_daemon_keeps_them_too() {
     let Some(sandbox) = running() else { return };
-    let side = "name: SANDBOX-side\nservices: {side: {image: 'IMAGES/web:1', network_mode: none}}";
     sandbox
-        .commit(&[("side/compose.yaml", side)], "A second service, so that runs share their looks");
+        .commit(&[("side/compose.yaml", SIDE)], "A second service, so that runs share their looks");
     let service =
         |name, file| json!({ "name": name, "compose_files": [file], "schedule": "@every 1s" });
     sandbox.config(json!([service("app", "compose.yaml"), service("side", "side/compose.yaml")]));

@@ -84,7 +84,8 @@ fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
             format!("git has other content for {path}, but it was written on this host, and stays"),
             format!(
                 "revert that change, or take the file out of git (`git rm --cached {}` in your own \
-                 clone); or if git's content is meant, {} lets renew save the host's and replace it",
+                 clone); or if git's content is meant, {} lets renew save the host's and replace it, so \
+                 stop a database first",
                 shell_word(path),
                 WayOn::Accept.command(scope.name())
             ),

@@ -48,6 +48,7 @@ pub fn note(
         return;
     }
     if let Some(slot) = scope.compared.filter(|_| !scope.is_beside_build()) {
+        scope.cx.worktree.diff().forget_if_replaced();
         let ending =
             Ending { scope, plan, applied, decision, record, troubled: applied.troubled() };
         slot.replace(Some(ending.compare()));

@@ -9,15 +9,12 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::source::tree_diff::written::Conflict;
 use crate::reconcile::source::unmoved::Unmoved;
 
-/// Lists them, accepted or not. Nobody is asked about a file whose users all stay as they are, because they
-/// were rolled back or are only observed.
+/// Lists them, accepted or not. Nobody is asked about a file that has no user, or whose users all stay as they
+/// are because they were rolled back or are only observed.
 pub fn conflicts(scope: RunScope<'_>, target: &Target) -> Vec<Conflict> {
     let stays = |key: &ServiceKey| target.restores(key) || stack_files::is_observed(target, key);
     let mut conflicts = scope.cx.worktree.diff().conflicts(scope.name());
-    conflicts.retain(|Conflict { path, .. }| {
-        let users = users_of(target, path);
-        users.is_empty() || !users.iter().all(stays)
-    });
+    conflicts.retain(|conflict| !users_of(target, &conflict.path).iter().all(stays));
     conflicts
 }
 

@@ -3,7 +3,8 @@
 //! Git often has a placeholder of such a file, because docker makes a folder for a missing one. While the
 //! target has the version that was put there last, the file is no difference at all, so no later step can
 //! move it or take it for drift. If the target has yet another version, the file is contested: it is a
-//! difference that cannot move without a consent. If the target lacks it, it is ceded.
+//! difference that cannot move without a consent. If the target lacks it, it is ceded, and a revert
+//! of that finds it as it was.
 //!
 //! What compose or renew reads is never data, or a container could change its own definition.
 
@@ -16,12 +17,12 @@ use crate::config::Service;
 use crate::config::default_files::ENV;
 use crate::decide::plan::Danger;
 use crate::git::written::{self, Released, ReleasedId};
-use crate::git::{self, Commit, Move, Written};
+use crate::git::{self, Blob, Commit, Move, Written};
 use crate::problem::Problem;
 use crate::reconcile::model::mounts::seccomp_profile;
 use crate::reconcile::source::ceded::{Ceded, has_compose_name};
 use crate::state::written_files::{self, WrittenFiles};
-use crate::state::{Resolved, ServiceRecord};
+use crate::state::{Resolved, ServiceRecord, ceded_files};
 use crate::sys::lock::Lock;
 use crate::sys::path::normal;
 
@@ -39,6 +40,9 @@ pub(super) struct WrittenMemory {
     /// the verdict belongs to that version, and must not keep the old one from coming back.
     replaced: BTreeSet<String>,
 }
+
+/// The written files that the target removes, each with the id of the version that was put there.
+pub type RemovedData = BTreeMap<String, String>;
 
 /// A written file for which the target has yet other content.
 pub struct Conflict {
@@ -123,8 +127,23 @@ impl TreeDiff<'_> {
         Ok(self.sort(commit, Arc::new(git::differences::list(self.git, commit)?))?.moves)
     }
 
+    /// Lists the written files that the target removes.
+    pub fn removed_data(&self) -> RemovedData {
+        let kept = self.get_or_none().kept;
+        let removed = kept.iter().filter(|change| change.written == Some(Written::Removed));
+        removed.filter_map(|it| Some((it.path.clone(), it.last_put.clone()?.oid))).collect()
+    }
+
+    /// Has git asked again if this pass has replaced a file in a writable mount. An old container may have
+    /// written it again while it stopped.
+    pub fn forget_if_replaced(&self) {
+        if !self.memory.borrow().written.replaced.is_empty() {
+            self.forget();
+        }
+    }
+
     /// The written files that stand in some way to the target.
-    pub fn written_where(&self, is_wanted: impl Fn(Written) -> bool) -> BTreeSet<String> {
+    fn written_where(&self, is_wanted: impl Fn(Written) -> bool) -> BTreeSet<String> {
         let differences = self.get_or_none();
         let found = differences.all().filter(|it| it.written.is_some_and(&is_wanted));
         found.map(|change| change.path.clone()).collect()
@@ -132,19 +151,15 @@ impl TreeDiff<'_> {
 
     /// Takes the data out of the paths that differ from a `commit`, and marks what is contested.
     pub fn sort(&self, commit: &Commit, listed: Arc<Vec<Move>>) -> Result<Differences, Problem> {
-        let writable = self.ownership().writable();
-        let mut suspects = Vec::from_iter(listed.iter().filter(|it| writable.contains(&it.path)));
-        suspects.retain(|change| written::is_possible(self.git, change));
-        if suspects.is_empty() {
+        let mut found = self.written_among(commit, &listed)?;
+        found.extend(self.returning(&listed));
+        if found.is_empty() {
             return Ok(Differences { moves: listed, ..Differences::default() });
         }
-        let users = self.users_of(&suspects);
-        let inputs = self.inputs_of(&users);
-        suspects.retain(|it| !inputs.contains(&it.path) && !self.is_named_like_input(it));
-
-        let found = written::find(self.git, commit, (&suspects, &listed), &self.released(&users))?;
         let mut all = Arc::unwrap_or_clone(listed);
-        all.iter_mut().for_each(|change| change.written = found.get(&change.path).copied());
+        for change in &mut all {
+            (change.written, change.last_put) = found.remove(&change.path).unzip();
+        }
         let (kept, moves) = all
             .into_iter()
             .partition(|it| matches!(it.written, Some(Written::Kept | Written::Removed)));
@@ -198,6 +213,35 @@ impl TreeDiff<'_> {
         {
             log::warn!("{problem}");
         }
+    }
+
+    /// Finds the written files among those that differ from a `commit`.
+    fn written_among(
+        &self,
+        commit: &Commit,
+        listed: &[Move],
+    ) -> Result<BTreeMap<String, (Written, Blob)>, Problem> {
+        let writable = self.ownership().writable();
+        let mut suspects = Vec::from_iter(listed.iter().filter(|it| writable.contains(&it.path)));
+        suspects.retain(|change| written::is_possible(self.git, change));
+        if suspects.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let users = self.users_of(&suspects);
+        let inputs = self.inputs_of(&users);
+        suspects.retain(|it| !inputs.contains(&it.path) && !self.is_named_like_input(it));
+        written::find(self.git, commit, (&suspects, listed), &self.released(&users))
+    }
+
+    /// Finds the ceded data that a commit has again, in the version that was put there.
+    fn returning(&self, listed: &[Move]) -> Vec<(String, (Written, Blob))> {
+        let mut found = Vec::new();
+        for Move { path, to, .. } in listed.iter().filter(|change| change.is_contested()) {
+            let last = ceded_files::load(self.state).remove(path).and_then(|it| it.written_over);
+            let same = to.clone().filter(|to| Some(&to.oid) == last.as_ref());
+            found.extend(same.map(|version| (path.clone(), (Written::Kept, version))));
+        }
+        found
     }
 
     /// The services that use one of these files.

@@ -6,8 +6,9 @@ use super::local_work::name_files;
 use super::{MoveCheck, Worktree};
 use crate::config::Service;
 use crate::events::{self, Event};
-use crate::git::{Move, Written, ceding};
+use crate::git::{Move, ceding};
 use crate::problem::Problem;
+use crate::reconcile::source::tree_diff::written::RemovedData;
 use crate::reconcile::source::unmoved::Unmoved;
 use crate::state::ceded_files::{self, CededFile, CededFiles};
 use crate::sys::lock::Lock;
@@ -15,16 +16,17 @@ use crate::sys::lock::Lock;
 impl Worktree<'_> {
     /// Takes the files that the target cedes out of the index, and the `written` ones that it removes. They are
     /// listed first, so that after a kill the next pass finishes the work and does not announce it again.
-    pub(super) fn cede(&self, lock: &Lock, written: &BTreeSet<String>) -> Result<(), Problem> {
+    pub(super) fn cede(&self, lock: &Lock, written: &RemovedData) -> Result<(), Problem> {
         let ceded = &self.choice.ceded;
-        let (stored, leaving) = (ceded_files::load(self.state), &ceded.leaving | written);
+        let (stored, leaving) = (ceded_files::load(self.state), self.leaving_with(written));
         let news = newly_ceded(&leaving, &stored);
         let mut files = stored.clone();
         files.retain(|path, _| ceded.paths.contains(path) || leaving.contains(path));
-        for path in &news {
+        for path in news.iter().chain(written.keys()) {
             let services =
                 self.ownership().others("", path).into_iter().map(str::to_owned).collect();
-            files.insert(path.clone(), CededFile { services, saved_in: None });
+            let written_over = written.get(path).cloned();
+            files.insert(path.clone(), CededFile { services, saved_in: None, written_over });
         }
         if files != stored {
             ceded_files::save(self.state, lock, files)?;
@@ -42,9 +44,15 @@ impl Worktree<'_> {
 
     /// The notice that a sync would give of ceded files.
     pub(super) fn ceding_note(&self) -> Option<String> {
-        let written = self.diff().written_where(|written| written == Written::Removed);
-        let leaving = &self.choice.ceded.leaving | &written;
-        describe(&newly_ceded(&leaving, &ceded_files::load(self.state)), &written)
+        let written = self.diff().removed_data();
+        describe(
+            &newly_ceded(&self.leaving_with(&written), &ceded_files::load(self.state)),
+            &written,
+        )
+    }
+
+    fn leaving_with(&self, written: &RemovedData) -> BTreeSet<String> {
+        self.choice.ceded.leaving.iter().chain(written.keys()).cloned().collect()
     }
 
     /// The files of the host for which the target has other content: ceded ones that it tracks again, and
@@ -91,7 +99,7 @@ fn newly_ceded(leaving: &BTreeSet<String>, stored: &CededFiles) -> Vec<String> {
 }
 
 /// Says that some `paths` stay. The `written` ones need not be ignored.
-fn describe(paths: &[String], written: &BTreeSet<String>) -> Option<String> {
+fn describe(paths: &[String], written: &RemovedData) -> Option<String> {
     let fate = match paths {
         [] => return None,
         [_] => "it stays on this host as an untracked file",

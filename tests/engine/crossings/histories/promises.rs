@@ -135,12 +135,8 @@ impl World {
             && self.has_declared_cache(index)
     }
 
-    /// Returns true if `cache` runs just if git declares it. One with an anonymous volume may be kept.
+    /// Returns true if `cache` runs just if git declares it.
     pub fn has_declared_cache(&self, index: usize) -> bool {
-        let stack = &self.git.stacks[index];
-        match self.container(index, "cache") {
-            Some(_) => stack.settings.has_cache || stack.has(Part::AnonymousVolume),
-            None => !stack.settings.has_cache,
-        }
+        self.container(index, "cache").is_some() == self.git.stacks[index].settings.has_cache
     }
 }

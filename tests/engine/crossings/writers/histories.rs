@@ -14,6 +14,26 @@ fn written_data_stays_and_has_one_writer() {
     generator::assert_promises::<World>();
 }
 
+#[test]
+fn a_rollback_does_not_bring_an_old_name_back_beside_the_new_one() {
+    generator::replay::<World>(48, "Rename-.db");
+}
+
+#[test]
+fn a_taker_that_waits_does_not_start_in_the_rollback_of_a_neighbour() {
+    generator::replay::<World>(20, "Pass-.files");
+}
+
+#[test]
+fn a_contested_file_does_not_hold_a_stack_that_has_let_go_of_it() {
+    generator::replay::<World>(15, "Reseed.queue,Pass.queue,Revert.queue");
+}
+
+#[test]
+fn a_giver_is_healed_while_it_waits_for_a_taker_in_another_stack() {
+    generator::replay::<World>(3, "Reseed+.db,Accept.db,Pass.db,Stop.db");
+}
+
 impl Stage for World {
     const NAME: &str = "writers";
     const N_EFFECTS: usize = 8;

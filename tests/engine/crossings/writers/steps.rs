@@ -391,9 +391,17 @@ impl World {
         self.check(code == 0, "the last commit must be a success", "")
     }
 
-    /// Accepts what is refused. One consent may bring up the next refusal.
+    /// Accepts what is refused. One consent may bring up the next refusal. A taker may also wait for a file with
+    /// which its giver has failed, and the advice for that is a retry.
     fn accept_all(&mut self) -> Checked {
         self.sync()?;
+        for name in STACKS {
+            let status = self.renew("status").stdout;
+            if status.contains(&format!("of {name}, which failed with")) {
+                self.renew(&format!("retry {name}"));
+                self.sync()?;
+            }
+        }
         for _ in 0..2 {
             if !self.is_free(0) || !self.is_free(1) {
                 self.accept();
