@@ -130,7 +130,7 @@ impl StateDir {
     pub fn clear(&self) {
         for folder in FOLDERS
             .iter()
-            .chain(&["self", "receivers", "departed"])
+            .chain(&["self", "receivers", "departed", "stopped-orphans", "arrivals"])
             .map(|name| self.root.join(name))
         {
             let _ = match folder == self.models() {
