@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::config::Service;
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
+use crate::decide::way_on::WayOn;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
@@ -142,7 +143,13 @@ impl Wait {
             (remove_orphan(&self.writer), self.owner.as_ref().filter(|it| *it != scope.name()));
         match (reason, other) {
             _ if self.kind == Kind::TakenOver => {
-                format!("revert the commit that gave the data to {}", self.writer.service)
+                format!(
+                    "revert the commit that gave the data to {}; or if {} is to go on without it, see \
+                     if {} lifts a refusal",
+                    self.writer.service,
+                    self.taker.service,
+                    WayOn::Accept.command(scope.name())
+                )
             }
             (Some(Reason::Orphan), _) => format!("{}: {remove}", resolution(Reason::Orphan)),
             (_, Some(owner)) => format!("`renew why {owner}` shows what keeps it as it is"),

@@ -146,7 +146,14 @@ impl World {
             let members = self.commits.iter().filter_map(|commit| commit.members.get(role?));
             let stores = BTreeSet::from_iter(members.flat_map(|it| it.stores.clone()));
             let is_taken = self.running().any(|it| !it.stores.is_disjoint(&stores));
-            self.check(runs || is_taken, "a container must keep what it depends on", name)?;
+            // The rules name this limit: a rename is not healed while it is blocked.
+            let is_renamed = role.is_some_and(|role| self.git.members[role].n_renames > 0);
+            let is_blocked = is_renamed && self.contested().iter().any(|it| stores.contains(it));
+            self.check(
+                runs || is_taken || is_blocked,
+                "a container must keep what it depends on",
+                name,
+            )?;
         }
         Ok(())
     }
@@ -199,7 +206,12 @@ impl World {
     fn is_held_back(&self, stack: usize) -> bool {
         let contested = BTreeSet::from_iter(self.contested());
         let mut members = self.git.declared().filter(|(_, member)| member.stack == stack);
-        let mut containers = self.containers.iter().filter(|it| it.stack == stack);
+        // Its release stands in for a container that is lost.
+        let is_back = |lost: &Container| {
+            self.containers.iter().any(|it| (it.stack, &it.name) == (lost.stack, &lost.name))
+        };
+        let missing = self.lost.iter().filter(|lost| !is_back(lost));
+        let mut containers = self.containers.iter().chain(missing).filter(|it| it.stack == stack);
         !self.waits[stack].is_empty()
             || members.any(|(_, it)| it.quality == Quality::Broken || !it.stores.is_disjoint(&contested))
             // A change that drops a mount is refused.

@@ -308,7 +308,7 @@ impl World {
     /// Does to the container of a role what `heal` has to mend.
     fn harm(&mut self, role: usize, kind: Kind) {
         let Some(container) = self.running().find(|it| it.role == role).cloned() else { return };
-        let Container { id, stack, name, restart, .. } = container;
+        let Container { id, stack, name, restart, .. } = container.clone();
         match kind {
             Kind::Relapse if restart == "no" => {
                 // Before the stand-in has noted its start, it ignores the signal.
@@ -322,6 +322,7 @@ impl World {
             _ if self.git.heal != "all" => {}
             Kind::Loss => {
                 self.sandbox.docker(["rm", "-fv", &id]);
+                self.lost.push(container);
                 self.rows.retain(|(place, _)| *place != Place::Own(stack, name.clone()));
             }
             _ => drop(self.sandbox.docker(["stop", &id])),

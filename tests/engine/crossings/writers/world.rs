@@ -56,6 +56,8 @@ pub struct World {
     pub waits: [BTreeSet<Wait>; 2],
     /// The containers at the last look.
     pub containers: Vec<Container>,
+    /// Those that a person has removed.
+    pub lost: Vec<Container>,
     /// The confirmed rows that nobody has given up.
     pub rows: BTreeSet<(Place, String)>,
     /// The tracked stores that a person has agreed to replace, until that has happened.
@@ -96,6 +98,7 @@ impl World {
             accepted: Default::default(),
             waits: Default::default(),
             containers: Vec::new(),
+            lost: Vec::new(),
             rows: BTreeSet::new(),
             consents: BTreeSet::new(),
             saveable: BTreeSet::new(),
