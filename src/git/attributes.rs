@@ -84,12 +84,33 @@ pub(super) fn write_rules(
     paths: &[&OsStr],
     root: &Path,
 ) -> Result<(), Problem> {
-    let folders = paths.iter().flat_map(|path| Path::new(path).ancestors().skip(1));
-    let files: BTreeSet<PathBuf> = folders.map(|folder| folder.join(name)).collect();
-    for some in Vec::from_iter(files).chunks(PATHS_AT_ONCE) {
+    for some in rules_above(name, paths).chunks(PATHS_AT_ONCE) {
         write_files(git, tree, some, root)?;
     }
     Ok(())
+}
+
+/// Returns true if git has both commits, and they differ in an attribute file that can apply to `paths`.
+pub(super) fn differ(
+    git: &Git<'_>,
+    (one, other): (&str, &str),
+    paths: &[&OsStr],
+) -> Result<bool, Problem> {
+    for some in rules_above(FILE, paths).chunks(PATHS_AT_ONCE) {
+        let mut args =
+            Vec::from(["diff-tree", "-r", "--name-only", one, other, "--"].map(OsStr::new));
+        args.extend(some.iter().map(|file| file.as_os_str()));
+        if !git.run(&args)?.stdout.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The places for files of this `name` in all folders above `paths`.
+fn rules_above(name: &str, paths: &[&OsStr]) -> Vec<PathBuf> {
+    let folders = paths.iter().flat_map(|path| Path::new(path).ancestors().skip(1));
+    Vec::from_iter(BTreeSet::from_iter(folders.map(|folder| folder.join(name))))
 }
 
 /// Writes those `files` below `root` that are regular files in the tree.

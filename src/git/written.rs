@@ -16,6 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 
+use super::attributes::{self, Attributes};
 use super::differences::parse_raw;
 use super::handle::Git;
 use super::incoming::PUSHED_REFS;
@@ -24,8 +25,14 @@ use super::objects::{Blob, Commit};
 use super::{ceding, index, torn, worktree_hash};
 use crate::problem::Problem;
 
-/// What the releases have mounted, as pairs of a path and its id. That of a folder is the id of a tree.
-pub(crate) type Released = BTreeSet<(String, ReleasedId)>;
+/// What the releases have from git.
+#[derive(Default)]
+pub(crate) struct Released {
+    /// Pairs of a mounted path and its id. That of a folder is the id of a tree.
+    pub mounts: BTreeSet<(String, ReleasedId)>,
+    /// The commits by whose attributes git has converted those files.
+    pub commits: BTreeSet<String>,
+}
 
 /// The id of a mounted file or folder.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,7 +69,11 @@ pub(crate) fn find(
 ) -> Result<BTreeMap<String, (Written, Blob)>, Problem> {
     let checked_out = index::checked_out(git, suspects.iter().map(|it| it.name.as_os_str()))?;
     let history = History { git, target, released: released_versions(git, suspects, released)? };
-    let written = with_own_content(&history, suspects, &checked_out)?;
+    let mut written = with_own_content(&history, suspects, &checked_out)?;
+    for commit in released.commits.iter().filter(|it| **it != target.id) {
+        let converted = history.converted_by(commit, &written)?;
+        written.retain(|change| !converted.contains(&change.path));
+    }
 
     let mut indexed = Vec::new();
     for change in written.iter().filter(|it| checked_out.contains_key(&it.name)) {
@@ -139,7 +150,7 @@ fn released_versions(
 ) -> Result<Versions, Problem> {
     let paths = BTreeSet::from_iter(suspects.iter().map(|change| change.path.as_str()));
     let mut versions = Versions::new();
-    for (mounted, ReleasedId { oid, is_program }) in released {
+    for (mounted, ReleasedId { oid, is_program }) in &released.mounts {
         let folder = format!("{mounted}/");
         if paths.contains(mounted.as_str()) {
             versions.entry(mounted.clone()).or_default().push(Blob::file(oid, *is_program));
@@ -192,6 +203,29 @@ impl History<'_> {
             committed.extend(doubtful.intersection(&found).map(|(path, _)| path.clone()));
         }
         Ok(committed)
+    }
+
+    /// Returns those `files` that are a released version as the attributes of an earlier `commit` convert it. A
+    /// hash does not show that once the filter or the line endings have changed.
+    fn converted_by(&self, commit: &str, files: &[&Move]) -> Result<BTreeSet<String>, Problem> {
+        let files = Vec::from_iter(files.iter().filter(|change| !change.has_grown));
+        let names = Vec::from_iter(files.iter().map(|change| change.name.as_os_str()));
+        let mut converted = BTreeSet::new();
+        if !attributes::differ(self.git, (commit, &self.target.id), &names)? {
+            return Ok(converted);
+        }
+        let attributes = Attributes::of(self.git, commit, names)?;
+        for Move { path, name, .. } in files {
+            for version in self.released.get(path).into_iter().flatten() {
+                let put = attributes.convert(name, &version.oid, None)?;
+                let found =
+                    self.git.files().read(&self.git.top.join(name), put.stdout.len() as u64 + 1);
+                if put.ok() && found.is_ok_and(|content| content == put.stdout) {
+                    converted.insert(path.clone());
+                }
+            }
+        }
+        Ok(converted)
     }
 
     /// Keeps the contents for which git has an object. A partial clone would ask its remote for the others.

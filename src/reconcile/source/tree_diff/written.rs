@@ -254,12 +254,17 @@ impl TreeDiff<'_> {
 
     /// What the releases of some services mount.
     fn released(&self, services: &[&Service]) -> Released {
-        let mut released = Released::new();
+        let mut released = Released::default();
         for service in services {
             let record = self.state.record(service.name.as_str()).unwrap_or_default();
-            for (path, id) in record.services().flat_map(|(_, past)| &past.files) {
-                let oid = id.trim_end_matches(ServiceRecord::PROGRAM).to_owned();
-                released.insert((path.clone(), ReleasedId { is_program: oid != *id, oid }));
+            for (_, past) in record.services() {
+                for (path, id) in &past.files {
+                    let oid = id.trim_end_matches(ServiceRecord::PROGRAM).to_owned();
+                    released
+                        .mounts
+                        .insert((path.clone(), ReleasedId { is_program: oid != *id, oid }));
+                    released.commits.insert(past.commit.clone());
+                }
             }
         }
         released
