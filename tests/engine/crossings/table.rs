@@ -142,6 +142,7 @@ pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
         "they take a tie, as the histories have",
     ),
     (&["Network"], "it takes a network, as the histories have"),
+    (&["Writer"], "it takes a second writer, as the histories of writers have"),
     (&["Frozen", "Rename"], "they block as a refusal does"),
     (&["Retry"], "it is a quarantine with an end"),
     (&["StartOutage"], "nothing starts meanwhile"),
