@@ -268,30 +268,41 @@ impl Search<'_> {
 
     /// The waits of a compose service that comes back on `data` which git no longer gives it.
     fn of_old_release(&self, taker: &ServiceKey, data: &[Data]) -> Result<Vec<Wait>, Problem> {
-        let mut waits = Vec::new();
+        let (mut waits, kind) = (Vec::new(), Kind::TakenOver);
         for (container, data) in self.staying_writers(taker, data)? {
             let writer = container.key();
-            let all = arrivals::load(&self.scope.cx.state);
-            let has_met = |it: &Arrival| {
-                it.key == writer && it.beside.contains(taker)
-                    || it.key == *taker && it.beside.contains(&writer)
-            };
-            let has_come_later =
-                all.iter().any(|it| it.key == writer && it.data == data.to_string());
-            if has_come_later
-                && !all.iter().any(has_met)
+            if self.has_taken_over(&writer, &data, taker)
                 && let Some(owner) = self.deployer_of(&container)?
             {
-                waits.push(Wait {
-                    taker: taker.clone(),
-                    writer,
-                    data,
-                    owner,
-                    kind: Kind::TakenOver,
-                });
+                waits.push(Wait { taker: taker.clone(), writer, data, owner, kind });
+            }
+        }
+        // The one that has taken it over may get a lost container back in this very run.
+        let Plan { target, observation, .. } = self.plan;
+        for writer in self.actions.iter().filter(|action| action.makes()).map(Action::key) {
+            let past = observation.record.service(&writer).filter(|_| writer != *taker);
+            let is_kept = |theirs: &Data| {
+                data.iter().any(|place| place.overlaps(theirs))
+                    && has_data(&target.effective_stacks().list, &writer, theirs)
+                    && self.has_taken_over(&writer, theirs, taker)
+            };
+            if let Some(data) = past.into_iter().flat_map(writers::written_in).find(is_kept) {
+                let owner = Some(self.scope.name().to_owned());
+                waits.push(Wait { taker: taker.clone(), writer, data, owner, kind });
             }
         }
         Ok(waits)
+    }
+
+    /// Returns true if a `writer` has come to some `data` later than a `former` one, and not beside it.
+    fn has_taken_over(&self, writer: &ServiceKey, data: &Data, former: &ServiceKey) -> bool {
+        let all = arrivals::load(&self.scope.cx.state);
+        let has_met = |it: &Arrival| {
+            it.key == *writer && it.beside.contains(former)
+                || it.key == *former && it.beside.contains(writer)
+        };
+        all.iter().any(|it| it.key == *writer && it.data == data.to_string())
+            && !all.iter().any(has_met)
     }
 
     /// The other containers that can write some `data`, and that do not let go of it in this pass.

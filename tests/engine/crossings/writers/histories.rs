@@ -34,6 +34,11 @@ fn a_giver_is_healed_while_it_waits_for_a_taker_in_another_stack() {
     generator::replay::<World>(3, "Reseed+.db,Accept.db,Pass.db,Stop.db");
 }
 
+#[test]
+fn an_old_name_is_not_healed_beside_the_new_one() {
+    generator::replay::<World>(243, "Move-.files,Rename-.db,Update-.db,Loss.db");
+}
+
 impl Stage for World {
     const NAME: &str = "writers";
     const N_EFFECTS: usize = 8;
