@@ -86,6 +86,7 @@ pub fn quarantine(
         }
     }
     record.attempts.retain(|_, services| !services.is_empty());
+    untie(plan, applied, failure, &mut record);
     for key in culprits.keys().chain(companions).filter(|key| current.has_moved_over(key)) {
         record.keep_old_places(key);
     }
@@ -103,6 +104,31 @@ pub fn quarantine(
         log::warn!("{name}: {problem}");
     }
     record
+}
+
+/// Frees the changes that stay although they went back with one of the culprits before. The new failure of that
+/// culprit would otherwise revive their wait, and some of them would be undone without the others.
+fn untie(plan: &Plan, applied: &Applied, failure: &Failure, record: &mut Record) {
+    let Failure { culprits, companions, .. } = failure;
+    for action in &applied.tried {
+        let key = action.key();
+        if culprits.contains_key(&key)
+            || companions.contains(&key)
+            || !plan.target.follows_git(&key)
+        {
+            continue;
+        }
+        let target = Comparison::new(plan, record).goal(&key, Some(action)).unwrap_or_default();
+        let Some(services) = record.quarantine.get_mut(&key.project) else { continue };
+        if let Some(entries) = services.get_mut(&key.service) {
+            entries.retain(|entry| {
+                let has_culprit =
+                    entry.with.as_ref().is_some_and(|with| culprits.contains_key(with));
+                !(has_culprit && entry.target.runs_as(&target))
+            });
+        }
+        services.retain(|_, entries| !entries.is_empty());
+    }
 }
 
 /// Notes in a record what becomes of the data in a rollback.

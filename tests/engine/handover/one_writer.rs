@@ -195,3 +195,37 @@ fn an_orphan_whose_name_is_wanted_runs_on_until_that_is_free() {
         [false, true]
     );
 }
+
+#[test]
+fn a_rename_that_once_went_back_stays_when_only_its_neighbour_fails_again() {
+    let Some(sandbox) = host(true) else { return };
+    let configure = |on_failure: Value| {
+        let files = ["apps/old/compose.yaml"];
+        let mut old = json!({ "name": "old", "compose_files": files, "remove_orphans": true });
+        old.as_object_mut().expect("a map").extend(on_failure.as_object().cloned().expect("a map"));
+        sandbox.config(json!([old]));
+    };
+    let attempt = |number: u32| {
+        let (mut front, mut taker) = (idle(), writer(&sandbox, "rows"));
+        (front["command"], front["restart"]) =
+            (json!(["sh", "-c", format!("exit {number}")]), json!("no"));
+        taker["labels"] = json!({ "attempt": number.to_string() });
+        push(&sandbox, json!({ "old": front, "taker": taker }), json!({}));
+        sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
+    };
+    configure(json!({ "on_failure": "rollback" }));
+    push(&sandbox, json!({ "db": writer(&sandbox, "rows") }), json!({}));
+    sandbox.renew(["sync"]).expect(0);
+    attempt(1);
+    sandbox.runs(&["db"]);
+
+    configure(json!({}));
+    attempt(2);
+    sandbox.runs(&["taker"]);
+    assert!(sandbox.inspect("db").is_empty());
+    sandbox.plan_then_sync(2).trouble().says(
+        "quarantined",
+        &["the new version of old"],
+        "push a fix",
+    );
+}
