@@ -229,14 +229,16 @@ impl Search<'_> {
                 continue;
             };
             let made = (stack.model(), definition);
+            let mut data = writers::unmounted(&taker, made, observation);
             if target.follows_git(&taker) {
-                waits
-                    .extend(self.of_newcomer(&taker, &writers::new_to(&taker, made, observation))?);
-            } else {
-                let mut data = writers::unmounted(&taker, made, observation);
-                data.retain(|place| !has_data(&target.stacks.list, &taker, place));
-                waits.extend(self.of_old_release(&taker, &data)?);
+                let new = writers::new_to(&taker, made, observation);
+                data.retain(|place| !new.contains(place));
+                waits.extend(self.of_newcomer(&taker, &new)?);
             }
+            let (in_git, dropped): (Vec<_>, Vec<_>) =
+                data.into_iter().partition(|place| has_data(&target.stacks.list, &taker, place));
+            waits.extend(self.of_returner(&taker, &in_git)?);
+            waits.extend(self.of_old_release(&taker, &dropped)?);
         }
         Ok(waits)
     }
@@ -264,6 +266,15 @@ impl Search<'_> {
             }
         }
         Ok(waits)
+    }
+
+    /// The waits of a compose service that comes back on `data` which git gives it again, as after a revert.
+    fn of_returner(&self, taker: &ServiceKey, data: &[Data]) -> Result<Vec<Wait>, Problem> {
+        let undeclared = |wait: Wait| {
+            let kind = self.lack_of_declaration(&wait.writer, &wait.data, wait.owner.as_deref())?;
+            Some(Wait { kind, ..wait })
+        };
+        Ok(self.of_old_release(taker, data)?.into_iter().filter_map(undeclared).collect())
     }
 
     /// The waits of a compose service that comes back on `data` which git no longer gives it.
