@@ -201,6 +201,12 @@ impl Target {
                 continue;
             }
             unpulled::keep_images(scope, &self.desired, unpulled, &mut seen)?;
+            if scope.is_rollback() {
+                // What the failed change has removed comes back whatever `heal` says.
+                let is_removed =
+                    |key: &&ServiceKey| record.last_quarantine(key).is_some_and(|it| it.absent);
+                seen.observed.begun.extend(self.decision.going_back().filter(is_removed).cloned());
+            }
             self.learn_of_orphans(scope, &seen);
             self.add_observed_waits(scope, record, &mut seen)?;
             if self.choose_fallback(scope, record, Some(&seen))? {

@@ -39,6 +39,16 @@ fn an_old_name_is_not_healed_beside_the_new_one() {
     generator::replay::<World>(243, "Move-.files,Rename-.db,Update-.db,Loss.db");
 }
 
+#[test]
+fn a_giver_that_a_revert_brings_back_waits_for_its_taker() {
+    generator::replay::<World>(271, "Pass-.queue,Loss.queue,Revert.queue");
+}
+
+#[test]
+fn a_rollback_brings_back_what_was_removed_whatever_heal_says() {
+    generator::replay::<World>(269, "Rename+.db,Revert.db");
+}
+
 impl Stage for World {
     const NAME: &str = "writers";
     const N_EFFECTS: usize = 8;
