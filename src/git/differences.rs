@@ -73,36 +73,36 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
     }
     mark_denied(git, &mut moves);
     for name in submodules.into_iter().filter(|name| raw.iter().all(|l| l.name != *name)) {
-        // The index matches the target, but the submodule's folder may not.
-        let Some(blob) = index.paths.get(&name).filter(|b| b.mode == SUBMODULE) else {
-            continue;
-        };
-        if connected::is_at_commit(git, &name, blob) {
-            continue;
-        }
-        let (to, indexed) = (Some(blob.clone()), Some(blob.clone()));
-        let path = name.to_string_lossy().into_owned();
-        let change = Move {
-            path,
-            to,
-            indexed,
-            on_disk: None,
-            name,
-            in_place: false,
-            is_left_out: false,
-            is_denied: false,
-            is_ceded: false,
-            is_touched: false,
-            has_grown: false,
-            written: None,
-            last_put: None,
-        };
+        let Some(change) = of_submodule(git, name, &index) else { continue };
         // A submodule whose commit is not available cannot move.
         if !updates::list(git, &[&change], target)?.is_empty() {
             moves.push(change);
         }
     }
     Ok(moves)
+}
+
+/// The move of a submodule whose entry in the index matches the target, if its folder does not.
+fn of_submodule(git: &Git<'_>, name: OsString, index: &IndexEntries) -> Option<Move> {
+    let blob = index.paths.get(&name).filter(|blob| blob.mode == SUBMODULE)?;
+    if connected::is_at_commit(git, &name, blob) {
+        return None;
+    }
+    Some(Move {
+        path: name.to_string_lossy().into_owned(),
+        to: Some(blob.clone()),
+        indexed: Some(blob.clone()),
+        on_disk: None,
+        name,
+        in_place: false,
+        is_left_out: false,
+        is_denied: false,
+        is_ceded: false,
+        is_touched: false,
+        has_grown: false,
+        written: None,
+        last_put: None,
+    })
 }
 
 /// Selects the large `files` that have grown since git wrote the given version there. They differ from it
