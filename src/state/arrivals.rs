@@ -21,8 +21,8 @@ const ENTRIES_MAX: usize = 200;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Arrival {
     pub key: ServiceKey,
-    /// The volume or the path, as messages name it.
-    pub data: String,
+    /// The hash of the volume or the path as messages name it. The name itself may contain a secret.
+    pub data_sha256: String,
     /// The compose services that shared that data then.
     pub beside: BTreeSet<ServiceKey>,
 }
@@ -55,7 +55,7 @@ pub(crate) fn add(state: &StateDir, lock: &ServiceLock, new: Vec<Arrival>) -> Re
     let path = state.file_of(FOLDER, lock.service());
     let mut file = File::load(&path)?.unwrap_or_default();
     for arrival in new {
-        file.entries.retain(|old| old.key != arrival.key || old.data != arrival.data);
+        file.entries.retain(|old| old.key != arrival.key || old.data_sha256 != arrival.data_sha256);
         file.entries.insert(0, arrival);
     }
     file.entries.truncate(ENTRIES_MAX);

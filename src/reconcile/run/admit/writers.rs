@@ -21,6 +21,7 @@ use crate::reconcile::stack::{Stack, declared};
 use crate::state::arrivals::{self, Arrival};
 use crate::state::compared::{Compared, Position, remove_orphan};
 use crate::state::{ServiceLock, StoredKey, left_running};
+use crate::sys::sha256::sha256;
 
 /// Blocks the `actions` that would bring a second writer, assuming that the containers `leaving` give way.
 pub fn blocked(
@@ -91,10 +92,14 @@ pub fn note_arrivals(
             beside.extend(
                 own.filter(|it| *it != key && has_data(&plan.target.stacks.list, it, &data)),
             );
-            all.push(Arrival { key: key.clone(), data: data.to_string(), beside });
+            all.push(Arrival { key: key.clone(), data_sha256: hash_of(&data), beside });
         }
     }
     arrivals::add(&cx.state, lock, all)
+}
+
+fn hash_of(data: &Data) -> String {
+    sha256(&data.to_string())
 }
 
 /// A compose service that has to wait for the writer of some data.
@@ -312,7 +317,7 @@ impl Search<'_> {
             it.key == *writer && it.beside.contains(former)
                 || it.key == *former && it.beside.contains(writer)
         };
-        all.iter().any(|it| it.key == *writer && it.data == data.to_string())
+        all.iter().any(|it| it.key == *writer && it.data_sha256 == hash_of(data))
             && !all.iter().any(has_met)
     }
 
