@@ -9,6 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::handle::Git;
+use super::index::PATHS_MAX;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::{Done, Redirect};
 use crate::sys::temp::TempDir;
@@ -19,9 +20,6 @@ pub(super) const FILE: &str = ".gitattributes";
 /// Shell code that takes a filter back to the real working tree, where its script or key may lie.
 const RETURN: &str =
     r#"cd "$RENEW_WORK_TREE" || exit; GIT_WORK_TREE=$RENEW_WORK_TREE; unset GIT_INDEX_FILE;"#;
-
-/// The number of paths in one command line, far below the kernel's limit.
-const PATHS_AT_ONCE: usize = 256;
 
 /// The attributes of some paths of a tree.
 pub(super) struct Attributes<'a> {
@@ -84,7 +82,7 @@ pub(super) fn write_rules(
     paths: &[&OsStr],
     root: &Path,
 ) -> Result<(), Problem> {
-    for some in rules_above(name, paths).chunks(PATHS_AT_ONCE) {
+    for some in rules_above(name, paths).chunks(PATHS_MAX) {
         write_files(git, tree, some, root)?;
     }
     Ok(())
@@ -96,7 +94,7 @@ pub(super) fn differ(
     (one, other): (&str, &str),
     paths: &[&OsStr],
 ) -> Result<bool, Problem> {
-    for some in rules_above(FILE, paths).chunks(PATHS_AT_ONCE) {
+    for some in rules_above(FILE, paths).chunks(PATHS_MAX) {
         let mut args =
             Vec::from(["diff-tree", "-r", "--name-only", one, other, "--"].map(OsStr::new));
         args.extend(some.iter().map(|file| file.as_os_str()));

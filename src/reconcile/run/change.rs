@@ -257,7 +257,7 @@ fn store_attempt(
         todo.actions.iter().filter(|action| comparison.is_change(action)).chain(by_hand).collect();
     let replaces_release = !changes.is_empty();
     changes.retain(|_| !scope.is_rollback());
-    // Only a later rollback of another service reads this, so it is no reason to give the change up.
+    // Only the later return of a former writer reads this, so it is no reason to give the change up.
     if let Err(problem) = writers::note_arrivals(scope, plan, &todo.actions, record.lock) {
         log::warn!("{}: {problem}", scope.name());
     }
