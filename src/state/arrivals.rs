@@ -2,11 +2,12 @@
 //! this tells those that it has shared its data with from one that has taken the data over since.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::dir::StateDir;
-use super::file::{FileFormat, StateFile};
+use super::file::{FileFormat, StateFile, if_found};
 use super::locks::ServiceLock;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
@@ -32,15 +33,29 @@ struct File {
     format: FileFormat<1>,
     /// The newest first.
     entries: Vec<Arrival>,
+    #[serde(skip)]
+    is_damaged: bool,
 }
 
-impl StateFile for File {}
+impl StateFile for File {
+    fn recover(path: &Path, cause: &serde_json::Error) -> File {
+        log::warn!("{} is broken: {cause}", path.display());
+        File { is_damaged: true, ..File::default() }
+    }
+}
 
-/// Loads the entries of all services, present and former.
-pub(crate) fn load(state: &StateDir) -> Vec<Arrival> {
-    let paths = Files::OWN.list(&state.root().join(FOLDER)).unwrap_or_default();
-    let files = paths.iter().filter(|path| path.extension().is_some_and(|it| it == "json"));
-    files.flat_map(|path| File::load_or_default(path).entries).collect()
+/// Loads the entries of all services, present and former; `None` if some of them cannot be read.
+pub(crate) fn load(state: &StateDir) -> Option<Vec<Arrival>> {
+    let paths = if_found(Files::OWN.list(&state.root().join(FOLDER))).ok()?.unwrap_or_default();
+    let mut all = Vec::new();
+    for path in paths.iter().filter(|path| path.extension().is_some_and(|it| it == "json")) {
+        let file = File::load(path).ok()?.unwrap_or_default();
+        if file.is_damaged {
+            return None;
+        }
+        all.extend(file.entries);
+    }
+    Some(all)
 }
 
 /// Adds entries of a service, in place of those for the same compose service and data. Writes nothing if

@@ -257,16 +257,13 @@ fn store_attempt(
         todo.actions.iter().filter(|action| comparison.is_change(action)).chain(by_hand).collect();
     let replaces_release = !changes.is_empty();
     changes.retain(|_| !scope.is_rollback());
-    // Only the later return of a former writer reads this, so it is no reason to give the change up.
-    if let Err(problem) = writers::note_arrivals(scope, plan, &todo.actions, record.lock) {
-        log::warn!("{}: {problem}", scope.name());
-    }
     let outgoing = retain::outgoing(record, changes.iter().copied(), observation);
     begun.images.retained.extend(outgoing.clone());
     let made = todo.actions.iter().filter(|action| action.makes()).map(Action::key);
     let stored = made
         .filter(|key| target.follows_git(key))
         .try_for_each(|key| move_over::note(scope.cx, (stacks, desired), &key, &mut begun))
+        .and_then(|()| writers::note_arrivals(scope, plan, &todo.actions, record.lock))
         .and_then(|()| scope.cx.clients.engine())
         .and_then(|engine| moves::note(engine, (desired, scope.top()), &changes, &mut begun))
         .and_then(|()| lease::cover(scope, plan, record, &todo.actions))

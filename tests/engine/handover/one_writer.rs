@@ -93,6 +93,46 @@ fn postgres_moves_to_another_stack_with_all_its_rows() {
     sandbox.settled();
 }
 
+/// Fails unless `db` of `old` cannot go back, because another stack has its data.
+#[track_caller]
+fn assert_no_way_back(sandbox: &Sandbox) {
+    let refused = sandbox.renew(["rollback", "old"]);
+    assert!(refused.code != 0 && refused.to_string().contains("has taken over"), "{refused}");
+    assert!(!sandbox.container("db")["Mounts"].to_string().contains("rows"));
+}
+
+#[test]
+fn sharing_one_folder_does_not_let_an_old_release_return_on_another() {
+    let Some(sandbox) = host(true) else { return };
+    let (sharer, mut both) = (writer(&sandbox, "uploads"), writer(&sandbox, "uploads"));
+    let rows = format!("{}:/rows", sandbox.root().join("rows").display());
+    both["volumes"].as_array_mut().expect("a list").push(rows.into());
+    for (db, taker) in [(&both, &idle()), (&both, &sharer), (&sharer, &both)] {
+        push(&sandbox, json!({ "db": db }), json!({ "taker": taker }));
+        sandbox.renew(["sync"]);
+    }
+    sandbox.renew(["accept", "old"]);
+    sandbox.renew(["sync"]).expect(0);
+    assert_no_way_back(&sandbox);
+}
+
+#[test]
+fn an_old_release_stays_off_data_whose_arrivals_cannot_be_read() {
+    let Some(sandbox) = host(true) else { return };
+    push(&sandbox, json!({ "db": writer(&sandbox, "rows") }), json!({}));
+    sandbox.renew(["sync"]).expect(0);
+    push(&sandbox, json!({ "db": idle() }), json!({ "taker": writer(&sandbox, "rows") }));
+    sandbox.renew(["sync"]);
+    sandbox.renew(["accept", "old"]);
+    sandbox.renew(["sync"]).expect(0);
+    let file = sandbox.state().join("arrivals/new.json");
+    assert!(file.exists());
+    for content in ["{\"form", "{\"format\": 2, \"entries\": []}"] {
+        std::fs::write(&file, content).expect("a file");
+        assert_no_way_back(&sandbox);
+    }
+}
+
 #[test]
 fn a_taker_waits_for_a_giver_that_a_refused_change_needs() {
     let Some(sandbox) = host(true) else { return };

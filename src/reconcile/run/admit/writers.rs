@@ -285,12 +285,12 @@ impl Search<'_> {
     /// The waits of a compose service that comes back on `data` which git no longer gives it.
     fn of_old_release(&self, taker: &ServiceKey, data: &[Data]) -> Result<Vec<Wait>, Problem> {
         let (mut waits, kind) = (Vec::new(), Kind::TakenOver);
-        for (container, data) in self.staying_writers(taker, data)? {
+        for (container, theirs) in self.staying_writers(taker, data)? {
             let writer = container.key();
-            if self.has_taken_over(&writer, &data, taker)
+            if self.has_taken_over((&writer, &theirs), (taker, data))
                 && let Some(owner) = self.deployer_of(&container)?
             {
-                waits.push(Wait { taker: taker.clone(), writer, data, owner, kind });
+                waits.push(Wait { taker: taker.clone(), writer, data: theirs, owner, kind });
             }
         }
         // The one that has taken it over may get a lost container back in this very run.
@@ -300,7 +300,7 @@ impl Search<'_> {
             let is_kept = |theirs: &Data| {
                 data.iter().any(|place| place.overlaps(theirs))
                     && has_data(&target.effective_stacks().list, &writer, theirs)
-                    && self.has_taken_over(&writer, theirs, taker)
+                    && self.has_taken_over((&writer, theirs), (taker, data))
             };
             if let Some(data) = past.into_iter().flat_map(writers::written_in).find(is_kept) {
                 let owner = Some(self.scope.name().to_owned());
@@ -311,14 +311,22 @@ impl Search<'_> {
     }
 
     /// Returns true if a `writer` has come to some `data` later than a `former` one, and not beside it.
-    fn has_taken_over(&self, writer: &ServiceKey, data: &Data, former: &ServiceKey) -> bool {
-        let all = arrivals::load(&self.scope.cx.state);
-        let has_met = |it: &Arrival| {
-            it.key == *writer && it.beside.contains(former)
-                || it.key == *former && it.beside.contains(writer)
+    /// That is assumed if the arrivals cannot be read.
+    fn has_taken_over(
+        &self,
+        (writer, data): (&ServiceKey, &Data),
+        (former, places): (&ServiceKey, &[Data]),
+    ) -> bool {
+        let Some(all) = arrivals::load(&self.scope.cx.state) else { return true };
+        let arrival = |key: &ServiceKey, data: &Data| {
+            all.iter().filter(|it| it.key == *key && it.data_sha256 == hash_of(data)).collect()
         };
-        all.iter().any(|it| it.key == *writer && it.data_sha256 == hash_of(data))
-            && !all.iter().any(has_met)
+        let of_writer: Vec<&Arrival> = arrival(writer, data);
+        let shared = places.iter().filter(|place| place.overlaps(data));
+        let mut of_former = shared.flat_map(|place| arrival(former, place));
+        !of_writer.is_empty()
+            && !of_writer.iter().any(|it| it.beside.contains(former))
+            && !of_former.any(|it| it.beside.contains(writer))
     }
 
     /// The other containers that can write some `data`, and that do not let go of it in this pass.
