@@ -203,7 +203,7 @@ fn an_orphan_that_is_removed_as_advised_leaves_its_data() {
     let mounts = sandbox.container("db")["Mounts"].clone();
     let without = "services:\n  web:\n    image: IMAGES/web:1\n";
     sandbox.commit(&[("compose.yaml", without)], "No database any more");
-    sandbox.plan_then_sync(0).assert_actions("db none orphan\n web none settled");
+    sandbox.plan_then_sync(0).assert_actions("db stop orphan\n web none settled");
     sandbox.compose(["-p", &sandbox.id, "rm", "-sf", "db"]);
     sandbox.settled();
     // The anonymous volume stays too. It is removed here because the sandbox's cleanup would miss it.

@@ -131,7 +131,7 @@ fn local_edits_are_saved_before_the_file_is_reset() {
 
 /// The warning names the container that mounts the file. Each distinct content is saved.
 #[test]
-fn a_container_that_writes_a_tracked_file_is_reported_once() {
+fn a_container_that_keeps_writing_a_tracked_file_causes_no_warning() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
     let stack = "services:\n  web:\n    image: IMAGES/web:1\n    volumes: [\"./conf:/conf\"]\n  db: {image: IMAGES/web:1}\n";
@@ -148,10 +148,10 @@ fn a_container_that_writes_a_tracked_file_is_reported_once() {
             &format!("echo {content} > /conf/settings"),
         ]);
         let run = sandbox.renew(["sync"]).expect(0);
-        let told = run.stderr.contains("WARN  conf/settings was edited (mounted by web)");
-        assert_eq!(told, content == "1", "{run}");
+        assert!(!run.stderr.contains("WARN"), "{run}");
+        let kept = std::fs::read_to_string(host.join("conf/settings")).expect("the file");
+        assert_eq!(kept.trim(), content);
     }
-    let refs = sandbox.git(&host, &["for-each-ref", "refs/renew/saved"]);
-    assert_eq!(refs.lines().count(), 2, "{refs}");
+    assert_eq!(sandbox.git(&host, &["for-each-ref", "refs/renew/saved"]), "");
     sandbox.only_changed(&before, &[]);
 }
