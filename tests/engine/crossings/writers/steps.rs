@@ -363,7 +363,10 @@ impl World {
         self.mend();
         for stack in 0..STACKS.len() {
             if self.waits[stack].contains(&Wait::Relapse) {
-                self.git.members.iter_mut().for_each(|member| member.version += 1);
+                // After a revert, the next number would be that of the version which has failed.
+                let pushed = self.commits.iter().flat_map(|commit| &commit.members);
+                let newest = pushed.map(|member| member.version).max().unwrap_or_default();
+                self.git.members.iter_mut().for_each(|member| member.version += newest);
             }
         }
         // The advice for a file that git tracks again is to take it out again.
