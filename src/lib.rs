@@ -13,6 +13,7 @@
 
 mod answers;
 pub mod cli;
+mod clients;
 pub mod config;
 pub mod control;
 pub mod daemon;
@@ -37,8 +38,10 @@ pub mod problem;
 pub mod push;
 pub mod reconcile;
 mod secrets;
+mod stacks;
 pub mod state;
 pub mod status;
 pub mod sys;
 mod text;
 pub mod update;
+mod wait;

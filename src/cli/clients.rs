@@ -4,10 +4,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::clients::{Clients, DockerPlace, EngineAddress};
 use crate::config::{Config, Docker};
 use crate::docker::context;
 use crate::docker::credentials::default_config_dir;
-use crate::reconcile::{Clients, DockerPlace, EngineAddress};
 use crate::secrets::{self, Secrets};
 use crate::state::StateDir;
 use crate::sys;

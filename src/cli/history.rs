@@ -12,7 +12,7 @@ use super::{last_output, load, releases};
 use crate::config::value::name::ServiceName;
 use crate::config::{Config, ConfigFile};
 use crate::problem::Problem;
-use crate::reconcile::short;
+use crate::stacks::source::target::short;
 use crate::state::data::without_commands;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
 use crate::state::{History, StateDir, known_services};

@@ -1,6 +1,6 @@
 //! Formats the releases that a service can go back to.
 
-use crate::reconcile::short;
+use crate::stacks::source::target::short;
 use crate::state::data::REPLACES;
 use crate::status::time::minute;
 use crate::status::{KeptImage, KeptRelease};

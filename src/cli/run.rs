@@ -13,16 +13,17 @@ use super::pushed_sync::PushedSync;
 use super::signals::Signals;
 use super::sync::{self, SyncArgs};
 use super::{diagnostics, load, logging, output, self_update, starter};
+use crate::clients::Clients;
+use crate::clients::freshness::Sharing;
+use crate::clients::process_cache::ProcessCache;
 use crate::config::value::duration;
 use crate::config::{self, Config, ConfigFile, Loaded};
 use crate::daemon::{self, JobResult, Message, ParkedRun, RunJob, Setup, Succession};
 use crate::decide::scheduler::{Trigger, WaitReason, Wakeup};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::FaultListener;
-use crate::reconcile::{
-    self, Clients, CurrentRound, Pass, PassRequest, ProcessCache, Report, Round, Sharing, Synced,
-};
+use crate::reconcile;
+use crate::reconcile::{CurrentRound, FaultListener, Pass, PassRequest, Report, Round, Synced};
 use crate::state::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;

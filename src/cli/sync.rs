@@ -12,16 +12,18 @@ use super::output::{EXIT_SETUP, exit_after, print_json, print_text};
 use super::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::signals::Signals;
 use super::{diagnostics, logging, notices, progress, render, self_update, splay, starter};
+use crate::clients::{Clients, Urgency};
 use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
 use crate::events::{self, Event};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::{self, Clients, PassRequest, Report, Restart, Synced, Urgency};
+use crate::reconcile::{PassRequest, Report, Restart, Synced};
+use crate::stacks::source::target::incoming_config;
 use crate::state::StateDir;
 use crate::state::last_run::Runner;
-use crate::sys;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::container;
+use crate::{reconcile, sys};
 
 /// The `sync` command.
 pub(super) const COMMAND: Command = Command {
@@ -351,7 +353,7 @@ pub fn incoming(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> 
 }
 
 fn incoming_file(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> UsableConfig {
-    let incoming = reconcile::incoming_config(clients, &first.config).ok().flatten();
+    let incoming = incoming_config(clients, &first.config).ok().flatten();
     match incoming.map(|text| config::parse_in_tree(&text, &first.config.path)) {
         None => first,
         Some(Ok(loaded)) => {
@@ -372,7 +374,7 @@ fn incoming_file(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) ->
 
 /// Returns true if the configuration that the fetch will bring has every named service.
 fn fetch_brings_services(clients: &Clients<'_>, config: &Config, args: &SyncArgs) -> bool {
-    let incoming = reconcile::incoming_config(clients, config).ok().flatten();
+    let incoming = incoming_config(clients, config).ok().flatten();
     let loaded = incoming.and_then(|text| config::parse(&text, &config.path).ok());
     let config = loaded.map_or_else(|| config.clone(), |loaded| loaded.config);
     unknown(&reconcile::with_incoming_folders(clients, config), args).is_none()

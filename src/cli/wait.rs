@@ -19,7 +19,7 @@ use crate::config::ConfigFile;
 use crate::config::value::duration;
 use crate::decide::answers::CommitResult;
 use crate::problem::Problem;
-use crate::reconcile::short;
+use crate::stacks::source::target::short;
 use crate::state::StateDir;
 use crate::state::compared::headline;
 use crate::state::head::Head;

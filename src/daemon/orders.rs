@@ -2,12 +2,14 @@
 //! command line they only write state; the run that follows changes the containers.
 
 use super::pool::RunJob;
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::config::value::duration;
 use crate::control::{PauseTerms, Refused, Reply, ServiceOrder};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{self, Clients, PassRequest};
+use crate::reconcile;
+use crate::reconcile::PassRequest;
 use crate::state::{Pause, StateDir, pause};
 use crate::sys::clock::Clock;
 

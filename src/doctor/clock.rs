@@ -3,10 +3,11 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::finding::{DEADLINE, Finding, Host, output_of};
+use crate::git;
 use crate::problem::{Cause, Problem};
+use crate::stacks::source::open::open_for_plan;
 use crate::sys::clock::local_time;
 use crate::sys::zone;
-use crate::{git, reconcile};
 
 /// The difference between two machines' clocks that passes; Kerberos allows the same.
 const SKEW_MAX: TimeDelta = TimeDelta::minutes(5);
@@ -47,6 +48,6 @@ fn installed() -> Option<DateTime<Utc>> {
 }
 
 fn committed(host: Host<'_>) -> Option<DateTime<Utc>> {
-    let git = reconcile::open_for_plan(host.clients, host.config, DEADLINE).ok()?;
+    let git = open_for_plan(host.clients, host.config, DEADLINE).ok()?;
     git::position::committed_at(&git)
 }

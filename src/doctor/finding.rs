@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
 use crate::secrets::hide;
 use crate::sys;
 use crate::sys::exec::Job;

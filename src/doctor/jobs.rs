@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::finding::output_of;
+use crate::clients::Clients;
 use crate::maps::IntoMap;
-use crate::reconcile::Clients;
 use crate::sys::shell_text::{calls, code};
 use crate::sys::timers::{self, TimedCommand};
 

@@ -32,9 +32,9 @@ pub use runners::{old_timers, runner_of};
 
 use std::cell::RefCell;
 
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::push::sender::fleet::FleetDir;
-use crate::reconcile::Clients;
 
 /// The checks that need no configuration, in order.
 const TOOLS: &[fn(&Clients<'_>) -> Vec<Finding>] = &[tools::git, tools::engine, tools::compose];

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::Finding;
+use crate::clients::{Asker, Clients};
 use crate::docker::reference::{HUB, Named, Reference};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{Asker, Clients, is_only_here};
+use crate::reconcile::is_only_here;
 use crate::state::Images;
 
 /// Warns of each registry that answers for none of its `images`.

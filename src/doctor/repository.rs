@@ -9,16 +9,20 @@ use super::{external, stacks};
 use crate::config::Config;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{self, Commits, short};
+use crate::reconcile;
+use crate::reconcile::Commits;
+use crate::stacks::source::open::{awaits_first_push, open_for_plan};
+use crate::stacks::source::pushed::follows_branch;
+use crate::stacks::source::target::short;
 use crate::text::sanitize::shell_word;
 
 /// Runs the checks that need the repository, and adds the images that its stacks follow to `images`.
 pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
     let Host { config, clients } = host;
-    if reconcile::awaits_first_push(clients, config) {
+    if awaits_first_push(clients, config) {
         return vec![Finding::ok("tree", "this host waits for the first push")];
     }
-    let git = match reconcile::open_for_plan(clients, config, DEADLINE) {
+    let git = match open_for_plan(clients, config, DEADLINE) {
         Ok(git) => git,
         Err(problem) => return vec![Finding::fail("tree", problem)],
     };
@@ -82,7 +86,7 @@ fn tree(config: &Config, git: &Git<'_>) -> Result<String, Problem> {
 }
 
 fn remote(config: &Config, git: &Git<'_>, error: Option<Problem>) -> Finding {
-    if reconcile::follows_branch(config, git) == Ok(false) {
+    if follows_branch(config, git) == Ok(false) {
         return Finding::ok("remote", "none is needed: this host follows pushes only");
     }
     let message = format!("{} answers and has {}", config.repo.remote, config.repo.branch);

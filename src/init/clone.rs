@@ -2,16 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use super::access;
-use super::discover;
-use super::draft::Keys;
-use super::draft::{Draft, GIT_DEADLINE, absolute};
+use super::draft::{Draft, GIT_DEADLINE, Keys, absolute};
 use super::tree::Tree;
+use super::{access, discover};
 use crate::config::load::FILE_NAME;
 use crate::config::value::git::repository_url;
 use crate::git::{self, CloneSource, CredentialFiles, Git, Listing, redact};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::refuse_state;
+use crate::stacks::source::validate::refuse_state;
 use crate::sys::exec::Exec;
 use crate::sys::files::Files;
 use crate::sys::fs::real;

@@ -10,12 +10,13 @@ use super::command;
 use super::draft::Draft;
 use super::output::Output;
 use super::tree::default_files;
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::config::load::FILE_NAME;
 use crate::docker::own_container::{folder_for, is_mountable, require_same, volume_line};
 use crate::docker::registry::CERTS_DIR;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{Clients, host_paths};
+use crate::stacks::stack::working_tree::host_paths;
 use crate::sys::container::{
     self, Access, ComposeOrigin, Grant, Namespace, OF_INIT, OwnContainer, OwnMount,
 };

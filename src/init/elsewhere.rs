@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
 use super::selection::Selection;
-use crate::reconcile::Clients;
+use crate::clients::Clients;
 use crate::sys::container::{self, Access, OwnMount};
 use crate::sys::fs::real;
 use crate::text::sanitize::shell_word;

@@ -44,12 +44,12 @@ pub(crate) use orphans::configure as configure_orphans;
 pub(crate) use output::Earlier;
 pub(crate) use selection::Selection;
 
+use crate::clients::Clients;
 use crate::config::tree_top;
 use crate::docker::swarm;
 use crate::doctor::{self, Host};
 use crate::git;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::Clients;
 use crate::sys::files::Files;
 use crate::sys::fs::text_or_empty;
 use draft::GIT_DEADLINE;

@@ -7,10 +7,10 @@ use super::draft::{Draft, GIT_DEADLINE};
 use super::entry::DraftService;
 use super::tree::Tree;
 use super::{doco_cd, hosts, parts};
+use crate::clients::Clients;
 use crate::config::value::name::normalised_project;
 use crate::docker::engine::Container;
 use crate::problem::Problem;
-use crate::reconcile::Clients;
 use crate::{git, sys};
 
 const KEY: &str = "remove_orphans";

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::entry::DraftService;
 use super::selection::Selection;
 use super::tree::{Tree, is_called, is_hidden};
-use crate::reconcile::with_included;
+use crate::stacks::resolve::inputs::included::with_included;
 use crate::sys::files::Files;
 use crate::sys::path::normal;
 use crate::text::yaml::Yaml;

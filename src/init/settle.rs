@@ -3,10 +3,12 @@
 use super::draft::Draft;
 use super::entry::{DraftService, OBSERVE};
 use super::sops;
+use crate::clients::Clients;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::docker::own_container::CANNOT_SEE;
 use crate::problem::{Cause, Owner, Problem};
-use crate::reconcile::{self, Clients, PassRequest, Report};
+use crate::reconcile;
+use crate::reconcile::{PassRequest, Report};
 
 /// Leaves out the services that cannot be planned, and sets `mode: observe` where a plan has work.
 ///

@@ -32,7 +32,7 @@ use crate::maps::IntoMap;
 use crate::reconcile::preflight::handover_sequence::in_turn;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::reconcile::wait::{Halt, Resumable};
+use crate::wait::{Halt, Resumable};
 use stack_waves::StackWaves;
 use work::StackWork;
 

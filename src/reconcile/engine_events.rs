@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
+use crate::clients::Clients;
 use crate::decide::debounce::{Debounce, Lifecycle, QUIET};
 use crate::decide::plan::ServiceKey;
 use crate::decide::restarts::Restarts;
 use crate::docker::compose_process::ComposeProcess;
 use crate::docker::engine::{EngineSubscription, LiveEvent, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
 use crate::sys::stoppable_wait::{StoppableWait, Woken};
 
 /// The time after which a new listener looks at the containers once. The runs of a start go first.

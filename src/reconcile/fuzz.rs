@@ -11,17 +11,17 @@ use crate::fuzz::{Parser, seen, text};
 use crate::git::is_plain;
 use crate::problem::foreign::compose as foreign;
 use crate::reconcile::data::places::targets_of;
-use crate::reconcile::model::addresses::fixes_an_address;
-use crate::reconcile::model::ports::published;
-use crate::reconcile::model::private_paths::refuse_private;
-use crate::reconcile::model::variables::{for_compose, hidden};
-use crate::reconcile::model::{Model, difference, mounts, parse};
-use crate::reconcile::resolve::export::links::Links;
-use crate::reconcile::resolve::export::needed;
-use crate::reconcile::resolve::export::selection::Selection;
-use crate::reconcile::resolve::inputs::referenced_files::{Variables, mounted, named_files};
-use crate::reconcile::resolve::profiles;
-use crate::reconcile::resolve::unset_variables::unset_variables;
+use crate::stacks::model::addresses::fixes_an_address;
+use crate::stacks::model::ports::published;
+use crate::stacks::model::private_paths::refuse_private;
+use crate::stacks::model::variables::{for_compose, hidden};
+use crate::stacks::model::{Model, difference, mounts, parse};
+use crate::stacks::resolve::export::links::Links;
+use crate::stacks::resolve::export::needed;
+use crate::stacks::resolve::export::selection::Selection;
+use crate::stacks::resolve::inputs::referenced_files::{Variables, mounted, named_files};
+use crate::stacks::resolve::profiles;
+use crate::stacks::resolve::unset_variables::unset_variables;
 use crate::state::StateDir;
 use crate::sys::fs::PATH_BYTES_MAX;
 use crate::text::dotenv::assignments;
@@ -29,11 +29,7 @@ use crate::text::dotenv::assignments;
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "compose-model",
-        sources: &[
-            "reconcile/model.rs",
-            "reconcile/model/parse.rs",
-            "reconcile/model/variables.rs",
-        ],
+        sources: &["stacks/model.rs", "stacks/model/parse.rs", "stacks/model/variables.rs"],
         words: &[
             "\"depends_on\"",
             "\"network_mode\"",
@@ -54,11 +50,11 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "compose-file",
         sources: &[
-            "reconcile/resolve/inputs/referenced_files.rs",
-            "reconcile/resolve/profiles.rs",
-            "reconcile/resolve/unset_variables.rs",
-            "reconcile/resolve/export/selection.rs",
-            "reconcile/resolve/export/needed.rs",
+            "stacks/resolve/inputs/referenced_files.rs",
+            "stacks/resolve/profiles.rs",
+            "stacks/resolve/unset_variables.rs",
+            "stacks/resolve/export/selection.rs",
+            "stacks/resolve/export/needed.rs",
             "reconcile/data/places.rs",
         ],
         words: &[
@@ -77,7 +73,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "links",
-        sources: &["reconcile/resolve/export/links.rs"],
+        sources: &["stacks/resolve/export/links.rs"],
         words: &[" -> ", " -> ../", " -> /srv/shop/", ".git", "a/b"],
         pace_us: 20,
         read: links,

@@ -16,16 +16,9 @@
 //! - `verify`: watches changed containers.
 //! - `observe`: turns containers, images and registries into facts.
 //! - `context`: everything that the runs of one pass share.
-//! - `stack`: the stacks of a service and their desired state.
-//! - `resolve`: has compose turn the files of a commit into a model.
-//! - `source`: the repository, the target commit and the working tree.
-//! - `model`: reads compose's resolved model.
 //! - `report`: the result of a pass.
-//! - `wait`: waiting and repeating as values.
-//! - `clients`: engine, compose, registries and clock.
 
 mod apply;
-mod clients;
 mod context;
 mod data;
 mod engine_events;
@@ -33,28 +26,18 @@ mod engine_events;
 pub(crate) mod fuzz;
 mod handover;
 mod images;
-mod model;
 mod observe;
 mod operator;
 mod pass;
 mod preflight;
 mod record;
 mod report;
-mod resolve;
 mod run;
 mod scripts;
-mod source;
-mod stack;
 mod takeover;
 mod verify;
-mod wait;
 mod watch;
 
-pub use crate::answers::{Incident, IncidentKind};
-pub(crate) use clients::Asker;
-pub(crate) use clients::freshness::Sharing;
-pub use clients::process_cache::ProcessCache;
-pub use clients::{Clients, DockerPlace, EngineAddress, Urgency};
 pub(crate) use data::cover::Cover;
 pub(crate) use data::places::unmounted_entries;
 pub(crate) use engine_events::listen_and_watch;
@@ -77,20 +60,18 @@ pub(crate) use pass::with_incoming_folders;
 pub use pass::{PassRequest, Restart, Synced, plan};
 pub(crate) use preflight::create_by_hand;
 pub use report::{Commits, Gate, Order, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
-pub use resolve::env_file::Env;
-pub(crate) use resolve::inputs::included::with_included;
 pub use run::pause::describe as pause_in_words;
-pub(crate) use source::choices::folders_in_working_tree;
-pub(crate) use source::open::awaits_first_push;
-pub use source::open::open_for_plan;
-pub use source::pushed::{PUSH_TRIGGER, follows_branch};
-pub use source::target::{incoming_config, short};
-pub use source::validate::refuse_state;
-pub use stack::containment::covers;
-pub use stack::containment::requests::asked_for;
-pub(crate) use stack::overlaps::obstacles_to_overlap;
-pub(crate) use stack::trial::Trial;
-pub(crate) use stack::trial::copy::CloneCopy;
-pub(crate) use stack::working_tree::{host_paths, settings_in_working_tree};
 pub(crate) use verify::coverage::Gap;
 pub(crate) use watch::watch_checks;
+
+// These belong to lower layers. Rust programs know them by this path.
+pub use crate::answers::{Incident, IncidentKind};
+pub use crate::clients::process_cache::ProcessCache;
+pub use crate::clients::{Clients, DockerPlace, EngineAddress, Urgency};
+pub use crate::stacks::resolve::env_file::Env;
+pub use crate::stacks::source::open::open_for_plan;
+pub use crate::stacks::source::pushed::{PUSH_TRIGGER, follows_branch};
+pub use crate::stacks::source::target::{incoming_config, short};
+pub use crate::stacks::source::validate::refuse_state;
+pub use crate::stacks::stack::containment::covers;
+pub use crate::stacks::stack::containment::requests::asked_for;

@@ -32,6 +32,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{
@@ -42,11 +43,10 @@ use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::inside;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::builds::Sources;
+use crate::stacks::model::inside;
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::builds::Sources;
 use crate::state::{Record, ServiceRecord, torn_files};
 use aging::Aging;
 use definition::{definition_of, has_files, made_from};

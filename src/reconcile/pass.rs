@@ -15,19 +15,19 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use crate::clients::Clients;
 use crate::config::discover::unclaimed;
 use crate::config::{Config, Service};
 use crate::git::Git;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Commits, Report, ServiceReport};
 use crate::reconcile::run;
 use crate::reconcile::run::scope::{RunKind, RunScope};
-use crate::reconcile::source::open::open_for_plan;
-use crate::reconcile::source::repository::{Repository, with_repair_hint};
-use crate::reconcile::source::worktree::Worktree;
-use crate::reconcile::source::{pushed, target};
+use crate::stacks::source::open::open_for_plan;
+use crate::stacks::source::repository::{Repository, with_repair_hint};
+use crate::stacks::source::worktree::Worktree;
+use crate::stacks::source::{pushed, target};
 use crate::state::silent_registries;
 use round::Round;
 

@@ -22,9 +22,9 @@ use crate::decide::plan::{
     Renamed, ServiceKey, Step,
 };
 use crate::reconcile::observe::{Observation, networks};
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::Verdict;
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::stack::{Stack, Stacks};
 use crate::state::{Projects, Record, ServiceRecord};
 
 pub use deployment::Deployment;

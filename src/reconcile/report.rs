@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::decide::outcome::{Gate, Outcome};
 use chrono::{DateTime, Utc};
 
+use crate::clients::{Clients, LookupFailure};
 use crate::decide::plan::{Action, DangerKind, Gist, ImagePair, ServiceKey};
 use crate::events::{Aside, EventName, Findings, Lasting};
 use crate::lease::SlotOutlook;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::clients::{Clients, LookupFailure};
 use crate::secrets::hide;
 use crate::state::consent::ConsentRequest;
 use crate::state::history::ContainerEvidence;

@@ -16,6 +16,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use crate::clients::Clients;
+use crate::clients::tracker::Doing;
 use crate::config::value::duration::show;
 use crate::decide::answers::Phase;
 use crate::decide::plan::ServiceKey;
@@ -23,10 +25,8 @@ use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, j
 use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::checks::overlook;
-use crate::reconcile::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
+use crate::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
 use neighbours::Neighbours;
 use subject::Subject;
 use track::Track;

@@ -9,10 +9,10 @@ mod unhealthy;
 
 use std::time::Duration;
 
+use crate::clients::Clients;
 use crate::config::{Config, Service};
 use crate::events::{self, Concern};
 use crate::problem::Cause;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::engine_outage::is_unreachable;
 use crate::reconcile::report::{Outcome, Report, ServiceReport};
 use crate::state::{StateDir, engine_folder};

@@ -12,8 +12,7 @@ pub use address::hide_credentials;
 pub(crate) use known::may_show;
 pub use known::{RunSecrets, SecretScope, hide, hide_in_log, know, known_in};
 pub use set::Secrets;
-pub(crate) use setting::is_reference;
-pub(crate) use setting::names_secret;
+pub(crate) use setting::{is_reference, names_secret};
 
 #[cfg(test)]
 mod tests;

@@ -15,7 +15,7 @@ use crate::push::pki::encoding::Validity;
 use crate::push::pki::trust::FleetRole;
 use crate::push::sender::fleet::Fleet;
 use crate::push::sender::upkeep::{FleetMember, check_clock, for_each_host};
-use crate::reconcile::short;
+use crate::stacks::source::target::short;
 use crate::state::history::StoredProblem;
 use crate::status::time::minute;
 

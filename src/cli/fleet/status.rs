@@ -18,7 +18,7 @@ use crate::decide::outcome::Outcome;
 use crate::problem::{Cause, Problem};
 use crate::push::sender::fleet::Fleet;
 use crate::push::sender::upkeep::{FleetMember, for_each_host};
-use crate::reconcile::short;
+use crate::stacks::source::target::short;
 use crate::state::history::StoredProblem;
 
 /// The key beside a host's status document which says that none of its conditions needs a person.

@@ -20,7 +20,7 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::push::sender::delivery::{DeliveryEnd, Errand};
 use crate::push::sender::rollout::{HostChoice, HostResult, Rollout, n_reached};
 use crate::push::sender::self_update::UpdateEnd;
-use crate::reconcile::short;
+use crate::stacks::source::target::short;
 use crate::state::history::{ContainerEvidence, StoredProblem};
 
 /// Length at which the table cuts a message off.

@@ -7,7 +7,7 @@ use crate::cli::table::Table;
 use crate::cli::untrusted_text::one_line;
 use crate::config::hints;
 use crate::decide::answers::{AgainstGit, CommitResult};
-use crate::reconcile::short;
+use crate::stacks::source::target::short;
 use crate::status::time::ago;
 use crate::status::{Conditions, HeadPart, HostStatus, ServiceStatus};
 

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::clients::Clients;
 use crate::config::discover::AllStacks;
 use crate::config::value::ValueError;
 use crate::config::{self, ConfigFile, Diagnostic, Loaded, Service, disk, tree_top};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::{Clients, CloneCopy, Trial};
+use crate::stacks::stack::trial::Trial;
+use crate::stacks::stack::trial::copy::CloneCopy;
 use crate::sys::env;
 use crate::sys::fs::real;
 use crate::{git, init};

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::cli::clients::clients;
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Loaded, PlaceKind};
-use crate::reconcile::obstacles_to_overlap;
+use crate::stacks::stack::overlaps::obstacles_to_overlap;
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 

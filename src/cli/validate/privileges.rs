@@ -10,7 +10,8 @@ use crate::config::value::choice::Whole;
 use crate::config::value::privilege::Ask;
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service, tree_top};
 use crate::problem::Cause;
-use crate::reconcile::{asked_for, covers};
+use crate::stacks::stack::containment::covers;
+use crate::stacks::stack::containment::requests::asked_for;
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 

@@ -9,7 +9,7 @@ use crate::config::stack_settings::{Origin, Setting};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Loaded, Place, PlaceKind, Service};
 use crate::problem::Cause;
-use crate::reconcile::settings_in_working_tree;
+use crate::stacks::stack::working_tree::settings_in_working_tree;
 use crate::sys::clock::SystemClock;
 use crate::sys::stop::Stop;
 

@@ -173,7 +173,7 @@ pub struct DesiredService {
     pub build: bool,
     /// The number of containers.
     pub replicas: u32,
-    /// SHA-256 of the definition, see `reconcile::model`.
+    /// SHA-256 of the definition, see `stacks::model`.
     pub definition: String,
     /// Git object id per mounted path inside the repository.
     pub files: BTreeMap<String, String>,

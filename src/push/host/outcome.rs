@@ -6,10 +6,12 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::push::protocol::{ReleaseSummary, Remedy, no_route};
-use crate::reconcile::{Clients, Outcome, Report, ServiceReport, short};
+use crate::reconcile::{Outcome, Report, ServiceReport};
+use crate::stacks::source::target::short;
 use crate::state::StoredKey::Known;
 use crate::state::pushed::{PushOrder, PushRun};
 use crate::state::{History, StateDir};

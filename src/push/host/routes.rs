@@ -21,7 +21,9 @@ use crate::push::pki::tls::Operator;
 use crate::push::protocol::{
     self, FollowRequest, HostHealth, PackHeaders, Remedy, RollbackRequest, no_route, preferred_wait,
 };
-use crate::reconcile::{self, PushIntake, bytes, short};
+use crate::reconcile;
+use crate::reconcile::{PushIntake, bytes};
+use crate::stacks::source::target::short;
 use crate::state::commits;
 use crate::state::pushed::{self, PushOrder, PushRun};
 use crate::state::slot_dir::SlotDir;

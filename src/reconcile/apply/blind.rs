@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::clients::Clients;
 use crate::config::{Heal, Mode, Service};
 use crate::docker::engine::State;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::condition::{suspended_by, was_stopped};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::reconcile::preflight::vanished;

@@ -15,7 +15,7 @@ use crate::reconcile::preflight::Preflight;
 use crate::reconcile::preflight::changed_networks::{
     ChangedNetwork, Leaving, Renewal, examine, find, is_in, leaving, stranded,
 };
-use crate::reconcile::stack::Stack;
+use crate::stacks::stack::Stack;
 use crate::state::Record;
 
 /// The kind of change that a run makes.

@@ -6,23 +6,22 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::changed_networks;
-use super::extra_networks;
 use super::work::{Apply, StackWork, Tree};
+use super::{changed_networks, extra_networks};
+use crate::clients::Clients;
 use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
 use crate::docker::engine::State;
 use crate::git;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::complete::complete;
-use crate::reconcile::model::mounts::writable;
-use crate::reconcile::model::private_paths::refuse_private;
-use crate::reconcile::model::{Model, variables};
 use crate::reconcile::observe::local_image::{is_here, local_id};
 use crate::reconcile::preflight::is_own;
-use crate::reconcile::resolve::spec::{DEADLINE, env_files};
-use crate::reconcile::stack::Stack;
+use crate::stacks::model::complete::complete;
+use crate::stacks::model::mounts::writable;
+use crate::stacks::model::private_paths::refuse_private;
+use crate::stacks::model::{Model, variables};
+use crate::stacks::resolve::spec::{DEADLINE, env_files};
+use crate::stacks::stack::Stack;
 use crate::state::ServiceRecord;
 use crate::sys::exec::Done;
 use crate::sys::fs::{Stamp, read_own, real};
@@ -349,7 +348,7 @@ fn start_created(work: &StackWork<'_>, up: &Up<'_>, created: Done) -> Result<Don
 mod tests {
     use serde_json::json;
 
-    use crate::reconcile::model::Model;
+    use crate::stacks::model::Model;
 
     #[test]
     fn transitive_dependencies_are_found() {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::decide::plan::{ContainerFact, Definition, ServiceKey};
 use crate::docker::compose::{Launch, Scope};
@@ -18,14 +19,13 @@ use crate::maps::IntoMap;
 use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::hints::{VANISHED, diagnose};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::{hooks, variables};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::stack::{Stacks, declared};
 use crate::reconcile::verify::{POLL_INTERVAL, Verdict};
-use crate::reconcile::wait::{Halt, Resumable};
 use crate::secrets;
+use crate::stacks::model::{hooks, variables};
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::StateDir;
+use crate::wait::{Halt, Resumable};
 
 pub(super) use pre_start::{clear_hooks, kept_hooks};
 

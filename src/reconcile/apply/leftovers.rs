@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use crate::clients::Clients;
 use crate::docker::engine::{Container, Engine, EngineError, State};
 use crate::docker::temporary_name::real_name;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 
 /// The longest wait for containers that the engine is creating or removing.
 const WAIT_MAX: Duration = Duration::from_secs(30);

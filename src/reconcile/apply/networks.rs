@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 
 use super::work::{Apply, StackWork};
+use crate::clients::Clients;
 use crate::decide::plan::Action;
 use crate::docker::engine::NetworkInspected;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::is_network_gone;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::preflight::{belongs_to, is_own};
-use crate::reconcile::stack::Stack;
+use crate::stacks::stack::Stack;
 
 /// Lists the networks that containers of a stack are in, and for whose key it declares another name.
 /// Compose 5 would remove them in the first `up`, while the containers of later waves still use them.

@@ -12,7 +12,7 @@ use super::work::StackWork;
 use crate::decide::plan::Action;
 use crate::docker::engine::{Container, ContainerId, Engine, EngineError, RestartPolicy};
 use crate::problem::Problem;
-use crate::reconcile::model::restart_policy;
+use crate::stacks::model::restart_policy;
 use crate::state::StateDir;
 use crate::state::stopped_orphans::{self, Stage};
 

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use super::remove;
 use super::work::{Apply, StackWork};
+use crate::clients::Clients;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, Outgoing, State, usual_name};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::{Order, STEP_LOG};
 

@@ -9,16 +9,16 @@ use super::drain::Draining;
 use super::remove::stop_and_remove;
 use super::restart::watching;
 use super::work::{StackWork, subject};
+use crate::clients::tracker::Doing;
 use crate::decide::answers;
 use crate::decide::plan::{Changes, Lifetime, Sequence};
 use crate::docker::engine::{Container, EngineError, Outgoing, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::outgoing::is_outgoing;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::report::{Order, STEP_LOG};
 use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, look_again};
-use crate::reconcile::wait::{Halt, Resumable};
+use crate::wait::{Halt, Resumable};
 
 /// The old and the new containers of one compose service, side by side.
 pub(super) struct Overlap {

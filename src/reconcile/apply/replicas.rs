@@ -17,7 +17,7 @@ use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::verify::{Verdict, Watch};
-use crate::reconcile::wait::Resumable;
+use crate::wait::Resumable;
 
 /// The number of a replica, which a recreate keeps.
 type Number = Option<u32>;

@@ -5,12 +5,12 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::launch::Launcher;
+use crate::clients::Clients;
 use crate::docker::compose::Launch;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::verify::Watch;
-use crate::reconcile::wait::Resumable;
+use crate::wait::Resumable;
 
 /// Takes one `look` of a watch. Then starts the containers whose restart the engine delays, although
 /// their neighbours are ready or their time has run out: the cause of their crashes may be gone by now.

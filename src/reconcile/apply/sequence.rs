@@ -9,9 +9,9 @@ use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::Model;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::Blocked;
+use crate::stacks::model::Model;
 
 /// Returns the dependencies within a stack. A dependent is created together with the parent whose
 /// namespace or volumes it shares: compose knows their order, and the outage is shortest. The

@@ -13,7 +13,7 @@ use crate::problem::Cause;
 use crate::reconcile::observe::condition::suspended_by;
 use crate::reconcile::verify::ports::Version;
 use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::reconcile::wait::{LockWait, Resumable};
+use crate::wait::{LockWait, Resumable};
 
 /// The progress of an apply through one stack.
 #[derive(Default)]

@@ -11,7 +11,7 @@ use crate::docker::compose::Launch;
 use crate::docker::engine::{Container, ContainerId, Outgoing, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::hooks::{is_disturbed_by, still_running};
-use crate::reconcile::wait::Resumable;
+use crate::wait::Resumable;
 
 /// Starts or restarts the containers that an action names.
 ///

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::remove::stop_and_remove;
+use crate::clients::Clients;
 use crate::config::value::duration::show;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, State, create_stand_in, is_stand_in};
 use crate::docker::temporary_name::{real_name, temporary_name};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::data::is_anonymous;
-use crate::reconcile::model::{STOP_GRACE, stop_grace};
 use crate::reconcile::observe::condition::KILLED;
+use crate::stacks::model::data::is_anonymous;
+use crate::stacks::model::{STOP_GRACE, stop_grace};
 use crate::state::Record;
 
 /// The least time to stop for an owner of data that git has not changed. Nobody has chosen its grace

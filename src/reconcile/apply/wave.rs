@@ -8,6 +8,7 @@ use super::overlap::Overlap;
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
 use super::{compose_up, networks, orphans, outgoing, remove, restart, signal, start};
+use crate::clients::tracker::Doing;
 use crate::config::value::choice::OnFailure;
 use crate::decide::answers::Phase;
 use crate::decide::plan::{Action, Reason, Sequence, Step};
@@ -16,13 +17,12 @@ use crate::docker::compose::Existing;
 use crate::docker::engine::Container;
 use crate::maps::IntoMap;
 use crate::problem::{Blame, Problem, Trouble};
-use crate::reconcile::clients::tracker::Doing;
-use crate::reconcile::model::addresses::fixes_an_address;
 use crate::reconcile::observe::hooks;
 use crate::reconcile::preflight::Preflight;
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, look_again};
-use crate::reconcile::wait::{Halt, Resumable};
+use crate::stacks::model::addresses::fixes_an_address;
+use crate::wait::{Halt, Resumable};
 
 /// The compose services of one wave with their actions. One without an action is only verified.
 pub(super) type Wave<'a> = BTreeMap<&'a str, Option<&'a Action>>;

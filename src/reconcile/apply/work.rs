@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::launch::Launcher;
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{Action, Desired, DesiredService, Sequence, ServiceKey, Step, Ties};
@@ -12,15 +13,14 @@ use crate::decide::waves::{Condition, Dependencies};
 use crate::docker::compose::Scope;
 use crate::docker::engine::{Container, State};
 use crate::git::Git;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::{STOP_GRACE, hooks, stop_grace};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::overlap::Overlaps;
 use crate::reconcile::preflight::quorum_gate::QuorumGate;
-use crate::reconcile::stack::{Stack, Stacks};
 use crate::reconcile::verify::subject::{Outset, Subject, Watched};
 use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::stacks::model::{STOP_GRACE, hooks, stop_grace};
+use crate::stacks::stack::{Stack, Stacks};
 use crate::state::StateDir;
 use crate::state::extra_network::ExtraNetwork;
 

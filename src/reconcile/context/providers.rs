@@ -6,11 +6,11 @@ use std::path::Path;
 use super::Context;
 use crate::config::Service;
 use crate::config::value::name::normalised_project;
-use crate::reconcile::resolve::env_file::BYTES_MAX;
-use crate::reconcile::resolve::inputs::included::with_included;
-use crate::reconcile::resolve::spec::StackSpec;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::providers::{containers_of, made_by};
+use crate::stacks::resolve::env_file::BYTES_MAX;
+use crate::stacks::resolve::inputs::included::with_included;
+use crate::stacks::resolve::spec::StackSpec;
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::providers::{containers_of, made_by};
 use crate::sys::fs::text_or_empty;
 use crate::text::yaml::Yaml;
 

@@ -8,8 +8,8 @@ use super::Context;
 use crate::config::Service;
 use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::renamed_projects::renamed;
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::renamed_projects::renamed;
 use crate::state::{ServiceLock, StateDir, known_services, left_running};
 use crate::sys::env;
 

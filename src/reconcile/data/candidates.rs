@@ -8,8 +8,8 @@ use crate::decide::plan::ServiceKey;
 use crate::git::tree;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::data::{Data, is_anonymous, writes, written_by};
-use crate::reconcile::stack::Stack;
+use crate::stacks::model::data::{Data, is_anonymous, writes, written_by};
+use crate::stacks::stack::Stack;
 use crate::sys::folders;
 use crate::sys::fs::real;
 

@@ -11,14 +11,14 @@ use super::obstacles::MOVE_OR_LEAVE_OUT;
 use super::places::holder;
 use super::survey::Part;
 use super::users::Users;
+use crate::clients::Clients;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::wait::{Halt, Resumable, WaitReason};
 use crate::state::data::stamp;
 use crate::state::{CopyStage, DataCopy};
 use crate::sys::exec::Job;
 use crate::sys::exec::background::Background;
 use crate::sys::folders;
+use crate::wait::{Halt, Resumable, WaitReason};
 
 /// The time limit of a copy grows with its size, for a disk as slow as a memory card.
 const DEADLINE_MIN: Duration = Duration::from_secs(600);

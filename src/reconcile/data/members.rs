@@ -15,12 +15,12 @@ use crate::decide::plan::{Desired, ServiceKey, ties};
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Engine, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::model::data::{Data, is_anonymous, reaches, written_by};
-use crate::reconcile::model::hosts::HostNames;
-use crate::reconcile::model::{Model, hooks};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::mounted_text::mounted_text;
-use crate::reconcile::stack::{Stacks, declared};
+use crate::stacks::model::data::{Data, is_anonymous, reaches, written_by};
+use crate::stacks::model::hosts::HostNames;
+use crate::stacks::model::{Model, hooks};
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::Record;
 use crate::state::data::Writers;
 

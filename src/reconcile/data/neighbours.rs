@@ -9,15 +9,14 @@ use std::net::IpAddr;
 
 use super::members::has_run;
 use super::traffic::{Traffic, keep_networks, may_listen};
+use crate::clients::Clients;
 use crate::decide::data::writers::{Contact, Neighbour};
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, ContainerId, Engine, Inspected};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::data::{Data, mounted_by, written};
-use crate::reconcile::observe::listeners::socket_mounts;
-use crate::reconcile::observe::listeners::{provider_of, siblings};
+use crate::reconcile::observe::listeners::{provider_of, siblings, socket_mounts};
+use crate::stacks::model::data::{Data, mounted_by, written};
 use crate::sys::ports::inside::listens_on_loopback;
 
 /// The containers of the host, as far as a run knows of them.

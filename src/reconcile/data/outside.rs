@@ -14,9 +14,9 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
-use crate::reconcile::model::data::written_by;
 use crate::reconcile::observe::listeners::without_var;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
+use crate::stacks::model::data::written_by;
 use crate::state::StateDir;
 use crate::sys::fs::real;
 

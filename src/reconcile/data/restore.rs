@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use super::users::Users;
+use crate::clients::Clients;
 use crate::docker::own_container::require_exchange;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::vacate;
-use crate::reconcile::clients::Clients;
 use crate::state::{CopyStage, DataCopy, Record};
 use crate::sys::files::Files;
 use crate::sys::folders;

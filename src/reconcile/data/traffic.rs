@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use crate::clients::Clients;
 use crate::decide::data::writers::Contact;
 use crate::decide::needs::Keys;
 use crate::docker::engine::{Container, ContainerId, Inspected, Visit, visits};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::sys::ports::inside::listening;
 use crate::sys::ports::{InnerPorts, Protocol, peers};
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::members::is_of_release;
+use crate::clients::Clients;
 use crate::decide::plan::Lifetime;
 use crate::decide::served::{Checks, Life};
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::stack::{Stacks, declared};
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::Record;
 
 /// The longest span of writes that a restore sets aside by itself after a kill.

@@ -7,7 +7,7 @@ use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::{Blocked, Claim, claims_of, keeps, needed};
-use crate::reconcile::stack::{Stack, declared};
+use crate::stacks::stack::{Stack, declared};
 use crate::state::succession::Successor;
 
 /// The predicted run of a service in this pass.

@@ -17,7 +17,7 @@ use crate::problem::Problem;
 use crate::reconcile::context::{Context, DeclaredStacks};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::reconcile::preflight::{Blocked, Claim, claims_of};
-use crate::reconcile::stack::{Stack, Stacks};
+use crate::stacks::stack::{Stack, Stacks};
 
 /// Returns the handovers between the service `own` and the others.
 ///

@@ -11,18 +11,18 @@ use crate::docker::compose::Scope;
 use crate::docker::dockerfile::Dockerfile;
 use crate::docker::own_container::require_sight;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::build::{
+use crate::secrets;
+use crate::stacks::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
 };
-use crate::reconcile::model::dollars::escaped;
-use crate::reconcile::model::{referred, variables};
-use crate::reconcile::resolve::export::selection::FILE_BYTES_MAX;
-use crate::reconcile::resolve::inputs::mounted::in_tree;
-use crate::reconcile::resolve::recipe::in_commit;
-use crate::reconcile::resolve::{Resolver, clean_copy};
-use crate::reconcile::stack::builds::Source;
-use crate::reconcile::stack::secrets::of_stack;
-use crate::secrets;
+use crate::stacks::model::dollars::escaped;
+use crate::stacks::model::{referred, variables};
+use crate::stacks::resolve::export::selection::FILE_BYTES_MAX;
+use crate::stacks::resolve::inputs::mounted::in_tree;
+use crate::stacks::resolve::recipe::in_commit;
+use crate::stacks::resolve::{Resolver, clean_copy};
+use crate::stacks::stack::builds::Source;
+use crate::stacks::stack::secrets::of_stack;
 use crate::sys::container::Access;
 use crate::sys::files::Files;
 use crate::sys::fs::{real, text_or_empty};

@@ -8,14 +8,14 @@ use super::disk_space::{Expected, add_disk_details, check_room, expect, spare_by
 use super::pull_job::{Naming, PullJob, PullJobs};
 use super::pull_permits::{PullPermit, count_download};
 use super::tags::tag;
+use crate::clients::Clients;
+use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::docker::engine::{ImageId, ImagePull, PullProgress};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::local_image::{is_here, local_id, suits};
-use crate::reconcile::wait::{Halt, Resumable, WaitReason};
+use crate::wait::{Halt, Resumable, WaitReason};
 
 /// The pulls of one run.
 pub struct Pulls {

@@ -8,9 +8,9 @@
 
 use super::pull_job::waiting_name;
 use super::tags::{tag, untag};
+use crate::clients::Clients;
 use crate::docker::reference::listed;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::{is_here, local_id};

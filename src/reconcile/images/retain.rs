@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::clients::Clients;
 use crate::decide::plan::{Action, Step};
 use crate::docker::engine::{ContainerId, Engine, EngineError, Image, ImageId};
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::state::Record;

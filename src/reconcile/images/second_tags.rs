@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::tags::{tag, untag};
+use crate::clients::Clients;
 use crate::config::{Mode, Service};
 use crate::docker::engine::{ImageId, SECOND_TAGS};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::{is_here, parse};
 use crate::reconcile::observe::origin::looks_made_here;

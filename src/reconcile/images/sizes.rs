@@ -2,10 +2,10 @@
 //! manifest is downloaded once.
 
 use super::pull_job::PullJob;
+use crate::clients::NEIGHBOURS_MAX;
 use crate::docker::engine::Platform;
 use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{ImageManifest, RegistryError};
-use crate::reconcile::clients::NEIGHBOURS_MAX;
 use crate::reconcile::context::Context;
 use crate::state::manifests;
 

@@ -4,16 +4,16 @@
 use std::collections::BTreeSet;
 
 use super::build::take_builder;
+use crate::clients::Clients;
 use crate::config::{Mode, Service};
 use crate::docker::engine::{BUILD_MARKS, EngineError};
 use crate::docker::reference::{Named, Reference, listed};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::builds::names_here;
 use crate::reconcile::observe::local_image::{local_id, parse};
-use crate::reconcile::stack::builds::Sources;
+use crate::stacks::stack::builds::Sources;
 use crate::state::{Images, Record};
 use crate::sys::sha256::sha256;
 

@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use super::local_image::{is_here, suits};
+use crate::clients::{Clients, LookupFailureKind};
 use crate::decide::plan::{
     ContainerFact, Desired, DesiredService, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey,
 };
 use crate::decide::waves::reachable;
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::clients::{Clients, LookupFailureKind};
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::builds::Sources;
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::builds::Sources;
 use crate::state::{Record, SeenTag, ServiceRecord};
 
 /// The compose services with a minimum age, by the reference that it applies to.

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::clients::Clients;
 use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{BuildFact, Builder, Changes, Desired, ImageFact, Registry};
 use crate::docker::reference::Reference;
 use crate::key_text::KeyText;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::stack::builds::{Source, Sources};
+use crate::stacks::stack::builds::{Source, Sources};
 use crate::state::{BaseImages, BuiltImage, Recipe, Record};
 use crate::sys::sha256::sha256;
 

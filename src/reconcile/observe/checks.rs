@@ -3,6 +3,7 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::answers::Health;
@@ -11,9 +12,8 @@ use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Healthcheck, Inspected, State};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, shows_health};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::stack::Stacks;
 use crate::secrets::hide;
+use crate::stacks::stack::Stacks;
 use crate::state::Record;
 use crate::state::conduct::{Checks, Debt, FailingCheck};
 use crate::sys::sha256::sha256;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_outage::is_up_since;
+use crate::clients::Clients;
 use crate::decide::plan::{ContainerState, Desired, Heal, Lifetime, StopTool};
 use crate::docker::engine::{Container, Ending, Inspected, State, ending};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::state::{LeftDown, Record, ServiceRecord, StoredKey};
 
 /// The longest time between the exit of a container and the engine's stop event.

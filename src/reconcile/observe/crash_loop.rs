@@ -6,11 +6,11 @@ use chrono::{DateTime, Utc};
 
 use super::condition::TERMINATED;
 use super::engine_outage::{SETTLING, is_up_since};
+use crate::clients::Clients;
 use crate::decide::verdict::exits::{Ending, ExitLog, Phase, SeenExit};
 use crate::docker::engine::{Container, Inspected, State, past_runs};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::clients::Clients;
 use crate::state::conduct::Conduct;
 
 /// The default of `verify.soak`, for a container that may belong to any service or to none.

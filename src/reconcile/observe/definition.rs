@@ -12,9 +12,9 @@ use crate::docker::compose::{Scope, TempFile};
 use crate::docker::engine::{Container, Shown};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::privileges::paths;
-use crate::reconcile::model::{given_files, likeness, opened, variables};
-use crate::reconcile::stack::{Stack, Stacks, declared};
+use crate::stacks::model::privileges::paths;
+use crate::stacks::model::{given_files, likeness, opened, variables};
+use crate::stacks::stack::{Stack, Stacks, declared};
 use crate::state::{Record, ServiceRecord};
 
 /// Compose computes a hash in tens of milliseconds.

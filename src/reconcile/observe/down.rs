@@ -2,10 +2,10 @@
 
 use chrono::{DateTime, Utc};
 
+use crate::clients::Patience;
 use crate::decide::plan::{
     Changes, ContainerFact, ContainerState, Desired, DesiredService, Heal, Lifetime, ServiceKey,
 };
-use crate::reconcile::clients::Patience;
 use crate::state::{DelayKey, Record};
 
 /// Returns the patience that the containers allow. One that renew will not start now does not

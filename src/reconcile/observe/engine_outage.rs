@@ -5,9 +5,9 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use crate::clients::Clients;
 use crate::docker::engine::{Engine, first_event_time};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::clients::Clients;
 use crate::sys::http::OpenConnection;
 
 /// The time after an engine's start in which containers may fail because it ignores `depends_on`.

@@ -5,12 +5,12 @@ use super::checks::runs_unchecked;
 use super::condition::{is_server, left_down, was_stopped};
 use super::crash_loop::{USUAL_SOAK, exits, has_just_started, is_loop};
 use crate::answers::{Incident, IncidentKind};
+use crate::clients::Clients;
 use crate::decide::answers::Health;
 use crate::decide::plan::{ServiceKey, StopTool};
 use crate::docker::engine::{Container, Inspected, RestartPolicy, State};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, shows_health, shows_success};
-use crate::reconcile::clients::Clients;
 use crate::state::Record;
 
 /// How a container fares.

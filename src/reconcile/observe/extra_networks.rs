@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::networks::asked_for;
 use crate::docker::engine::{Container, Endpoints, Engine, NetworkInspected};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::stack::{Stacks, declared};
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::Record;
 use crate::state::extra_network::{ExtraNetwork, Heir};
 

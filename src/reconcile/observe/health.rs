@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::checks::waiver_of;
 use super::examination::{Depth, as_listed, examine};
 use crate::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::decide::answers::Health;
 use crate::decide::plan::{Desired, ServiceKey};
@@ -16,7 +17,6 @@ use crate::docker::engine::{Container, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::state::{Record, StateDir};
 
 /// Looks at the services of this host. One whose record cannot be read is left out.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::aging::Aging;
 use super::local_image::{claims_of, is_here, parse, platform_of, suits};
 use super::origin::{self, Origin};
+use crate::clients::Clients;
 use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
 use crate::decide::version::VersionChange;
@@ -15,7 +16,6 @@ use crate::docker::engine::{Container, Image, ImageId};
 use crate::docker::reference::{Named, Reference};
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::state::Record;
 
 /// The look at the images of one service.

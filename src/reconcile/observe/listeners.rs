@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::clients::Clients;
 use crate::docker::engine::{Container, ContainerMount, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::state::Listened;
 use crate::state::conduct::Endpoints;
 use crate::sys::ports::InnerPorts;

@@ -1,10 +1,10 @@
 //! Questions about the images that this host has. Changes nothing.
 
+use crate::clients::Clients;
 use crate::decide::version::Claims;
 use crate::docker::engine::{ImageId, Platform};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
 use crate::state::{Images, ServiceRecord};
 
 /// Parses the `image` of a compose service.

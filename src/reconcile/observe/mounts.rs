@@ -6,14 +6,14 @@ use std::fs;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
+use crate::clients::Clients;
 use crate::decide::plan::{
     ContainerFact, ContainerState, Desired, ImageFact, Mount, MountSource, Mounts, ServiceKey,
 };
 use crate::docker::engine;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::data::is_anonymous;
-use crate::reconcile::model::mounts::clean;
+use crate::stacks::model::data::is_anonymous;
+use crate::stacks::model::mounts::clean;
 use crate::state::Record;
 use crate::sys::fs::real;
 
@@ -123,7 +123,7 @@ mod tests {
     use super::{is_anonymous, observed, real};
     use crate::decide::plan::MountSource;
     use crate::docker::engine;
-    use crate::reconcile::model::mounts::clean;
+    use crate::stacks::model::mounts::clean;
 
     #[test]
     fn mounts_that_may_hold_data_are_found() {

@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::definition::made_from;
+use crate::clients::Clients;
 use crate::decide::plan::{Definition, Join};
 use crate::docker::engine::{Container, Network, State};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::variables::plain;
-use crate::reconcile::model::{Model, referred};
-use crate::reconcile::stack::{Stacks, declared};
+use crate::stacks::model::variables::plain;
+use crate::stacks::model::{Model, referred};
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::Record;
 
 /// The engine's names of the networks that a [`Model::definition`] asks for.

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::clients::{Clients, LookupFailure, LookupFailureKind};
 use crate::decide::plan::{ImageFact, Registry};
 use crate::docker::digest::Digest;
 use crate::docker::engine::{Image, ImageOrigin};
 use crate::docker::reference::{Named, Reference};
-use crate::reconcile::clients::{Clients, LookupFailure, LookupFailureKind};
 use crate::state::{Images, Record};
 
 /// The origin of a local image.

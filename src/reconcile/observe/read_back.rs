@@ -12,14 +12,14 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use crate::clients::Clients;
 use crate::docker::engine::{Container, ContainerFile, EngineError, State};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::given_files::{self, Supply};
-use crate::reconcile::model::mounts::clean;
-use crate::reconcile::model::opened;
-use crate::reconcile::stack::Stack;
+use crate::stacks::model::given_files::Supply;
+use crate::stacks::model::mounts::clean;
+use crate::stacks::model::{given_files, opened};
+use crate::stacks::stack::Stack;
 use crate::sys::fs::real;
 use crate::sys::host_path;
 use crate::sys::sha256::sha256;

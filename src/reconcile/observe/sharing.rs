@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::clients::Clients;
 use crate::decide::plan::{Desired, DesiredService, Join, Joined, Parent, Shared};
 use crate::docker::engine::{Container, ContainerId, Inspected};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 
 /// Finds the joins of containers, and inspects each container at most once.
 pub struct Joins<'a> {

@@ -1,9 +1,9 @@
 //! Forgets recorded networks and volumes whose old definition no longer matters.
 
+use crate::clients::Clients;
 use crate::decide::plan::{DangerKind, Desired, DesiredStack, changed_topology};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::state::Record;
 use crate::sys::sha256::sha256;
 

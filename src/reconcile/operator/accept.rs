@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::run::resolve_only;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::{networks, written_files};
-use crate::reconcile::stack::containment::not_allowed;
 use crate::secrets::{self, hide};
+use crate::stacks::stack::containment::not_allowed;
 use crate::state::commits;
 
 /// The accepted dangers of one service.

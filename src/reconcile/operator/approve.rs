@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::run::resolve_only;

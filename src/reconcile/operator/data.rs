@@ -9,11 +9,11 @@ use super::{
     begun_order, find_release, has_gone_back, lock_service, order_for, refuse_beside_order,
     store_order,
 };
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::docker::engine::Engine;
 use crate::docker::own_container::require_exchange;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
 use crate::reconcile::data::obstacles::check_users;
 use crate::reconcile::data::users::Users;
 use crate::state::data::{ChosenCopies, REPLACES};

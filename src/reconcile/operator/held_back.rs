@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use crate::clients::Clients;
 use crate::config::{Mode, Service};
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::Model;
 use crate::reconcile::observe::local_image::{fixed_name, local_id};
-use crate::reconcile::stack::recorded::overlay;
+use crate::stacks::model::Model;
+use crate::stacks::stack::recorded::overlay;
 use crate::state::{Record, ServiceRecord};
 
 /// The lists of a compose service whose order means nothing.

@@ -3,29 +3,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use crate::clients::Clients;
 use crate::config::{Config, Service};
 use crate::decide::plan::Changes;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
 use crate::reconcile::data::cover::{self, Cover};
 use crate::reconcile::data::obstacles::Trial;
 use crate::reconcile::data::survey::Surveyor;
-use crate::reconcile::model::privileges::all_asked_paths;
 use crate::reconcile::observe::extra_networks;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
-use crate::reconcile::resolve::decrypt::{Use, decrypt};
-use crate::reconcile::stack::desired::read_desired;
-use crate::reconcile::stack::ignored_keys::misreadings;
-use crate::reconcile::stack::providers::{made_by, taken_by};
-use crate::reconcile::stack::secrets::of_service;
-use crate::reconcile::stack::{Stack, Stacks, policy};
 use crate::reconcile::verify::coverage::{self, Gap};
 use crate::secrets;
+use crate::stacks::model::privileges::all_asked_paths;
+use crate::stacks::resolve::decrypt::{Use, decrypt};
+use crate::stacks::stack::desired::read_desired;
+use crate::stacks::stack::ignored_keys::misreadings;
+use crate::stacks::stack::providers::{made_by, taken_by};
+use crate::stacks::stack::secrets::of_service;
+use crate::stacks::stack::{Stack, Stacks, policy};
 
 /// The repository and its stacks as the next sync would find them.
 pub struct Inspection {

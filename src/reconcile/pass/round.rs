@@ -8,27 +8,27 @@ use std::time::Duration;
 
 use chrono::{DateTime, Local, Utc};
 
+use crate::clients::Clients;
+use crate::clients::engine_look::LatestEngineLook;
+use crate::clients::freshness::{Freshness, NoPrograms};
 use crate::config::{Config, Service};
 use crate::decide::schedule::Schedule;
 use crate::decide::scheduler::Trigger;
 use crate::docker::compose::Compose;
 use crate::git::{FetchOutcome, Git};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::engine_look::LatestEngineLook;
-use crate::reconcile::clients::freshness::{Freshness, NoPrograms};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::Report;
-use crate::reconcile::resolve::reuse;
 use crate::reconcile::run::Run;
-use crate::reconcile::source::fetch::Fetched;
-use crate::reconcile::source::path_owners::Ownership;
-use crate::reconcile::source::target::TargetChoice;
-use crate::reconcile::source::worktree::Worktree;
-use crate::reconcile::wait::{Halt, Resumable, WaitReason, Wakeup};
+use crate::stacks::resolve::reuse;
+use crate::stacks::source::fetch::Fetched;
+use crate::stacks::source::path_owners::Ownership;
+use crate::stacks::source::target::TargetChoice;
+use crate::stacks::source::worktree::Worktree;
 use crate::state::head::Head;
 use crate::state::{StateDir, commits};
 use crate::sys::mutex::{Turnstile, locked};
+use crate::wait::{Halt, Resumable, WaitReason, Wakeup};
 
 /// A service uses a look up to this fraction of its period.
 const PERIOD_PARTS: u32 = 5;

@@ -12,7 +12,7 @@ use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, PROGRESS_LOG, ServiceReport};
 use crate::reconcile::run::Run;
-use crate::reconcile::wait::{WaitReason, Wakeup};
+use crate::wait::{WaitReason, Wakeup};
 
 /// The time for which a run that pulls keeps the next one from beginning. Containers then start in
 /// the order of the configuration, unless a pull is slow.

@@ -8,29 +8,29 @@ use super::{
     PassRequest, Restart, Synced, git_deadline, head, removed_services, repository, stopped,
     unrecorded,
 };
+use crate::clients::Clients;
+use crate::clients::freshness::NoPrograms;
 use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::Git;
 use crate::problem::{Cause, Owner, Problem, Trouble};
 use crate::reconcile::apply::blind;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::freshness::NoPrograms;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::{Outcome, Report};
-use crate::reconcile::resolve::reuse;
-use crate::reconcile::source::fetch::Fetched;
-use crate::reconcile::source::open::{awaits_first_push, open_or_clone};
-use crate::reconcile::source::path_owners::Ownership;
-use crate::reconcile::source::pushed::{self, PUSH_TRIGGER};
-use crate::reconcile::source::target::{self, TargetChoice};
-use crate::reconcile::source::worktree::Worktree;
-use crate::reconcile::source::{download, fetch};
-use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
-use crate::reconcile::wait::{Halt, LockWait, Resumable, Wakeup};
 use crate::reconcile::watch;
+use crate::stacks::resolve::reuse;
+use crate::stacks::source::fetch::Fetched;
+use crate::stacks::source::open::{awaits_first_push, open_or_clone};
+use crate::stacks::source::path_owners::Ownership;
+use crate::stacks::source::pushed::PUSH_TRIGGER;
+use crate::stacks::source::target::TargetChoice;
+use crate::stacks::source::worktree::Worktree;
+use crate::stacks::source::{download, fetch, pushed, target};
+use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::{Silences, StateDir, known_services, silent_registries};
 use crate::sys::fs::Stamp;
+use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 
 /// Brings the services in step with the repository, on this thread. Sleeps only while all runs
 /// wait. If a commit takes long to arrive, one pass heals meanwhile, and a second one deploys it.

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::reconcile::model::Model;
-use crate::reconcile::model::mounts::writable;
-use crate::reconcile::source::worktree::Worktree;
-use crate::reconcile::stack::working_tree::in_working_tree;
+use crate::stacks::model::Model;
+use crate::stacks::model::mounts::writable;
+use crate::stacks::source::worktree::Worktree;
+use crate::stacks::stack::working_tree::in_working_tree;
 
 /// Has compose read such stacks as they are checked out, if that may save a file. Where commits must be
 /// signed, compose reads nothing of the working tree.

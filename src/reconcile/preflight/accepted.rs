@@ -8,7 +8,7 @@ use crate::decide::plan::{
 };
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::topology::follow_volume_names;
-use crate::reconcile::stack::Stacks;
+use crate::stacks::stack::Stacks;
 use crate::state::Record;
 
 /// Returns true if the plan refuses a change. No files move then, even if stopped containers are

@@ -9,7 +9,7 @@ use super::networks::pools;
 use crate::decide::plan::Step;
 use crate::docker::engine::NetworkInspected;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::addresses::{Address, fixed};
+use crate::stacks::model::addresses::{Address, fixed};
 use crate::sys::http::Cidr;
 
 /// Reports the first fixed address that is not available.

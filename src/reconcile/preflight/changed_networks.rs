@@ -9,7 +9,7 @@ use super::networks::{belongs_to, check_subnet};
 use crate::decide::plan::{Danger, DangerKind, DesiredStack, Step, changed_topology};
 use crate::docker::engine::{Container, NetworkInspected};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::stack::Stack;
+use crate::stacks::stack::Stack;
 use crate::state::Record;
 
 /// The containers that are replaced or removed, by compose service.

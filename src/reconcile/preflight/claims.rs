@@ -6,11 +6,11 @@ use std::fmt;
 use serde_json::Value;
 
 use crate::docker::engine::Container;
-use crate::reconcile::model::addresses::{Address, fixed};
-use crate::reconcile::model::data::{Data, reaches, written_by};
-use crate::reconcile::model::ports::wanted;
-use crate::reconcile::model::variables::plain;
-use crate::reconcile::model::{Model, referred};
+use crate::stacks::model::addresses::{Address, fixed};
+use crate::stacks::model::data::{Data, reaches, written_by};
+use crate::stacks::model::ports::wanted;
+use crate::stacks::model::variables::plain;
+use crate::stacks::model::{Model, referred};
 use crate::sys::ports::Port;
 
 /// A resource that only one container can have.
@@ -161,8 +161,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{Claim, keeps, may_get};
-    use crate::reconcile::model::Model;
-    use crate::reconcile::model::addresses::Address;
+    use crate::stacks::model::Model;
+    use crate::stacks::model::addresses::Address;
 
     #[test]
     fn a_released_address_is_detected() {

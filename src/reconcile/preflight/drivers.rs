@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::lookup::{Candidate, Preflight};
+use crate::clients::Clients;
 use crate::docker::engine::{Info, Shown};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::devices::{named_devices, reserved};
-use crate::reconcile::model::variables::plain;
-use crate::reconcile::stack::ignored_keys::{CDI_DEVICES, GPUS};
+use crate::stacks::model::devices::{named_devices, reserved};
+use crate::stacks::model::variables::plain;
+use crate::stacks::stack::ignored_keys::{CDI_DEVICES, GPUS};
 use crate::sys;
 
 /// The program that the engine looks for at startup to enable NVIDIA GPUs (moby

@@ -7,7 +7,7 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::State;
 use crate::docker::swarm;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::data::{writes, written_by};
+use crate::stacks::model::data::{writes, written_by};
 
 /// Reports a container of an undeclared project that has the candidate's service name and writes
 /// all its data. Applies only to a compose service that is created for the first time.

@@ -14,7 +14,7 @@ use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::stack::{Stack, declared};
+use crate::stacks::stack::{Stack, declared};
 
 /// The resolution of a handover whose other half is blocked.
 pub const FIX_THE_OTHER: &str = "fix what blocks the other service; the next run changes both";

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use super::claims::Claim;
+use crate::clients::Clients;
 use crate::docker::engine::{Container, ContainerId};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::data::{Data, written};
+use crate::stacks::model::data::{Data, written};
 use crate::sys::ports::Port;
 
 /// The most ports that a request to the engine names.

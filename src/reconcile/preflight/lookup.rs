@@ -8,14 +8,14 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::claims::{Claim, keeps};
+use crate::clients::Clients;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, NetworkInspected};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::Model;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::stack::{Stack, Stacks, declared};
+use crate::stacks::model::Model;
+use crate::stacks::stack::{Stack, Stacks, declared};
 
 /// Compose services whose containers cannot be created now, each with its obstacle.
 pub type Blocked = BTreeMap<ServiceKey, Problem>;

@@ -5,7 +5,7 @@ use super::claims::Claim;
 use super::lookup::{Candidate, Preflight, describe_container};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::variables::plain;
+use crate::stacks::model::variables::plain;
 
 /// Reports a container of another compose service that has the name and keeps it.
 pub(super) fn check(

@@ -8,8 +8,8 @@ use super::providers;
 use crate::decide::plan::Step;
 use crate::docker::engine::{AddressPool, NetworkInspected};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::referred;
-use crate::reconcile::model::variables::plain;
+use crate::stacks::model::referred;
+use crate::stacks::model::variables::plain;
 use crate::sys::http::Cidr;
 
 /// The label with a network's key in the compose file.

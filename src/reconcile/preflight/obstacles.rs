@@ -9,7 +9,7 @@ use crate::decide::plan::{
 };
 use crate::decide::waves::{Condition, Dependencies, reachable};
 use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::source::unmoved::Unmoved;
+use crate::stacks::source::unmoved::Unmoved;
 use crate::state::Record;
 
 /// Everything that can keep an action from being carried out.

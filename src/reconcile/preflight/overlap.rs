@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::handover_sequence::Turn;
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::plan::{
@@ -12,11 +13,10 @@ use crate::decide::plan::{
 use crate::docker::engine::{Container, Image, State};
 use crate::docker::reference::Reference;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::overlap::{StopsFirst, changed_route, obstacle};
 use crate::reconcile::observe::{Observation, extra_networks};
 use crate::reconcile::report::Order;
-use crate::reconcile::stack::{Stack, Stacks, declared};
+use crate::stacks::model::overlap::{StopsFirst, changed_route, obstacle};
+use crate::stacks::stack::{Stack, Stacks, declared};
 
 /// The order of each change that is meant to start first, and has a running container to replace.
 pub type Overlaps = BTreeMap<ServiceKey, Order>;

@@ -8,8 +8,8 @@ use super::providers;
 use crate::decide::plan::{Parent, Shared, Step, is_name_of};
 use crate::docker::engine::ContainerId;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::sharing;
-use crate::reconcile::model::variables::plain;
+use crate::stacks::model::sharing;
+use crate::stacks::model::variables::plain;
 
 /// A reference to another container.
 #[derive(Debug, PartialEq, Eq)]

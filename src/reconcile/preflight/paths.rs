@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::lookup::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::devices::device_sources;
-use crate::reconcile::model::{inside, opened, referred};
+use crate::stacks::model::devices::device_sources;
+use crate::stacks::model::{inside, opened, referred};
 use crate::sys::host_path::may_exist;
 
 /// Reports the first missing device or path.

@@ -9,7 +9,7 @@ use super::lookup::{Candidate, Preflight, describe_container};
 use crate::decide::plan::Step;
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::ports::wanted;
+use crate::stacks::model::ports::wanted;
 use crate::sys;
 use crate::sys::ports::{Holder, Port};
 

@@ -3,7 +3,7 @@
 
 use super::lookup::Preflight;
 use crate::decide::plan::ServiceKey;
-use crate::reconcile::stack::providers::made_by;
+use crate::stacks::stack::providers::made_by;
 
 /// A stack or service that creates a network, volume or container.
 pub(super) struct ResourceProvider {

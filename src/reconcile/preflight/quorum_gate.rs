@@ -4,6 +4,8 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use crate::clients::Clients;
+use crate::clients::tracker::Doing;
 use crate::config::Service;
 use crate::decide::answers::Phase;
 use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
@@ -11,13 +13,11 @@ use crate::decide::plan::{Action, Gist, Joined, Reason, Shared, Step};
 use crate::docker::engine::{Container, HealthStatus, State};
 use crate::health::{GateQuery, HealthUrl, ProbeFailure, Prober, UrlHistory, with_prober};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::checks::runs_unchecked;
 use crate::reconcile::report::Gate;
-use crate::reconcile::stack::secrets;
-use crate::reconcile::wait::{Halt, Resumable, WaitReason};
+use crate::stacks::stack::secrets;
+use crate::wait::{Halt, Resumable, WaitReason};
 
 /// The key of the obstacle for which the gate refuses an action.
 pub const QUORUM: &str = "quorum";

@@ -4,15 +4,16 @@
 use serde_json::Value;
 
 use super::Blocked;
+use crate::clients::Clients;
 use crate::decide::plan::{Action, Desired, is_change};
 use crate::docker::engine::{Inspected, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::values::{self, ENVIRONMENT};
-use crate::reconcile::model::variables::plain;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::resolve::encrypted::encrypted_values;
-use crate::reconcile::stack::{Stacks, declared};
+use crate::stacks::model::values;
+use crate::stacks::model::values::ENVIRONMENT;
+use crate::stacks::model::variables::plain;
+use crate::stacks::resolve::encrypted::encrypted_values;
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::{ServiceRecord, UnsetVariable};
 
 /// Finds the `actions` whose containers may not be created from `stacks` because of their values.

@@ -2,12 +2,12 @@
 
 use chrono::{DateTime, Local, Utc};
 
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::decide::plan::Changes;
 use crate::decide::window::{self, Opening, Window};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::stack::Stacks;
+use crate::stacks::stack::Stacks;
 use crate::state::Record;
 use crate::sys::zone;
 

@@ -4,14 +4,14 @@
 use serde_json::Value;
 
 use super::holders::mounting;
+use crate::clients::Clients;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::Container;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::Model;
-use crate::reconcile::model::data::{Data, reaches, written_by};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
+use crate::stacks::model::Model;
+use crate::stacks::model::data::{Data, reaches, written_by};
 use crate::state::{ServiceRecord, StateDir};
 
 /// The data of a `definition` that no container of the compose service has now.

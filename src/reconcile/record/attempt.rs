@@ -3,9 +3,9 @@
 use super::{elsewhere, goal};
 use crate::decide::plan::{Action, Desired, ServiceKey, Step};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::Stacks;
 use crate::reconcile::verify::subject::Outset;
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::stack::Stacks;
 use crate::state::{Attempt, Record, ServiceRecord};
 
 /// Returns the record with an attempt for each action that creates containers. A service that

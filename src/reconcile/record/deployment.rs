@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::plan::{Action, Desired, ServiceKey};
 use crate::problem::Cause;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::Stacks;
 use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::stack::Stacks;
 use crate::state::{Attempt, Record};
 
 /// The inputs and results of a run, from which its record is built.

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::clients::Clients;
 use crate::decide::plan::{Action, Gist, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, Inspected, State};
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::Outage;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::decide::plan::{ContainerState, Definition, DesiredService, MountSource, ServiceKey};
 use crate::maps::IntoMap;
-use crate::reconcile::model::data::is_anonymous;
-use crate::reconcile::model::mounts::clean;
-use crate::reconcile::model::{Model, opened};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::elsewhere::without_links;
+use crate::stacks::model::data::is_anonymous;
+use crate::stacks::model::mounts::clean;
+use crate::stacks::model::{Model, opened};
 use crate::state::ServiceRecord;
 
 /// Records the place of a compose service's containers, if it is none of our `directories`.

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::reconcile::clients::Clients;
+use crate::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::opened;
-use crate::reconcile::stack::Stacks;
+use crate::stacks::model::opened;
+use crate::stacks::stack::Stacks;
 use crate::state::{Record, StateDir, releases};
 use crate::sys::files::Files;
 

@@ -1,10 +1,10 @@
 //! Publishes the end of runs and passes to the event stream.
 
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::decide::scheduler::Trigger;
 use crate::events::{self, Event, RunEvent};
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::clients::Clients;
 use crate::reconcile::report::{Outcome, Report};
 use crate::sys::mount_table::is_read_only;
 

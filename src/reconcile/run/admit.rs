@@ -29,8 +29,8 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::targets::predecessors;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::wait::{LockWait, Resumable};
 use crate::state::Record;
+use crate::wait::{LockWait, Resumable};
 use handover::{PredictRun, TakerWait};
 use way_back::{Clearing, WayBack};
 

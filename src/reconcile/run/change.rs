@@ -36,8 +36,8 @@ use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::record::{attempt, downtime};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::subject::Outset;
-use crate::reconcile::wait::Resumable;
 use crate::state::Record;
+use crate::wait::Resumable;
 use todo::Todo;
 
 /// Notes how the service's URL and the engine are before a change, so that a later failure can be

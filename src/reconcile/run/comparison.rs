@@ -9,7 +9,7 @@ use super::targets::Target;
 use crate::decide::plan::{Action, ServiceKey, is_change};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::record::goal;
-use crate::reconcile::source::unmoved::Unmoved;
+use crate::stacks::source::unmoved::Unmoved;
 use crate::state::{Record, ServiceRecord};
 
 /// The target of a run beside the current release.

@@ -16,9 +16,9 @@ use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::observe::{Observation, checks};
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::resolve::kept_output;
-use crate::reconcile::wait::Resumable;
+use crate::stacks::resolve::kept_output;
 use crate::state::Record;
+use crate::wait::Resumable;
 
 /// A run that has its first plan.
 pub struct Opening {

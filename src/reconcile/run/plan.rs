@@ -29,10 +29,10 @@ use crate::reconcile::preflight::obstacles::replanned;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
 use crate::reconcile::preflight::vetoes::{Extent, Source, Vetoes};
 use crate::reconcile::preflight::{Blocked, values};
-use crate::reconcile::source::worktree::Moving;
-use crate::reconcile::stack::builds::Sources;
-use crate::reconcile::stack::declared;
 use crate::reconcile::verify::subject::Outset;
+use crate::stacks::source::worktree::Moving;
+use crate::stacks::stack::builds::Sources;
+use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::state::succession::Successor;
 

@@ -21,12 +21,12 @@ use crate::reconcile::context::Context;
 use crate::reconcile::handover::exchange::PredictedRun;
 use crate::reconcile::images::images_to_pull;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::source::worktree::Moving;
-use crate::reconcile::stack::Stack;
-use crate::reconcile::stack::secrets::of_service;
-use crate::reconcile::wait::Halt;
 use crate::secrets;
+use crate::stacks::source::worktree::Moving;
+use crate::stacks::stack::Stack;
+use crate::stacks::stack::secrets::of_service;
 use crate::state::{CopyStage, Record};
+use crate::wait::Halt;
 
 /// Returns the report of what a run would do, and the images that it would pull.
 pub fn preview(scope: RunScope<'_>) -> (ServiceReport, Vec<String>) {

@@ -19,10 +19,10 @@ use super::rollback::{self, Reversal, forward};
 use super::scope::{LockedRecord, RunScope};
 use super::verify::failure::{self, Consequences, Failure};
 use super::verify::{Verifying, soak};
+use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::plan::{Action, Step, is_change};
 use crate::problem::Problem;
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::state::Record;
 

@@ -13,10 +13,10 @@ use crate::git::Commit;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::images::tags::marked_lineage;
-use crate::reconcile::model::Model;
-use crate::reconcile::source::target::may_deploy;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::builds::{Source, Sources};
+use crate::stacks::model::Model;
+use crate::stacks::source::target::may_deploy;
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::builds::{Source, Sources};
 use crate::state::{BaseImages, BuiltImage, Recipe, Record, commits};
 
 /// Adds the images that are new under a built reference to the record.

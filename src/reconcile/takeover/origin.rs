@@ -13,15 +13,15 @@ use crate::docker::engine::{Container, ContainerMount, Inspected, Shown};
 use crate::git::Commit;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
-use crate::reconcile::model::complete::complete;
-use crate::reconcile::model::{opened, variables};
 use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
 use crate::reconcile::observe::read_back;
-use crate::reconcile::resolve::env_file::Env;
-use crate::reconcile::resolve::plain_files::PlainFiles;
-use crate::reconcile::resolve::spec::DEADLINE;
-use crate::reconcile::stack::desired::read_desired;
-use crate::reconcile::stack::{Stack, Stacks, bare_version};
+use crate::stacks::model::complete::complete;
+use crate::stacks::model::{opened, variables};
+use crate::stacks::resolve::env_file::Env;
+use crate::stacks::resolve::plain_files::PlainFiles;
+use crate::stacks::resolve::spec::DEADLINE;
+use crate::stacks::stack::desired::read_desired;
+use crate::stacks::stack::{Stack, Stacks, bare_version};
 use crate::state::Resolved;
 
 /// A compose service that has containers and no record.

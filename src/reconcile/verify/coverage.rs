@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::routes::Routes;
 use crate::reconcile::observe::{checks, listeners};
-use crate::reconcile::stack::{Stack, Stacks, declared};
+use crate::stacks::model::routes::Routes;
+use crate::stacks::stack::{Stack, Stacks, declared};
 use crate::state::Record;
 use crate::state::conduct::Checks;
 

@@ -11,13 +11,13 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::meter::{Meter, Reading};
+use crate::clients::Clients;
 use crate::decide::closure::closure;
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::data::written_by;
+use crate::stacks::model::data::written_by;
 use crate::sys::ports::peers::called;
 
 /// The time for which a neighbour must be idle.

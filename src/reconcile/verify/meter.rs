@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use crate::clients::Clients;
 use crate::decide::verdict::activity::{Work, WorkCounters, is_at_work};
 use crate::docker::engine::{ContainerId, Inspected, usage};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::sys::overlap::side_by_side;
 use crate::sys::processes::{ProcessUsage, Usage, tree_usage};
 

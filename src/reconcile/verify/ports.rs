@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::clients::Clients;
 use crate::docker::engine::Inspected;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::routes::Routes;
 use crate::reconcile::observe::crash_loop::{USUAL_SOAK, looping};
 use crate::reconcile::observe::listeners::siblings;
+use crate::stacks::model::routes::Routes;
 use crate::state::Listened;
 use crate::state::conduct::Conduct;
 use crate::sys::ports::InnerPorts;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use super::idleness::Idleness;
+use crate::clients::Clients;
 use crate::decide::verdict::readiness::{Check, Ports, Proof, Readiness};
 use crate::docker::engine::{ContainerId, Inspected};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::listeners::{self, provider_of};
 use crate::state::conduct::Endpoints;
 use crate::sys::ports::inside::tcp_ports;

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, Inspected};
-use crate::reconcile::model::data::{mounted, written_by};
-use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::observe::listeners::{provider_of, socket_mounts, without_var};
 use crate::reconcile::observe::mounted_text::mounted_text;
+use crate::stacks::model::data::{mounted, written_by};
+use crate::stacks::model::hosts::HostNames;
 use crate::state::StateDir;
 use crate::state::conduct::Endpoints;
 

@@ -7,13 +7,13 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::neighbours::Setting;
 use super::ports::OwedPorts;
+use crate::clients::Clients;
 use crate::decide::needs::Graph;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::verdict::excuse::ChangeTimes;
 use crate::decide::verdict::exits::{DELAY_RESET, Habit};
 use crate::docker::engine::{ContainerId, HealthStatus, State};
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::crash_loop::{exits, is_loop};
 use crate::reconcile::observe::{Observation, listeners};

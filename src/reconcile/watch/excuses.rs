@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
+use crate::clients::Clients;
 use crate::config::Config;
 use crate::decide::closure::closure;
 use crate::decide::outcome::Outcome;
@@ -11,11 +12,10 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, Inspected, State, thaw_times};
 use crate::events::{Concern, EventName, OpenProblem};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
+use crate::stacks::model::hosts::HostNames;
 use crate::state::compared::Compared;
 use crate::state::running_change::RunningChange;
 use crate::state::{Record, StateDir};

@@ -6,17 +6,17 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::excuses::Surroundings;
+use crate::clients::Clients;
 use crate::config::{Config, Service};
 use crate::decide::answers::Health;
 use crate::docker::engine::{Container, Inspected, log_tail};
 use crate::events::{self, Checks, Concern, EventName, Lasting, OpenProblem};
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Problem, STAYS_UNHEALTHY};
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::examination::as_listed;
 use crate::reconcile::observe::last_output::evidence;
-use crate::reconcile::stack::secrets::of_cache;
 use crate::secrets::{self, SecretScope};
+use crate::stacks::stack::secrets::of_cache;
 use crate::state::{Record, StateDir, pause};
 
 /// The time for which a container may be unhealthy without a notice.

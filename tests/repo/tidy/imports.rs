@@ -1,4 +1,4 @@
-//! Imports run one way: down the layers, down the modules of `reconcile`, and never in a circle.
+//! Imports run one way: down the layers, down the modules of `reconcile` and `stacks`, and never in a circle.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,6 +18,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "control",
             "status",
             "reconcile",
+            "stacks",
+            "clients",
             "update",
             "notices",
             "answers",
@@ -40,6 +42,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "control",
             "status",
             "reconcile",
+            "stacks",
+            "clients",
             "update",
             "answers",
             "events",
@@ -52,7 +56,19 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "init",
-        &["doctor", "reconcile", "docker", "git", "state", "config", "decide", "problem", "sys"],
+        &[
+            "doctor",
+            "reconcile",
+            "stacks",
+            "clients",
+            "docker",
+            "git",
+            "state",
+            "config",
+            "decide",
+            "problem",
+            "sys",
+        ],
     ),
     (
         "doctor",
@@ -60,6 +76,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "push",
             "control",
             "reconcile",
+            "stacks",
+            "clients",
             "update",
             "docker",
             "git",
@@ -75,6 +93,8 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "control",
             "reconcile",
+            "stacks",
+            "clients",
             "update",
             "status",
             "events",
@@ -91,10 +111,19 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "reconcile",
         &[
-            "answers", "events", "lease", "docker", "git", "health", "state", "config", "decide",
-            "problem", "sys",
+            "stacks", "wait", "clients", "answers", "events", "lease", "docker", "git", "health",
+            "state", "config", "decide", "problem", "sys",
         ],
     ),
+    (
+        "stacks",
+        &[
+            "wait", "clients", "events", "docker", "git", "state", "config", "decide", "problem",
+            "sys",
+        ],
+    ),
+    ("wait", &["clients", "decide", "problem", "sys"]),
+    ("clients", &["lease", "docker", "git", "state", "config", "decide", "problem", "sys"]),
     ("update", &["events", "lease", "git", "state", "config", "decide", "problem", "sys"]),
     ("notices", &["answers", "events", "state", "config", "decide", "sys"]),
     ("answers", &["state", "config", "decide", "problem"]),
@@ -130,14 +159,11 @@ const RECONCILE_ROWS: &[&[&str]] = &[
     &["verify"],
     &["observe"],
     &["context"],
-    &["stack"],
-    &["resolve"],
-    &["source"],
-    &["model"],
     &["report"],
-    &["wait"],
-    &["clients"],
 ];
+
+/// The same for `stacks`.
+const STACKS_ROWS: &[&[&str]] = &[&["stack"], &["resolve"], &["source"], &["model"]];
 
 /// The same for `reconcile::run`: a phase imports only from earlier phases, and from what all share.
 const RUN_ROWS: &[&[&str]] = &[
@@ -167,6 +193,8 @@ fn imports_follow_the_order_of_layers() {
     assert!(graph.imports().len() > texts.len(), "the rule would pass on nothing");
     complain(&violations(&graph));
     assert!(!may_import("reconcile/run/admit/lease", "reconcile/run/change"));
+    assert!(!may_import("stacks/source/fetch", "stacks/resolve/export"));
+    assert!(!may_import("stacks/stack/policy", "reconcile/context"));
 }
 
 #[test]
@@ -175,11 +203,11 @@ fn no_files_import_each_other_in_a_circle() {
 }
 
 #[test]
-fn an_import_from_stack_to_run_is_found_however_it_is_written() {
+fn an_import_from_observe_to_run_is_found_however_it_is_written() {
     for code in [
         "use crate::reconcile::run::Run;",
         "use super::super::run::Run as Other;",
-        "use crate::{reconcile::{run::{self, Run}, stack::Stack,}};",
+        "use crate::{reconcile::{run::{self, Run}, observe::Observation,}};",
         "use crate::reconcile::run; fn f() { run::Run::new(); }",
         "use crate::reconcile::Run;",
         "use super::Exported;",
@@ -187,7 +215,7 @@ fn an_import_from_stack_to_run_is_found_however_it_is_written() {
         "#[cfg(test)] mod tests; use crate::reconcile::run::Run;",
     ] {
         let texts = example("pub use super::run::Run as Exported;", code);
-        let expected = ["reconcile/stack/policy must not import Run from reconcile/run"];
+        let expected = ["reconcile/observe/policy must not import Run from reconcile/run"];
         assert_eq!(violations(&Graph::new(&texts)), expected, "{code}");
     }
 }
@@ -198,8 +226,8 @@ fn only_product_code_counts_and_the_facade_is_for_other_layers() {
         ("// crate::reconcile::run::Run", 0),
         ("const A: &str = \"crate::reconcile::run::Run\";", 0),
         ("#[cfg(test)] mod tests { use crate::reconcile::run::Run; }", 0),
-        ("use super::Stack;", 0),
-        ("use crate::reconcile::Stack;", 1),
+        ("use super::Observation;", 0),
+        ("use crate::reconcile::Observation;", 1),
         ("use crate::{cli::Args};", 1),
     ] {
         assert_eq!(violations(&Graph::new(&example("", code))).len(), count, "{code}");
@@ -209,12 +237,12 @@ fn only_product_code_counts_and_the_facade_is_for_other_layers() {
 #[test]
 fn a_circle_is_reported_only_for_use_in_both_directions() {
     for (parent, child, count) in [
-        ("fn f() { policy::g(); }", "use super::Stack;", 1),
-        ("pub use policy::g; fn f() { g(); }", "use super::Stack;", 1),
-        ("use policy::g;", "use super::Stack; impl Drop for Stack {}", 1),
-        ("use policy::g;", "use super::Stack; impl<'a> Stack<'a> {}", 0),
-        ("pub use policy::g;", "use super::Stack;", 0),
-        ("", "use super::Stack;", 0),
+        ("fn f() { policy::g(); }", "use super::Observation;", 1),
+        ("pub use policy::g; fn f() { g(); }", "use super::Observation;", 1),
+        ("use policy::g;", "use super::Observation; impl Drop for Observation {}", 1),
+        ("use policy::g;", "use super::Observation; impl<'a> Observation<'a> {}", 0),
+        ("pub use policy::g;", "use super::Observation;", 0),
+        ("", "use super::Observation;", 0),
     ] {
         assert_eq!(Graph::new(&example(parent, child)).circles().len(), count, "{parent} {child}");
     }
@@ -233,7 +261,9 @@ fn violations(graph: &Graph<'_>) -> Vec<String> {
 }
 
 fn may_import(from: &str, to: &str) -> bool {
-    for (folder, rows) in [("reconcile/run/", RUN_ROWS), ("reconcile/", RECONCILE_ROWS)] {
+    let ordered =
+        [("reconcile/run/", RUN_ROWS), ("reconcile/", RECONCILE_ROWS), ("stacks/", STACKS_ROWS)];
+    for (folder, rows) in ordered {
         if let (Some(from), Some(to)) = (child(folder, from), child(folder, to)) {
             return from == to || row(rows, from) < row(rows, to);
         }
@@ -269,13 +299,13 @@ fn modules() -> BTreeMap<String, String> {
     texts
 }
 
-/// A small crate with the given code in `stack.rs` and `stack/policy.rs`.
-fn example(stack: &str, policy: &str) -> BTreeMap<String, String> {
+/// A small crate with the given code in `observe.rs` and `observe/policy.rs`.
+fn example(observe: &str, policy: &str) -> BTreeMap<String, String> {
     let texts = [
         ("", "mod cli; mod reconcile;"),
-        ("reconcile", "mod run; mod stack; pub use run::Run; pub use stack::Stack;"),
-        ("reconcile/stack", &format!("mod policy; {stack}")),
-        ("reconcile/stack/policy", policy),
+        ("reconcile", "mod run; mod observe; pub use run::Run; pub use observe::Observation;"),
+        ("reconcile/observe", &format!("mod policy; {observe}")),
+        ("reconcile/observe/policy", policy),
     ];
     texts.map(|(name, text)| (name.to_owned(), text.to_owned())).into()
 }

@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::{Launched, Launcher, PreStart, Version, not_started};
+use crate::clients::Clients;
+use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::docker::compose::Launch;
 use crate::docker::engine::{
@@ -18,15 +20,13 @@ use crate::docker::engine::{
     has_begun,
 };
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::Clients;
-use crate::reconcile::clients::tracker::Doing;
-use crate::reconcile::model::hooks;
 use crate::reconcile::observe::engine_outage::is_up_since;
 use crate::reconcile::observe::hooks::{is_overdue, still_running};
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Verdicts, look_again};
-use crate::reconcile::wait::Resumable;
+use crate::stacks::model::hooks;
 use crate::sys::sha256::sha256;
+use crate::wait::Resumable;
 
 /// The end of the name of a hook whose failure was reported. It stays for its output.
 const FAILED: &str = "-failed";

@@ -12,7 +12,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Source, Vetoes};
-use crate::reconcile::source::unmoved::Unmoved;
+use crate::stacks::source::unmoved::Unmoved;
 use crate::state::{ProjectRecord, Record, ServiceRecord};
 
 pub fn action(name: &str, step: Step) -> Action {

@@ -11,8 +11,8 @@ use crate::reconcile::preflight::obstacles::{Obstacles, possible};
 use crate::reconcile::preflight::vetoes::Extent;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::declared;
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::stack::declared;
 
 /// All obstacles to a plan, given the files that are `unmoved`.
 pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {

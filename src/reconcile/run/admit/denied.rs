@@ -14,8 +14,8 @@ use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::written_files;
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::declared;
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::stack::declared;
 use crate::text::sanitize::shell_word;
 
 /// Reports the first such file that the service uses, if its files are about to move.

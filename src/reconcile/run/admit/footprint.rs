@@ -8,7 +8,7 @@ use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::Gate;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::providers::containers_of;
+use crate::stacks::stack::providers::containers_of;
 
 /// Owned by a run that recreates a network, and used by all: a rollback needs the old subnet back.
 const SUBNETS: &str = "subnets";

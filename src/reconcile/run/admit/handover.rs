@@ -15,7 +15,7 @@ use crate::reconcile::preflight::{Blocked, Preflight, may_be_held};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::wait::{LockWait, Resumable};
+use crate::wait::{LockWait, Resumable};
 
 /// Time that a run waits for its own lock if it is part of a handover.
 pub const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);

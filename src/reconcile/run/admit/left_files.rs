@@ -8,12 +8,12 @@ use crate::decide::plan::Action;
 use crate::git::tracked;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::opened::path_of;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::{Stack, declared};
+use crate::stacks::model::opened::path_of;
+use crate::stacks::stack::{Stack, declared};
 
 /// Finds the `actions` that would create the first containers in a new folder, if one of them lacks such a file.
 /// They all wait, or a part of the stack would run twice.

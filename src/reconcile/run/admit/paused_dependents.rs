@@ -4,11 +4,11 @@ use crate::decide::plan::{Action, Parent, Step};
 use crate::decide::way_on::WayOn;
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::sharing::ties;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::pause::paused;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::stacks::model::sharing::ties;
 
 /// The `actions` that would take a namespace from a running container of a paused service. Repairs go ahead.
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<Blocked, Problem> {

@@ -17,11 +17,11 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::Target;
 use crate::reconcile::run::targets::stack_files::KeptFiles;
-use crate::reconcile::source::worktree::Moving;
-use crate::reconcile::stack::Stack;
-use crate::reconcile::stack::containment::not_allowed;
-use crate::reconcile::wait::{LockWait, Resumable};
+use crate::stacks::source::worktree::Moving;
+use crate::stacks::stack::Stack;
+use crate::stacks::stack::containment::not_allowed;
 use crate::state::Record;
+use crate::wait::{LockWait, Resumable};
 
 /// Finds the handovers within the plan, and vetoes each side whose other side cannot change.
 pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {

@@ -4,17 +4,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::plan::Step;
 use crate::docker::engine::Container;
 use crate::problem::Problem;
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::hooks::{is_disturbed_by, is_overdue, running};
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::verify::{POLL_INTERVAL, look_again};
-use crate::reconcile::wait::Resumable;
+use crate::wait::Resumable;
 
 /// The time that a compose by hand gets after a hook, to start the next one or the container.
 const HANDOFF: Duration = Duration::from_secs(2);

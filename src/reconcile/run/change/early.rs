@@ -13,7 +13,7 @@ use crate::reconcile::run::backoff;
 use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::declared;
+use crate::stacks::stack::declared;
 use crate::state::Record;
 
 /// Selects the starts that need not wait for the pulls.

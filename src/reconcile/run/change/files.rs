@@ -12,10 +12,10 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::stack_files::{self, KeptFiles};
 use crate::reconcile::run::targets::{Target, shared_files};
-use crate::reconcile::source::path_owners::{covers, overlaps};
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::source::worktree::Moving;
-use crate::reconcile::stack::containment::moves::refuse_redirected_mounts;
+use crate::stacks::source::path_owners::{covers, overlaps};
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::source::worktree::Moving;
+use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::Record;
 use crate::state::pending::StackFiles;
 

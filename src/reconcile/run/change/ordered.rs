@@ -15,7 +15,7 @@ use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::stack::upgrade::{PresentService, complete};
+use crate::stacks::stack::upgrade::{PresentService, complete};
 use crate::state::data::REPLACES;
 use crate::state::{
     DataCopy, DelayKey, Delays, History, OrderStage, Projects, Quarantine, Record, Release,

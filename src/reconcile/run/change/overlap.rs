@@ -2,13 +2,13 @@
 
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::model::overlap::restarted_with;
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::overlap::{OverlapCheck, Overlaps};
 use crate::reconcile::report::{Order, ServiceReport};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::declared;
+use crate::stacks::model::overlap::restarted_with;
+use crate::stacks::stack::declared;
 
 /// Decides the orders of `actions`, and enters them into the report.
 pub fn choose(

@@ -10,14 +10,14 @@ use crate::reconcile::data::members::{Members, is_of_release};
 use crate::reconcile::data::places::Places;
 use crate::reconcile::data::users::Users;
 use crate::reconcile::data::{candidates, moves};
-use crate::reconcile::model::data::{mounted_by, written_at, written_by};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::admit::way_back::Clearing;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::source::target::position;
+use crate::stacks::model::data::{mounted_by, written_at, written_by};
+use crate::stacks::source::target::position;
 use crate::state::{CopyStage, OrderStage, Record, commits};
 
 /// Makes an order stand that restores no data.

@@ -17,14 +17,14 @@ use crate::problem::Problem;
 use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::restart;
 use crate::reconcile::data::members::is_of_release;
-use crate::reconcile::model::STOP_GRACE;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::wait::Resumable;
+use crate::stacks::model::STOP_GRACE;
 use crate::state::{CopyStage, Record};
+use crate::wait::Resumable;
 
 /// Splits `todo` into phases. What has stopped for the copy and needs nothing that changes comes first,
 /// owners before clients. The held clients are left out.

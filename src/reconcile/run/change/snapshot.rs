@@ -4,6 +4,7 @@
 use chrono::{DateTime, Utc};
 
 use super::{evidence, revival};
+use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
 use crate::decide::plan::Action;
@@ -11,7 +12,6 @@ use crate::docker::engine::{Container, State};
 use crate::maps::IntoMap;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::apply::vacate;
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::data::copy::{self, Copying};
 use crate::reconcile::data::members::is_of_release;
 use crate::reconcile::data::traffic::Traffic;
@@ -26,8 +26,8 @@ use crate::reconcile::run::copies::snapshot_need::{
 use crate::reconcile::run::copies::{data_record, outlook};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::{CopyStage, DataCopy, Record};
+use crate::wait::{Halt, Resumable};
 
 /// The state of the step.
 #[derive(Default)]

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 
 use super::data_back::{self, Change, Served};
 use super::snapshot_need::names;
+use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::own_container::require_exchange;
 use crate::events::Event;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::data::places::contexts_with_copies;
 use crate::reconcile::data::unattended::{has_served, new_containers};
 use crate::reconcile::data::{delete_unused, restore};

@@ -23,8 +23,8 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::ports::Ports;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::{consent, shared_files, written_files};
-use crate::reconcile::stack::builds::Sources;
 use crate::reconcile::verify::{Verdict, Verdicts};
+use crate::stacks::stack::builds::Sources;
 use crate::state::{Probation, Record, departed, releases};
 
 /// Stores the record as it is after this run. An unchanged record causes no write.

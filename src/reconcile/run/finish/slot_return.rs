@@ -13,8 +13,8 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::waits;
-use crate::reconcile::source::target::short;
 use crate::reconcile::verify::Verdict;
+use crate::stacks::source::target::short;
 use crate::state::Record;
 use crate::state::leases::{self, Journal};
 

@@ -22,10 +22,10 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::{Target, sealed_env, sealed_files, settings};
 use crate::reconcile::run::verify::own_url;
 use crate::reconcile::scripts::Scripts;
-use crate::reconcile::stack::builds::Sources;
-use crate::reconcile::stack::ignored_keys::misreadings;
-use crate::reconcile::stack::own;
 use crate::reconcile::verify::Verdict;
+use crate::stacks::stack::builds::Sources;
+use crate::stacks::stack::ignored_keys::misreadings;
+use crate::stacks::stack::own;
 use crate::state::{OrderStage, Record};
 
 /// Begins the report with the findings of the resolve step. A rollback does not repeat them.

@@ -20,9 +20,9 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::Target;
 use crate::reconcile::run::{backoff, pause};
-use crate::reconcile::stack::builds::Sources;
-use crate::reconcile::wait::{Halt, Resumable};
+use crate::stacks::stack::builds::Sources;
 use crate::state::Record;
+use crate::wait::{Halt, Resumable};
 use one_image::{BuildJob, Phase};
 use rebuild::Rebuild;
 

@@ -15,8 +15,8 @@ use crate::reconcile::record::history;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::pause;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::wait::{Halt, Resumable};
 use crate::state::Record;
+use crate::wait::{Halt, Resumable};
 
 /// The time between two looks at the containers. An event of the engine brings one forward.
 const LOOK_EVERY: Duration = Duration::from_secs(2);

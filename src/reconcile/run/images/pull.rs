@@ -15,8 +15,8 @@ use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::backoff;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::wait::Resumable;
 use crate::state::Record;
+use crate::wait::Resumable;
 
 /// The state of the pull step.
 pub struct Pulling {

@@ -10,7 +10,7 @@ use crate::reconcile::observe::local_image::{local_id, parse};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::declared;
+use crate::stacks::stack::declared;
 
 /// Lists the pulls for some `actions` of a plan.
 pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullJobs {

@@ -17,8 +17,6 @@ use crate::docker::engine::{Container, Inspected, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::data::moves;
-use crate::reconcile::model::Model;
-use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
 use crate::reconcile::observe::crash_loop::{exits, is_loop};
@@ -28,6 +26,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::{self, Versions};
 use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
+use crate::stacks::model::Model;
+use crate::stacks::model::hosts::HostNames;
 use crate::state::conduct::Conduct;
 use crate::state::{
     Forward, Probation, Quarantine, Record, Release, ServiceRecord, releases, torn_files,

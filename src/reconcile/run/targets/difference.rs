@@ -5,9 +5,9 @@ use serde_json::Value;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, DesiredService, EnvRestart, ServiceKey};
 use crate::decide::quarantine::Difference;
-use crate::reconcile::model::{inside, opened};
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::{Stacks, declared};
+use crate::stacks::model::{inside, opened};
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::{Record, ServiceRecord};
 
 /// Selects the compose services that git declares otherwise than the release has them.

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::clients::Clients;
 use crate::decide::plan::{
     Action, Builder, DangerKind, Definition, Desired, Gist, HealingPlan, ImageFact, Memory,
     Observed, ServiceKey, Step, Wait, Waits, dangers, plan, put_off, resting,
 };
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::data::is_anonymous;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::fixed_name;
-use crate::reconcile::stack::Stacks;
+use crate::stacks::model::data::is_anonymous;
+use crate::stacks::stack::Stacks;
 use crate::state::{Record, is_network};
 
 /// The waiting compose services whose reference stands for another image than that of their release.

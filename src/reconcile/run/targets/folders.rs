@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::Stacks;
+use crate::stacks::stack::Stacks;
 use crate::state::Record;
 use crate::sys::fs::real;
 use crate::sys::path::is_yaml;

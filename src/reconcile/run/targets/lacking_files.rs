@@ -6,11 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::decide::plan::{DangerKind, Desired, ServiceKey, dangers};
-use crate::reconcile::model::binds::binds_of;
-use crate::reconcile::model::inside;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::record::elsewhere;
-use crate::reconcile::stack::{Stack, Stacks, declared};
+use crate::stacks::model::binds::binds_of;
+use crate::stacks::model::inside;
+use crate::stacks::stack::{Stack, Stacks, declared};
 use crate::state::ServiceRecord;
 use crate::sys::files::Files;
 use crate::sys::folders::has_only;

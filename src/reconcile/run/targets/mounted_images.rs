@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 
 use super::Target;
+use crate::clients::Clients;
 use crate::decide::plan::{ImageFact, ServiceKey};
 use crate::docker::engine::ImageId;
 use crate::docker::reference::Reference;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::builds::Sources;
-use crate::reconcile::stack::{Stack, Stacks};
+use crate::stacks::stack::builds::Sources;
+use crate::stacks::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord};
 
 impl Target {

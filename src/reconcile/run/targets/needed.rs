@@ -8,7 +8,7 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Desired, Orphans, Reason, ServiceKey, plan};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::ties::release_needs;
-use crate::reconcile::stack::Stacks;
+use crate::stacks::stack::Stacks;
 
 /// Finds the removals that have to wait.
 pub fn removals(

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use crate::clients::Clients;
 use crate::decide::plan::{Danger, Desired, ServiceKey};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
-use crate::reconcile::model::difference;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::changed_networks::{find, key_of};
-use crate::reconcile::stack::Stacks;
+use crate::stacks::model::difference;
+use crate::stacks::stack::Stacks;
 
 /// The facts that the planner lacks, for the description of each changed network.
 #[derive(Default)]

@@ -8,11 +8,11 @@ use serde_json::Value;
 use crate::config::discover::name_of;
 use crate::decide::plan::ServiceKey;
 use crate::decide::version::name_and_tag;
-use crate::reconcile::model::Model;
-use crate::reconcile::model::data::{Data, writes};
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::claims;
-use crate::reconcile::stack::{Stacks, declared};
+use crate::stacks::model::Model;
+use crate::stacks::model::data::{Data, writes};
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::departed::{self, Departed};
 use crate::state::{Record, ServiceRecord};
 

@@ -2,7 +2,7 @@
 
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::sealed_env::sealed_env_in;
+use crate::stacks::stack::sealed_env::sealed_env_in;
 
 /// Adds the file to the message of a problem that variables may cause.
 pub fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {

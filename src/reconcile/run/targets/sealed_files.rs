@@ -8,9 +8,9 @@ use crate::decide::waves::reachable;
 use crate::docker::engine::Container;
 use crate::problem::foreign::decrypt::sops_ending;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::resolve::export::PROGRAM;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::Stacks;
+use crate::stacks::resolve::export::PROGRAM;
+use crate::stacks::stack::Stacks;
 use crate::state::Record;
 
 /// Tells the planner of the new ones.

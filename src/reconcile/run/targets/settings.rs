@@ -3,8 +3,8 @@
 use crate::config::Service;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::settings::{hint_for_name, problem_of};
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::settings::{hint_for_name, problem_of};
 use crate::state::Record;
 use crate::state::settings::StackSettings;
 

@@ -4,15 +4,15 @@
 use std::sync::atomic::Ordering;
 
 use super::{Target, stack_files, started_by_hand, tags};
+use crate::clients::freshness::Freshness;
 use crate::decide::plan::{Action, DangerKind, Gist, Reason, Step};
 use crate::docker::engine::Outgoing;
 use crate::problem::Problem;
-use crate::reconcile::clients::freshness::Freshness;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::source::worktree::Moving;
-use crate::reconcile::wait::{Halt, Resumable};
+use crate::stacks::source::worktree::Moving;
 use crate::state::{Record, leases};
+use crate::wait::{Halt, Resumable};
 
 /// Observes a service. If the result gives it work, the engine was asked by this run and the remote
 /// by this pass.

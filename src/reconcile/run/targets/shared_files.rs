@@ -8,8 +8,8 @@ use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::withheld::hindrance;
-use crate::reconcile::source::path_owners::{FailedFile, failed_files, overlaps};
-use crate::reconcile::stack::Stacks;
+use crate::stacks::source::path_owners::{FailedFile, failed_files, overlaps};
+use crate::stacks::stack::Stacks;
 use crate::state::{Forward, Quarantine, Record, ServiceRecord, releases};
 
 /// Lets such files wait, and those who mount them. Sets the compose services that have changed with them back to

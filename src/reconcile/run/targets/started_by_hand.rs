@@ -8,18 +8,18 @@
 //! a waiting version, since nothing else would replace it.
 
 use super::Target;
+use crate::clients::Clients;
 use crate::config::value::choice::Approval;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{
     Action, Changes, ContainerFact, ContainerState, Definition, Reason, ServiceKey,
 };
 use crate::problem::Problem;
-use crate::reconcile::clients::Clients;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::condition::{KILLED, ORPHANED, TERMINATED};
 use crate::reconcile::record::declared_record;
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::declared;
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::stack::declared;
 use crate::state::pending::PendingChange;
 use crate::state::{Attempt, Record};
 use crate::sys::sha256::sha256;

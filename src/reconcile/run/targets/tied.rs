@@ -15,7 +15,7 @@ use crate::decide::rollback::ChangedServices;
 use crate::problem::Problem;
 use crate::reconcile::observe::local_image::is_here;
 use crate::reconcile::run::ties;
-use crate::reconcile::stack::declared;
+use crate::stacks::stack::declared;
 use crate::state::ServiceRecord;
 
 /// Lists the changes that are `asking`, and those of `all` changes that wait with them.

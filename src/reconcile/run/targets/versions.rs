@@ -14,14 +14,14 @@ use crate::decide::plan::{
     is_change, wanted,
 };
 use crate::decide::version::{Claims, Leap, Update, is_same_tag};
-use crate::reconcile::model::spelling::of_compose_2;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::predecessors::{Predecessor, data_of};
 use crate::reconcile::run::ties;
-use crate::reconcile::stack::desired::read_desired;
-use crate::reconcile::stack::{Stacks, declared};
+use crate::stacks::model::spelling::of_compose_2;
+use crate::stacks::stack::desired::read_desired;
+use crate::stacks::stack::{Stacks, declared};
 use crate::state::ServiceRecord;
 use crate::state::approvals::{Approvals, ExactTarget};
 use crate::sys::sha256::sha256;

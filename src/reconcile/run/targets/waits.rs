@@ -14,8 +14,8 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::local_image::is_here;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::source::target::short;
-use crate::reconcile::stack::Stacks;
+use crate::stacks::source::target::short;
+use crate::stacks::stack::Stacks;
 use crate::state::{Hold, OrderStage, Quarantine, Record, ServiceRecord};
 use crate::text::sanitize::short_id;
 

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use super::{Target, stack_files};
 use crate::decide::plan::{Danger, DangerKind, ServiceKey};
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::source::tree_diff::written::Conflict;
-use crate::reconcile::source::unmoved::Unmoved;
+use crate::stacks::source::tree_diff::written::Conflict;
+use crate::stacks::source::unmoved::Unmoved;
 
 /// Lists them, accepted or not. Nobody is asked about a file that has no user, or whose users all stay as they
 /// are because they were rolled back or are only observed.

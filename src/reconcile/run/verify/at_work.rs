@@ -9,24 +9,24 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
 
 use super::failure::Failure;
+use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::DECLARED;
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
 use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::clients::tracker::Doing;
 use crate::reconcile::observe::checks::{name_of, overlook};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::{self, demands_rollback, holds_data};
-use crate::reconcile::stack::declared;
 use crate::reconcile::verify::meter::Meter;
 use crate::reconcile::verify::neighbours::around;
 use crate::reconcile::verify::{Verdict, look_again};
-use crate::reconcile::wait::{PAUSE_MAX, Resumable};
+use crate::stacks::stack::declared;
 use crate::state::Record;
+use crate::wait::{PAUSE_MAX, Resumable};
 
 /// The time for which a container that failed by its timeout is measured. A migration has pauses.
 const WINDOW: Duration = Duration::from_secs(10);

@@ -15,18 +15,18 @@ use crate::health::HealthUrl;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::restart;
-use crate::reconcile::model::hosts::HostNames;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::declared;
 use crate::reconcile::verify::Verdict;
 use crate::reconcile::verify::neighbours::Neighbours;
-use crate::reconcile::wait::Resumable;
+use crate::stacks::model::hosts::HostNames;
+use crate::stacks::stack::declared;
 use crate::state::Record;
+use crate::wait::Resumable;
 
 /// The silence after which dependents are restarted. Most find a new address sooner by themselves.
 const RESTART_AFTER: Duration = Duration::from_secs(5);

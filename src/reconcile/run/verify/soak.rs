@@ -7,7 +7,6 @@ use super::failure;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::restart::watching;
-use crate::reconcile::model::data::written_by;
 use crate::reconcile::observe::engine_outage::is_unreachable;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
@@ -15,8 +14,9 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::verify::Watch;
 use crate::reconcile::verify::subject::{Subject, Watched};
-use crate::reconcile::wait::{Halt, Resumable};
+use crate::stacks::model::data::written_by;
 use crate::state::Record;
+use crate::wait::{Halt, Resumable};
 
 /// The watch of a change whose containers have been verified.
 pub struct Soak {

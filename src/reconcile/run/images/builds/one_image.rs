@@ -18,10 +18,10 @@ use crate::reconcile::observe::local_image::local_id;
 use crate::reconcile::run::images::pull::record_pull_time;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::stack::builds::{Source, Sources};
-use crate::reconcile::stack::containment::not_allowed;
-use crate::reconcile::wait::{Halt, Resumable, WaitReason};
+use crate::stacks::stack::builds::{Source, Sources};
+use crate::stacks::stack::containment::not_allowed;
 use crate::state::{BaseImages, BuiltImage};
+use crate::wait::{Halt, Resumable, WaitReason};
 
 /// The image to build.
 pub struct BuildJob<'a> {

@@ -17,12 +17,12 @@ use crate::reconcile::observe::builds::names_here;
 use crate::reconcile::observe::local_image::is_here;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::source::target::short;
-use crate::reconcile::stack::builds::Sources;
-use crate::reconcile::stack::{Stack, Stacks, declared};
 use crate::reconcile::takeover::origin::resolve_at;
-use crate::reconcile::wait::{Halt, Resumable, WaitReason};
+use crate::stacks::source::target::short;
+use crate::stacks::stack::builds::Sources;
+use crate::stacks::stack::{Stack, Stacks, declared};
 use crate::state::{BuiltImage, Record, releases};
+use crate::wait::{Halt, Resumable, WaitReason};
 
 /// The second build of one image.
 pub struct Rebuild {

@@ -4,8 +4,8 @@
 use crate::docker::reference::is_same_name;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::Stacks;
-use crate::reconcile::stack::builds::Sources;
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::builds::Sources;
 
 /// Looks in this service, and in those that have an image under the name. The caller has the builder, so
 /// the first of two new services has recorded its image.

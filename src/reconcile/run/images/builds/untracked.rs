@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::git;
-use crate::reconcile::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::stack::builds::Source;
+use crate::stacks::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
+use crate::stacks::stack::builds::Source;
 use crate::text::dockerignore;
 
 /// The most files that a note names.

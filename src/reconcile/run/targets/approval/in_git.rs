@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::targets::listed_ids::file_of;
 use crate::reconcile::run::targets::versions::{Change, Versions};
-use crate::reconcile::stack::declared;
+use crate::stacks::stack::declared;
 
 /// Returns true if a commit may approve these changes. Whoever can push could also drop the `approval` of
 /// a stack, but not that of renew.json.

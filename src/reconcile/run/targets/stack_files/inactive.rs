@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use crate::problem::{Problem, Trouble};
-use crate::reconcile::model::Model;
-use crate::reconcile::stack::Stack;
+use crate::stacks::model::Model;
+use crate::stacks::stack::Stack;
 use crate::state::Resolved;
 use crate::state::pending::InactiveChange;
 

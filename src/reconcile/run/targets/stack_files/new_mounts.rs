@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::reconcile::model::Model;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::source::path_owners::overlaps;
-use crate::reconcile::source::unmoved::Unmoved;
-use crate::reconcile::stack::Stack;
+use crate::stacks::model::Model;
+use crate::stacks::source::path_owners::overlaps;
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::stack::Stack;
 use crate::state::Record;
 
 /// The tracked paths that a stack mounts, and that no container and no other service uses yet.

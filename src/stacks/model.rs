@@ -1,0 +1,402 @@
+//! Queries on compose's resolved model: definitions, mounts and dependencies of its services.
+//!
+//! The methods of [`Model`] read no disk. Submodules that do say so in their first lines.
+
+pub mod addresses;
+pub mod binds;
+pub mod build;
+pub mod complete;
+pub mod data;
+pub mod devices;
+pub mod dollars;
+pub mod given_files;
+pub mod hooks;
+pub mod hosts;
+pub mod likeness;
+pub mod mounts;
+pub mod opened;
+pub mod overlap;
+pub mod ports;
+pub mod private_paths;
+pub mod privileges;
+pub mod providers;
+pub mod routes;
+pub mod spelling;
+pub mod values;
+pub mod variables;
+
+mod narrow;
+pub(crate) mod parse;
+pub(crate) mod sharing;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
+use crate::decide::waves::{Condition, Dependencies};
+use crate::maps::IntoMap;
+use crate::state::ServiceRecord;
+use crate::sys::path::normal;
+use crate::sys::sha256::sha256;
+use variables::plain;
+
+/// Docker's default time for a container to stop.
+pub const STOP_GRACE: Duration = Duration::from_secs(10);
+
+/// Keys of a service that are not part of its definition. The image is compared separately; the
+/// rest do not affect a container (docker/compose `pkg/compose/hash.go` omits them too).
+pub(crate) const NOT_DEFINITION: &[&str] =
+    &["image", "build", "pull_policy", "depends_on", "profiles", "scale", "develop"];
+
+/// The top-level sections whose entries are part of the definition of a service that refers to them.
+pub(crate) const SECTIONS: [&str; 5] = ["networks", "volumes", "configs", "secrets", "models"];
+
+/// A resolved model of one stack.
+#[derive(Debug, Clone, Copy)]
+pub struct Model<'m>(&'m Value);
+
+impl<'m> Model<'m> {
+    /// Wraps what `compose config --format json` printed.
+    pub fn new(value: &'m Value) -> Model<'m> {
+        Model(value)
+    }
+
+    /// The compose project that compose chose.
+    pub fn project(&self) -> &'m str {
+        self.0["name"].as_str().unwrap_or_default()
+    }
+
+    /// The active compose services.
+    pub fn services(&self) -> impl Iterator<Item = (&'m String, &'m Value)> + use<'m> {
+        self.section("services")
+    }
+
+    /// The entries of a top-level section, by name.
+    pub fn section(self, name: &str) -> impl Iterator<Item = (&'m String, &'m Value)> + use<'m> {
+        self.0[name].as_object().into_iter().flatten()
+    }
+
+    /// The engine's name of a top-level network (`networks`) or volume (`volumes`).
+    pub fn real_name(&self, section: &str, name: &str) -> String {
+        let declared = self.0[section][name]["name"].as_str();
+        let declared = declared.map(plain);
+        declared.unwrap_or_else(|| format!("{}_{name}", self.project()))
+    }
+
+    /// Maps the keys of [`Model::topology`] to the engine's names.
+    pub fn real_names(&self) -> BTreeMap<String, String> {
+        let mut names = BTreeMap::new();
+        for key in self.topology().into_keys() {
+            let Some((kind, name)) = key.split_once(' ') else { continue };
+            let real = self.real_name(if kind == "volume" { "volumes" } else { "networks" }, name);
+            names.insert(key, real);
+        }
+        names
+    }
+
+    /// The engine's names of the networks that a service is in, external ones included.
+    pub fn networks_of(&self, service: &str) -> Vec<String> {
+        let names = referred(&self.0["services"][service]["networks"]);
+        names.into_iter().map(|name| self.real_name("networks", &name)).collect()
+    }
+
+    /// One active compose service.
+    pub fn service(&self, name: &str) -> Option<&'m Value> {
+        self.0["services"].get(name)
+    }
+
+    /// The top-level definition of a network, volume, config or secret.
+    pub fn top(&self, section: &str, name: &str) -> &'m Value {
+        &self.0[section][name]
+    }
+
+    /// The engine's names of the external networks or volumes that a service uses.
+    pub fn external(&self, section: &str, service: &Value) -> Vec<String> {
+        let used = referred(&service[section]).into_iter();
+        let external = used.filter(|key| self.0[section][key]["external"] == true);
+        external.map(|key| self.real_name(section, &key)).collect()
+    }
+
+    /// SHA-256 of each top-level network and volume that is not external.
+    pub fn topology(&self) -> BTreeMap<String, String> {
+        let mut hashes = BTreeMap::new();
+        for (section, word) in [("networks", "network"), ("volumes", "volume")] {
+            for (name, definition) in self.section(section) {
+                if definition["external"] != json!(true) {
+                    hashes.insert(format!("{word} {name}"), sha256(&definition.to_string()));
+                }
+            }
+        }
+        hashes
+    }
+
+    /// The dependencies of each service. Compose adds the services that share their namespaces or
+    /// volumes, but not those referred to by container name, so these are added here.
+    pub fn depends_on(&self) -> Dependencies {
+        let mut all = Dependencies::new();
+        for (name, service) in self.services() {
+            let dependencies = all.entry(name.clone()).or_default();
+            for tie in sharing::ties(service) {
+                if let Parent::Container(container) = tie.parent
+                    && let Some(owner) = self.container_owner(&container)
+                {
+                    dependencies.insert(owner.clone(), Condition::Started);
+                }
+            }
+            // A declared condition replaces an implied one.
+            for (other, options) in service["depends_on"].as_object().into_iter().flatten() {
+                let condition = match options["condition"].as_str() {
+                    Some("service_healthy") => Condition::Healthy,
+                    Some("service_completed_successfully") => Condition::Completed,
+                    _ => Condition::Started,
+                };
+                dependencies.insert(other.clone(), condition);
+            }
+        }
+        all
+    }
+
+    /// The profiles of the active services.
+    pub fn profiles(&self) -> Vec<String> {
+        let named = self.services().flat_map(|(_, service)| service["profiles"].as_array());
+        let named = named.flatten().filter_map(Value::as_str).map(str::to_owned);
+        named.collect::<BTreeSet<String>>().into_iter().collect()
+    }
+
+    /// Finds the service of this stack that a container name belongs to.
+    pub fn container_owner(&self, container: &str) -> Option<&'m String> {
+        let (name, _) = self.services().find(|(name, service)| {
+            is_name_of(container, &ServiceKey::new(self.project(), name), container_name(service))
+        })?;
+        Some(name)
+    }
+
+    /// Describes one service for the planner. `sources` maps mounted paths to git object ids.
+    /// Symbolic links in bind sources are left for the caller to resolve.
+    pub fn desired(
+        &self,
+        name: &str,
+        service: &Value,
+        policy: Policy,
+        sources: &BTreeMap<String, String>,
+        top: &Path,
+    ) -> DesiredService {
+        let mounted = self.mounted(service, top);
+        DesiredService {
+            image: self.image(name, service),
+            build: build::Section::of(service).is_some(),
+            replicas: self.replicas(service),
+            definition: self.definition_hash(service),
+            files: mounted
+                .into_iter()
+                .filter_map(|path| sources.get(&path).map(|oid| (path.clone(), oid.clone())))
+                .into_map(),
+            env: None,
+            mounts: self.mounts(service),
+            networks: referred(&service["networks"])
+                .into_iter()
+                .map(|name| format!("network {name}"))
+                .collect(),
+            lifetime: self.lifetime(name, service),
+            policy,
+            container_name: container_name(service).map(str::to_owned),
+            ties: sharing::ties(service),
+        }
+    }
+
+    /// The image reference of a service, or compose's own name for one that is built without any.
+    pub fn image(&self, name: &str, service: &Value) -> String {
+        let declared = service["image"].as_str().map(str::to_owned);
+        declared.unwrap_or_else(|| format!("{}-{name}", self.project()))
+    }
+
+    /// The references that compose needs to start a service, besides [`Model::image`]: the images
+    /// of its `pre_start` hooks and of its mounts.
+    pub fn helper_images(&self, name: &str, service: &Value) -> BTreeSet<String> {
+        let of_hooks = hooks::pre_start(service).iter().filter_map(|hook| hook["image"].as_str());
+        let mounted = self.mounted_images(service).into_iter();
+        let pulled = mounted.filter(|(source, image)| source == image).map(|(source, _)| source);
+        let own = self.image(name, service);
+        of_hooks.chain(pulled).filter(|image| *image != own).map(str::to_owned).collect()
+    }
+
+    /// The references of the images that a service mounts, by their sources. A source may name a
+    /// service, and then means the image that is built for it.
+    pub fn mounted_images<'s>(&self, service: &'s Value) -> BTreeMap<&'s str, String> {
+        let mut images = BTreeMap::new();
+        for mount in service["volumes"].as_array().into_iter().flatten() {
+            if let Some(source) = mount["source"].as_str().filter(|_| mount["type"] == "image") {
+                let built = self.service(source).filter(|it| build::Section::of(it).is_some());
+                images.insert(source, built.map_or(source.to_owned(), |it| self.image(source, it)));
+            }
+        }
+        images
+    }
+
+    /// The number of containers that a service declares.
+    pub fn replicas(&self, service: &Value) -> u32 {
+        let declared = service["deploy"]["replicas"].as_u64().or_else(|| service["scale"].as_u64());
+        declared.map_or(1, |count| u32::try_from(count).unwrap_or(u32::MAX))
+    }
+
+    /// The definition of a service with everything it refers to, keys in order.
+    pub fn definition(&self, service: &Value) -> Value {
+        let mut own = service.as_object().cloned().unwrap_or_default();
+        own.retain(|key, _| {
+            !NOT_DEFINITION.contains(&key.as_str()) && !key.starts_with("x-")
+                || key == ServiceRecord::MOUNTED_IMAGES
+        });
+        if let Some(deploy) = own.get_mut("deploy").and_then(Value::as_object_mut) {
+            deploy.remove("replicas");
+        }
+        let mut whole = Map::from_iter([("service".to_owned(), Value::Object(own))]);
+        for section in SECTIONS {
+            let mut refers = Map::new();
+            for name in referred(&service[section]) {
+                if let Some(definition) = self.0[section].get(&name) {
+                    refers.insert(name, definition.clone());
+                }
+            }
+            if !refers.is_empty() {
+                whole.insert(section.to_owned(), Value::Object(refers));
+            }
+        }
+        Value::Object(whole)
+    }
+
+    /// Returns true if `up` may pull or build the image of a service although it is on this host.
+    pub fn fetches_at_start(&self, service: &Value) -> bool {
+        !matches!(
+            service["pull_policy"].as_str(),
+            None | Some("" | "never" | "missing" | "if_not_present")
+        )
+    }
+
+    /// SHA-256 of [`Model::definition`].
+    pub fn definition_hash(&self, service: &Value) -> String {
+        sha256(&self.definition(service).to_string())
+    }
+
+    /// Paths inside the repository that any service mounts, or takes a config or secret from.
+    pub fn all_mounted(&self, top: &Path) -> BTreeSet<String> {
+        self.services().flat_map(|(_, service)| self.mounted(service, top)).collect()
+    }
+
+    /// Paths inside the repository that one service mounts, or takes a config or secret from.
+    pub fn mounted(&self, service: &Value, top: &Path) -> BTreeSet<String> {
+        self.host_sources(service).iter().filter_map(|path| inside(path, top)).collect()
+    }
+
+    /// Classifies a service. It is a one-shot if another waits for its completion, or if it has no
+    /// permanent restart policy, no health check and no ports.
+    pub fn lifetime(&self, name: &str, service: &Value) -> Lifetime {
+        let awaited = self.services().any(|(_, other)| {
+            other["depends_on"][name]["condition"] == "service_completed_successfully"
+        });
+        let policy = service["deploy"]["restart_policy"]["condition"]
+            .as_str()
+            .or_else(|| service["restart"].as_str())
+            .unwrap_or("no");
+        let restarted = matches!(policy, "always" | "unless-stopped" | "any");
+        let disabled = service["healthcheck"]["disable"] == json!(true);
+        let checked = service["healthcheck"].is_object() && !disabled;
+        let answers = service["ports"].as_array().is_some_and(|ports| !ports.is_empty());
+        if awaited || !(restarted || checked || answers) {
+            Lifetime::OneShot
+        } else {
+            Lifetime::Lasting
+        }
+    }
+
+    /// The longest `stop_grace_period` of the named services. The compose specification sets the
+    /// default of 10 s.
+    pub fn longest_stop(&self, names: &[&str]) -> Duration {
+        let named = self.services().filter(|(name, _)| names.contains(&name.as_str()));
+        named.map(|(_, service)| stop_grace(service)).max().unwrap_or(STOP_GRACE)
+    }
+}
+
+/// The restart policy of a compose service: its name in the engine, and its limit of tries.
+pub fn restart_policy(service: &Value) -> (String, u64) {
+    let (deployed, short) = (&service["deploy"]["restart_policy"], service["restart"].as_str());
+    let short = short.unwrap_or_default();
+    let (name, tries) = match short.split_once(':') {
+        _ if deployed.is_object() => {
+            (deployed["condition"].as_str().unwrap_or_default(), deployed["max_attempts"].as_u64())
+        }
+        Some((name, tries)) => (name, tries.parse().ok()),
+        None => (short, None),
+    };
+    let name = match name {
+        "" | "none" => "no",
+        "any" => "always",
+        other => other,
+    };
+    (name.to_owned(), tries.unwrap_or(0))
+}
+
+/// The time that the containers of a compose service get to stop.
+pub fn stop_grace(service: &Value) -> Duration {
+    service["stop_grace_period"]
+        .as_str()
+        .and_then(|text| crate::config::value::duration::parse(text).ok())
+        .unwrap_or(STOP_GRACE)
+}
+
+/// Lists the keys that differ between two definitions. Never shows their values.
+pub fn difference(before: &Value, after: &Value) -> String {
+    let mut keys = BTreeSet::new();
+    differing(before, after, &mut Vec::new(), &mut keys);
+    let shown = keys.iter().take(5).cloned().collect::<Vec<_>>().join(", ");
+    match keys.len() {
+        0..=5 => shown,
+        n => format!("{shown} and {} more", n - 5),
+    }
+}
+
+fn differing(before: &Value, after: &Value, path: &mut Vec<String>, keys: &mut BTreeSet<String>) {
+    match (before, after) {
+        _ if before == after => {}
+        (Value::Object(old), Value::Object(new)) if path.len() < 3 => {
+            let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+            for name in names {
+                path.push(name.clone());
+                let [a, b] = [old.get(name), new.get(name)].map(|v| v.unwrap_or(&Value::Null));
+                differing(a, b, path, keys);
+                path.pop();
+            }
+        }
+        _ => {
+            let shown = path.iter().skip_while(|part| *part == "service");
+            keys.insert(shown.cloned().collect::<Vec<_>>().join("."));
+        }
+    }
+}
+
+/// The names that a service's section refers to: a map by name, or a list of `{source}`.
+pub fn referred(section: &Value) -> BTreeSet<String> {
+    match section {
+        Value::Object(by_name) => by_name.keys().cloned().collect(),
+        Value::Array(list) => {
+            list.iter().filter_map(|item| item["source"].as_str()).map(str::to_owned).collect()
+        }
+        _ => BTreeSet::new(),
+    }
+}
+
+fn container_name(service: &Value) -> Option<&str> {
+    service["container_name"].as_str()
+}
+
+/// The repository path of an absolute path, if it lies inside.
+pub fn inside(path: &str, top: &Path) -> Option<String> {
+    let plain = normal(Path::new(path));
+    let inside = plain.strip_prefix(top).ok()?.to_str()?;
+    (!inside.is_empty()).then(|| inside.to_owned())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,100 @@
+//! Runs `decrypt_command` on one file of the commit.
+
+use std::path::Path;
+
+use super::Resolver;
+use super::env_command::EnvPrinter;
+use super::env_file::BYTES_MAX;
+use super::secrets::of_env_file;
+use crate::clients::Clients;
+use crate::config::Service;
+use crate::docker::compose::TempFile;
+use crate::key_text::KeyText;
+use crate::problem::foreign::decrypt::{expects_other_format, sops_ending};
+use crate::problem::{Cause, Problem};
+use crate::secrets;
+use crate::sys::fs::text_or_empty;
+use crate::sys::sha256::sha256;
+
+/// SHA-256 of the settings that decide what is decrypted, and how. Empty if nothing is.
+pub fn settings_hash(service: &Service) -> String {
+    if service.decrypt_command.is_empty() {
+        return String::new();
+    }
+    let (command, name) = (service.decrypt_command.key_text(), service.encrypted_env.key_text());
+    let allowed = if service.may_run_scripts() { "allowed" } else { "refused" };
+    let files = if service.decrypt_files { " files" } else { "" };
+    sha256(&format!("{command} {name} {allowed}{files}"))
+}
+
+/// The reader of a decrypted file.
+#[derive(Clone, Copy)]
+pub enum Use {
+    /// Compose takes variables from it.
+    Variables,
+    /// A container mounts it.
+    Mount,
+}
+
+/// Returns the plain text of a `file` of the commit, and registers its secrets. The command runs
+/// once per resolver, service and file.
+///
+/// # Errors
+/// The command may not run, fails, or prints no variable.
+pub fn decrypt(
+    service: &Service,
+    (file, usage): (&str, Use),
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+) -> Result<Vec<u8>, Problem> {
+    let mut outputs = resolver.memory.env_outputs.borrow_mut();
+    let output = outputs
+        .entry(format!("{} {file}", service.name))
+        .or_insert_with(|| run(service, file, resolver, clients));
+    let printer = EnvPrinter { field: Cause::DecryptCommand, words: &service.decrypt_command };
+    let plain = output.clone().and_then(|plain| match usage {
+        Use::Variables => printer.variables(plain),
+        Use::Mount if sops_ending(&String::from_utf8_lossy(&plain)).is_some() => {
+            Err(printer.still_encrypted())
+        }
+        Use::Mount => Ok(plain),
+    });
+    let plain = plain.map_err(|problem| {
+        let message = format!("cannot decrypt {file}: {}", problem.message);
+        problem.with_message(message)
+    })?;
+    secrets::know(of_env_file(&String::from_utf8_lossy(&plain)));
+    Ok(plain)
+}
+
+fn run(
+    service: &Service,
+    file: &str,
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+) -> Result<Vec<u8>, Problem> {
+    let printer = EnvPrinter { field: Cause::DecryptCommand, words: &service.decrypt_command };
+    let job = printer.job(service, resolver)?;
+    let run_on = |path: &Path| clients.exec.run(&job.clone().args([path]));
+    let place = resolver.export()?.root().join(file);
+    let mut result = run_on(&place);
+    if result.as_ref().is_ok_and(|done| !done.ok() && expects_other_format(&done.complaint())) {
+        let text = text_or_empty(&place, BYTES_MAX);
+        match sops_ending(&text) {
+            // sops takes the format from the ending of the name, and so misreads an `.env.sops`.
+            Some(ending) if !file.ends_with(&format!(".{ending}")) => {
+                let copy =
+                    TempFile::write(resolver.temp(), &format!("sops.{ending}"), text.as_bytes())?;
+                result = run_on(&copy.path);
+            }
+            Some(_) => {}
+            None => {
+                return Err(printer.failure(
+                    "finds that the file is not encrypted with sops",
+                    "encrypt it, and replace the secrets that git has in plain text",
+                ));
+            }
+        }
+    }
+    printer.output(result)
+}

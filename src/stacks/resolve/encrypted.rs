@@ -1,0 +1,46 @@
+//! Names the files from which compose took values that sops has encrypted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use crate::problem::foreign::decrypt::ciphertexts;
+use crate::problem::{Cause, Problem};
+use crate::stacks::model::{Model, values};
+
+/// The files among `texts` whose ciphertext each compose service would get. A compose service with
+/// ciphertext of unknown origin has no files.
+pub fn by_service(
+    model: Model<'_>,
+    texts: &[(PathBuf, String)],
+) -> BTreeMap<String, BTreeSet<String>> {
+    let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (name, _) in model.services() {
+        for (_, value) in values::encrypted(&values::of_service(model, name)) {
+            found.entry(name.clone()).or_default().extend(origins(value, texts));
+        }
+    }
+    found
+}
+
+/// The files among `texts` that have a ciphertext which `text` quotes.
+pub fn origins(text: &str, texts: &[(PathBuf, String)]) -> BTreeSet<String> {
+    let mut files = BTreeSet::new();
+    for quoted in ciphertexts(text) {
+        let having =
+            texts.iter().filter(|(_, all)| ciphertexts(all).any(|it| it.starts_with(quoted)));
+        files.extend(having.map(|(path, _)| path.display().to_string()));
+    }
+    files
+}
+
+/// The problem of a `subject` that would get the ciphertext of `files`.
+pub fn encrypted_values(subject: &str, files: &BTreeSet<String>) -> Problem {
+    let files: Vec<&str> = files.iter().map(String::as_str).collect();
+    let origin = if files.is_empty() { "its definition".to_owned() } else { files.join(", ") };
+    Problem::setup(
+        Cause::EncryptedValue,
+        format!("{subject} would get values that are still encrypted with sops, from {origin}"),
+        "set decrypt_command, such as [\"sops\", \"-d\"], which opens the whole env files of sops in \
+         git, and encrypted_env if one stands for `.env`; a file outside git needs env_command",
+    )
+}

@@ -1,0 +1,198 @@
+//! Runs `env_command` or `decrypt_command` in the export of a commit. Quotes neither of their output
+//! streams: after a failure the secrets are unknown, so they could not be hidden.
+
+use std::path::{Path, PathBuf};
+
+use super::env_file::{BYTES_MAX, Env, MEANWHILE};
+use super::export::Export;
+use super::{Resolver, kept_output};
+use crate::clients::Clients;
+use crate::config::Service;
+use crate::docker::own_container::require_sight;
+use crate::git::EntryKind;
+use crate::problem::foreign::decrypt::{is_encrypted, lacks_key};
+use crate::problem::{Cause, Problem};
+use crate::sys;
+use crate::sys::container::Access;
+use crate::sys::exec::{Done, ExecError, Exit, Job};
+use crate::text::dotenv::assignments;
+
+/// The exit code of env(1) and of a shell that do not find a program.
+const NOT_FOUND: i32 = 127;
+/// The resolution for that.
+const INSTALL: &str = "install it, or give its path";
+
+/// The resolution for most other failures.
+const BY_HAND: &str =
+    "run it in repo.dir as renew's user to see its messages, which may hold secrets";
+
+/// Returns the secret variables of a service, from its `env_file` or `env_command`. The command
+/// runs once per resolver.
+///
+/// # Errors
+/// As [`Env::read`]; or the command may not run, fails, or prints no variable.
+pub fn env_of(
+    service: &Service,
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+) -> Result<Env, Problem> {
+    if service.env_command.is_empty() {
+        return Env::read(service.env_file.as_deref(), clients);
+    }
+    let printer = EnvPrinter { field: Cause::EnvCommand, words: &service.env_command };
+    let mut outputs = resolver.memory.env_outputs.borrow_mut();
+    let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
+        kept_output::or_ask(service, resolver, clients, || {
+            printer.variables(printer.output(clients.exec.run(&printer.job(service, resolver)?))?)
+        })
+    });
+    Env::from_command(output.clone()?)
+}
+
+/// A command of the configuration that prints an env file.
+pub(super) struct EnvPrinter<'s> {
+    /// The cause of its failures, whose key is the name of its field.
+    pub field: Cause,
+    /// The program and its arguments.
+    pub words: &'s [String],
+}
+
+impl EnvPrinter<'_> {
+    /// Prepares the command and the export in which it runs.
+    pub fn job(&self, service: &Service, resolver: &Resolver<'_>) -> Result<Job, Problem> {
+        if !service.runs_on(&[sys::env::hostname()]) {
+            return Err(self.failure("is for another host", "see `hosts` in renew.json"));
+        }
+        // Any argument may be a script of the commit, as in `sh decrypt.sh`.
+        if !service.may_run_scripts() {
+            let field = self.field.key();
+            return Err(Problem::setup(
+                Cause::NotAllowed,
+                format!(
+                    "{field} would run on files of the commit, which `contained` does not allow"
+                ),
+                "add \"scripts\" to `contained.allow`, or use env_file",
+            ));
+        }
+        let (export, base) = (resolver.whole_export()?, resolver.git.base());
+        let mut job = Job::new(self.locate(export, base)?, service.timeouts.script)
+            .args(self.words.iter().skip(1))
+            .env("PATH", sys::env::search_path())
+            .env("HOME", sys::trust::home())
+            .env("LANG", "C.UTF-8")
+            .env("RENEW_SERVICE", service.name.as_str())
+            .env("RENEW_COMMIT", &resolver.revision.commit.id);
+        job.cwd = Some(export.root().join(export.links().inside(base)?));
+        Ok(job)
+    }
+
+    fn program(&self) -> &str {
+        self.words.first().map_or("", String::as_str)
+    }
+
+    /// The program for messages: of `env NAME=VALUE PROGRAM`, the one that it starts.
+    fn real_program(&self) -> &str {
+        let started = self.words.iter().skip(1).find(|word| !word.contains('='));
+        let is_env = Path::new(self.program()).ends_with("env");
+        started
+            .filter(|word| is_env && !word.starts_with('-'))
+            .map_or(self.program(), String::as_str)
+    }
+
+    /// Finds the program. A relative path means a file of the commit, never an untracked one.
+    fn locate(&self, export: &Export, base: &Path) -> Result<PathBuf, Problem> {
+        let program = self.program();
+        if program.starts_with('/') || !program.contains('/') {
+            return Ok(program.into());
+        }
+        let path = export.links().inside(&sys::path::normal(&base.join(program)))?;
+        match export.entry(&path.to_string_lossy()) {
+            Some(entry) if entry.kind == EntryKind::Program => Ok(export.root().join(path)),
+            Some(_) | None => Err(self.failure(
+                "is not an executable file of the commit",
+                &format!("run `git add --chmod=+x {}` and push that", path.display()),
+            )),
+        }
+    }
+
+    /// Passes the `output` of the command on if it can serve as an env file.
+    pub fn variables(&self, output: Vec<u8>) -> Result<Vec<u8>, Problem> {
+        let text = String::from_utf8_lossy(&output);
+        let values: Vec<String> = assignments(&text).into_iter().map(|one| one.value).collect();
+        // A sealed file may hold only placeholders. A script whose lookups fail prints the same.
+        let are_placeholders =
+            self.field == Cause::DecryptCommand && !values.is_empty() && text.contains('=');
+        if values.iter().all(String::is_empty) && !are_placeholders {
+            // Compose would take a lone word, such as the `null` of jq, for a name.
+            return Err(self.failure("printed no variable as NAME=value", BY_HAND));
+        }
+        if values.iter().any(|value| is_encrypted(value)) {
+            return Err(self.still_encrypted());
+        }
+        Ok(output)
+    }
+
+    /// The failure of a command that has printed ciphertext.
+    pub fn still_encrypted(&self) -> Problem {
+        self.failure("printed values that are still encrypted", BY_HAND)
+    }
+
+    /// Returns the output of the command if it has succeeded.
+    pub fn output(&self, result: Result<Done, ExecError>) -> Result<Vec<u8>, Problem> {
+        let done = result.map_err(|error| match error {
+            ExecError::Cancelled => Problem::interrupted(),
+            ExecError::NotFound(_) if self.real_program().contains(' ') => {
+                self.failure("is no program", "there is no shell: give each word its own string")
+            }
+            ExecError::NotFound(_) => self.failure("is not installed", INSTALL),
+            ExecError::Deadline(_, limit, _) => {
+                let what = format!("did not finish within {} s (timeouts.script)", limit.as_secs());
+                self.failure(&what, BY_HAND)
+            }
+            ExecError::Io(_, cause) => self.failure(&format!("cannot be run: {cause}"), BY_HAND),
+            ExecError::TooMuchOutput(_) => self.failure("printed more than 1 MiB", BY_HAND),
+        })?;
+        if (!done.ok() || lacks_key(&done.complaint()))
+            && let Some(unseen) = self.unseen_file()
+        {
+            let resolution = format!("keep that file beside renew.json, or {}", unseen.resolution);
+            return Err(self.failure(&format!("has failed: {}", unseen.message), &resolution));
+        }
+        let what = match done.exit {
+            // A script may go on after one of several files has failed.
+            _ if lacks_key(&done.complaint()) => {
+                let resolution = format!(
+                    "put the key on this host, or encrypt the file for this host's key; variables \
+                     such as SOPS_AGE_KEY_FILE count only in {} itself, after `env`",
+                    self.field.key()
+                );
+                return Err(self.failure("has no key that decrypts the file", &resolution));
+            }
+            Exit::Code(0) if done.stdout.len() as u64 > BYTES_MAX => {
+                "printed more than 1 MiB".to_owned()
+            }
+            Exit::Code(0) => return Ok(done.stdout),
+            Exit::Code(NOT_FOUND) => {
+                let what =
+                    format!("or a program that it starts is not installed (code {NOT_FOUND})");
+                return Err(self.failure(&what, INSTALL));
+            }
+            exit => exit.to_string(),
+        };
+        Err(self.failure(&what, BY_HAND))
+    }
+
+    /// The problem of a file that the command names, such as its key, and that renew's container lacks.
+    fn unseen_file(&self) -> Option<Problem> {
+        let values =
+            self.words.iter().map(|word| word.split_once('=').map_or(&**word, |(_, it)| it));
+        let mut missing = values.map(Path::new).filter(|it| it.is_absolute() && !it.exists());
+        missing.find_map(|file| require_sight(file, Access::Read).err())
+    }
+
+    /// A failure of the command, with what it did.
+    pub fn failure(&self, what: &str, resolution: &str) -> Problem {
+        let message = format!("{} `{}` {what}", self.field.key(), self.real_program());
+        Problem::setup(self.field.clone(), message, format!("{resolution}; {MEANWHILE}"))
+    }
+}

@@ -1,0 +1,77 @@
+//! Points the variables through which a stack reaches tracked files at the export, so that compose
+//! reads the commit and not the working tree. The model gets the host's paths back afterwards.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::survey::variables_of;
+use crate::docker::compose::{Scope, TempFile, home};
+use crate::problem::Problem;
+use crate::stacks::resolve::export::surroundings::Surroundings;
+use crate::sys::path::normal;
+
+/// A scope whose variables lead into the export.
+pub(crate) struct Detour {
+    /// The arguments for compose. They are valid as long as the detour lives.
+    pub scope: Scope,
+    /// The env files that override variables.
+    env_files: Vec<TempFile>,
+}
+
+impl Detour {
+    /// Starts from the scope of a stack, and changes nothing yet.
+    pub fn none(scope: &Scope) -> Detour {
+        Detour { scope: scope.clone(), env_files: Vec::new() }
+    }
+
+    /// Returns true if anything was redirected.
+    pub fn is_taken(&self) -> bool {
+        !self.env_files.is_empty()
+    }
+
+    /// Redirects `PWD`, and every variable whose value begins the path of a `bypassed` file.
+    ///
+    /// # Errors
+    /// Fails if no file can be written below `temp`.
+    pub fn add(
+        &mut self,
+        bypassed: &BTreeSet<PathBuf>,
+        mirror: &Surroundings,
+        temp: &Path,
+    ) -> Result<(), Problem> {
+        let mut lines = String::new();
+        for (name, value) in variables_of(&self.scope) {
+            let path = Path::new(&value);
+            if begins_one_of(path, bypassed) {
+                lines += &assignment(&name, &mirror.place_text(&value)).unwrap_or_default();
+            }
+        }
+        self.scope.pwd = Some(normal(&self.scope.directory));
+        if begins_one_of(&home(), bypassed) {
+            self.scope.home = Some(mirror.place_text(&home().to_string_lossy()).into());
+        }
+        // A file, because the commit chooses the names: in compose's environment, `LD_PRELOAD` or
+        // `DOCKER_CONFIG` would run a program of the commit.
+        let file = TempFile::write(temp, "paths.env", lines.as_bytes())?;
+        if self.scope.env_files.is_empty() {
+            // Passing any env file stops compose from reading `.env` by itself.
+            let dotenv = self.scope.directory.join(".env");
+            self.scope.env_files.extend(dotenv.is_file().then_some(dotenv));
+        }
+        self.scope.env_files.push(file.path.clone());
+        self.env_files.push(file);
+        Ok(())
+    }
+}
+
+/// A lone `/` does not count: it is more often part of a URL than a folder.
+fn begins_one_of(path: &Path, files: &BTreeSet<PathBuf>) -> bool {
+    path.parent().is_some() && files.iter().any(|file| file.starts_with(path))
+}
+
+/// The line of an env file that sets a variable literally. `None` if that needs escapes.
+fn assignment(name: &str, value: &str) -> Option<String> {
+    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+        && !value.contains(['\'', '\\', '\n', '\r']);
+    is_plain.then(|| format!("{name}='{value}'\n"))
+}

@@ -1,0 +1,89 @@
+//! Finds the paths of the commit that containers get: by their own names, through links of the
+//! commit, and through links of the host. Follows links, and reads no file.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+use crate::stacks::model::mounts::seccomp_profile;
+use crate::stacks::model::{Model, inside};
+use crate::stacks::resolve::export::Export;
+use crate::sys::path::normal;
+
+/// The paths of the commit that the containers of one stack get.
+pub(crate) struct MountedPaths {
+    /// All of them, except the root of the repository.
+    pub all: BTreeSet<String>,
+    /// The links and the end of each path that does not name its file directly. The key is the path
+    /// in the repository, or else the text in the model.
+    pub behind: BTreeMap<String, BTreeSet<String>>,
+    /// True if a container mounts the root, whose files follow the branch without a recreate.
+    pub has_root: bool,
+}
+
+impl MountedPaths {
+    /// Collects the paths of a model whose project directory is `folder`, in the tree at `top`.
+    pub fn of(model: Model<'_>, export: &Export, folder: &Path, top: &Path) -> MountedPaths {
+        let mut all = model.all_mounted(top);
+        let (mut behind, mut has_root) = (export.link_chains(&all), false);
+        for (_, service) in model.services() {
+            let sources = model.host_sources(service).into_iter();
+            for source in sources.filter(|text| inside(text, top).is_none()) {
+                let written = seccomp_profile(&source).unwrap_or(&source);
+                let Some(path) = in_tree(&normal(&folder.join(written)), top) else { continue };
+                if path.is_empty() {
+                    has_root = true;
+                    continue;
+                }
+                let mut steps = BTreeSet::from([path]);
+                steps.extend(export.link_chains(&steps).into_values().flatten());
+                behind.insert(source, steps);
+            }
+        }
+        all.extend(behind.values().flatten().cloned());
+        MountedPaths { all, behind, has_root }
+    }
+}
+
+/// The path in the tree to which a path of the host leads; empty for the root. Links are followed
+/// only until the tree is reached, since its own are those of another commit.
+pub(crate) fn in_tree(path: &Path, top: &Path) -> Option<String> {
+    let from_the_root = path.ancestors().collect::<Vec<_>>().into_iter().rev();
+    for above in from_the_root {
+        if let Ok(reached) = fs::canonicalize(above).ok()?.strip_prefix(top) {
+            let whole = normal(&reached.join(path.strip_prefix(above).ok()?));
+            return whole.to_str().map(str::to_owned);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::in_tree;
+    use crate::sys::files::Files;
+    use crate::sys::fs::real;
+
+    #[test]
+    fn links_of_the_host_are_followed_into_the_tree_and_no_further() {
+        let dir = tempfile::tempdir().unwrap();
+        let host = real(dir.path());
+        let top = host.join("repo");
+        Files::OWN.create_dirs(&top.join("conf")).unwrap();
+        for (link, target) in [("app", "repo"), ("etc", "repo/conf"), ("repo/old", "conf")] {
+            Files::OWN.link(target.as_ref(), &host.join(link)).unwrap();
+        }
+        for (path, expected) in [
+            ("repo", Some("")),
+            ("app", Some("")),
+            ("app/new/file", Some("new/file")),
+            ("etc", Some("conf")),
+            ("etc/a", Some("conf/a")),
+            ("app/old/a", Some("old/a")),
+            ("elsewhere/a", None),
+            ("", None),
+        ] {
+            assert_eq!(in_tree(&host.join(path), &top).as_deref(), expected, "{path}");
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Finds the paths that the files and links of a stack lead to. Changes only the export.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::detour::Detour;
+use super::host_files::Surveyed;
+use super::survey::{Authors, Lead, NamedFiles, Reached, Survey};
+use crate::docker::compose::Scope;
+use crate::docker::own_container::require_sight;
+use crate::problem::{Cause, Problem};
+use crate::secrets;
+use crate::stacks::model::Model;
+use crate::stacks::model::privileges::{all_asked_paths, asked_paths};
+use crate::stacks::resolve::Resolver;
+use crate::stacks::resolve::env_file::{BYTES_MAX, Env};
+use crate::stacks::resolve::export::{Export, needed};
+use crate::stacks::resolve::secrets::of_env_file;
+use crate::stacks::resolve::spec::StackSpec;
+use crate::stacks::resolve::unset_uses::has_alternative;
+use crate::state::Resolved;
+use crate::sys::container::Access;
+use crate::sys::fs::{real, text_or_empty};
+
+/// The most surveys of one stack. Each further one follows a file that the last had to supply.
+const SURVEYS_MAX: usize = 8;
+
+impl Resolver<'_> {
+    /// Adds to `resolved` the paths that the stack reaches outside the commit: through its files,
+    /// and through links of the commit, which the working tree may not have yet.
+    ///
+    /// # Errors
+    /// As [`Survey::reached`].
+    pub fn with_reached(
+        &self,
+        resolved: Resolved,
+        spec: &StackSpec,
+        env: &Env,
+    ) -> Result<Resolved, Problem> {
+        let export = self.export()?;
+        let copy = env.copy_below(self.temp())?;
+        // The survey has to read the same files as compose did.
+        let (detour, _) =
+            self.prepare_inputs(export, spec, &self.scope(export, spec, copy.as_ref())?)?;
+        let model = Model::new(&resolved.model);
+        let scope = Scope { project: Some(model.project().to_owned()), ..detour.scope.clone() };
+        let NamedFiles { outside: mut reached, files } =
+            self.with_survey(export, scope, |survey| survey.reached())?;
+        let mut host_inputs = Reached::new();
+        for (file, users) in files {
+            let Some(path) = export.host_input(&file, &self.state_dir) else { continue };
+            for user in users {
+                host_inputs.entry(user).or_default().insert(path.to_string_lossy().into_owned());
+            }
+        }
+        for (name, _) in model.services() {
+            for end in asked_paths(model, name).filter_map(|path| resolved.linked.get(&path)) {
+                reached.entry(name.clone()).or_default().insert(end.clone());
+            }
+        }
+        Ok(Resolved { reached: Some(reached), host_inputs, ..resolved })
+    }
+
+    /// Puts the commit's version of every file that the stack names where compose will read it.
+    /// Returns the scope in which compose finds them, and all named files but the stack's own.
+    pub(crate) fn prepare_inputs(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+        scope: &Scope,
+    ) -> Result<(Detour, Surveyed), Problem> {
+        let (mut detour, mut seen) = (Detour::none(scope), BTreeSet::new());
+        // All stacks share the export, and for a contained one a link of the host is a host path.
+        let follows_links = self.revision.services.iter().all(|one| one.contained.is_none());
+        for _ in 0..SURVEYS_MAX {
+            let files = self.checked_files(export, spec, &detour.scope)?;
+            let is_relinked = follows_links && needed::follow_host_links(export, &files)?;
+            let bypassed = needed::bypassed(export, &files);
+            let is_redirected = files != seen && !bypassed.is_empty();
+            if is_redirected {
+                needed::redirect(export, &files, &bypassed)?;
+                detour.add(&bypassed, export.surroundings(), self.temp())?;
+            }
+            if !needed::supply(export, self.git, &files)? && !is_redirected && !is_relinked {
+                let others = files.iter().filter(|file| !scope.files.contains(file));
+                let surveyed = Surveyed::new(others, export);
+                // Compose would go on without an optional file that the host may well have.
+                let mut absent = surveyed.all.iter().filter(|it| !it.exists());
+                absent.try_for_each(|file| require_sight(file, Access::Read))?;
+                return Ok((detour, surveyed));
+            }
+            seen = files;
+        }
+        let files: Vec<_> = spec.files.iter().map(|file| file.to_string_lossy()).collect();
+        Err(Problem::setup(
+            Cause::ComposeUntold,
+            format!("cannot tell which files {} lead to: the chain is too long", files.join(", ")),
+            "name included files by relative paths",
+        ))
+    }
+
+    /// As [`Survey::checked_files`].
+    pub(crate) fn checked_files(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+        scope: &Scope,
+    ) -> Result<BTreeSet<PathBuf>, Problem> {
+        let mut contained = self.revision.services.iter().filter(|it| it.contained.is_some());
+        let files = spec.files.iter().filter_map(|file| file.strip_prefix(self.git.base()).ok());
+        let is_theirs = contained.any(|service| files.clone().any(|file| service.may_read(file)));
+        let authors = if is_theirs { Authors::Contained } else { Authors::Trusted };
+        self.with_survey(export, scope.clone(), |survey| survey.checked_files(authors)).inspect_err(
+            |_| {
+                // The path in the message may be the value of a secret variable.
+                let dotenv = text_or_empty(&scope.directory.join(".env"), BYTES_MAX);
+                secrets::know(of_env_file(&dotenv));
+            },
+        )
+    }
+
+    /// Checks the files again, since with `${NAME:+PATH}` a stand-in may lead compose to another.
+    pub(in crate::stacks::resolve) fn check_stand_ins(
+        &self,
+        spec: &StackSpec,
+        scope: &Scope,
+        texts: &[(PathBuf, String)],
+    ) -> Result<(), Problem> {
+        if self.revision.services.iter().any(|it| it.contained.is_some())
+            || texts.iter().any(|(_, text)| has_alternative(text))
+        {
+            self.checked_files(self.export()?, spec, scope)?;
+        }
+        Ok(())
+    }
+
+    /// Runs `ask` on a survey of the export, which gets the files as the survey comes to them. A
+    /// problem names the paths of the working tree.
+    fn with_survey<T>(
+        &self,
+        export: &Export,
+        scope: Scope,
+        ask: impl FnOnce(&Survey<'_>) -> Result<T, Problem>,
+    ) -> Result<T, Problem> {
+        let failure = OnceCell::new();
+        let on_lead = &|lead: Lead<'_>| {
+            let written = match lead {
+                _ if failure.get().is_some() => return,
+                Lead::To(path) => export.provide(self.git, &[path.to_path_buf()]).map(drop),
+                Lead::Unknown => self.widen(export),
+            };
+            if let Err(problem) = written {
+                failure.get_or_init(|| problem);
+            }
+        };
+        let (compose, root, temp) = (self.compose, real(export.root()), self.temp());
+        let answer = ask(&Survey { compose, scope, root, temp, on_lead });
+        if let Some(problem) = failure.into_inner() {
+            return Err(problem);
+        }
+        answer.map_err(|problem| {
+            let message = export.surroundings().to_host(&problem.message);
+            problem.with_message(message)
+        })
+    }
+
+    /// Maps each path of a model that passes through a link of the commit to its end. The working
+    /// tree may not have the link yet.
+    pub(crate) fn linked_paths(
+        &self,
+        export: &Export,
+        model: Model<'_>,
+    ) -> BTreeMap<String, String> {
+        let mut linked = BTreeMap::new();
+        for path in all_asked_paths(model) {
+            let Some(inside) = self.git().inside(Path::new(&path)) else { continue };
+            // Even a path that stays in the tree may end at an untracked file.
+            let end = export.links().on_host(inside);
+            if end != Path::new(&path) {
+                linked.insert(path, end.to_string_lossy().into_owned());
+            }
+        }
+        linked
+    }
+}

@@ -1,0 +1,400 @@
+//! Finds the files outside the commit that compose reads for a stack. A model does not mention env
+//! files, includes and templates, so the survey follows the compose files themselves. It lets
+//! compose parse them, so that no YAML spelling is missed. Only `special` refuses a file.
+
+mod special;
+mod texts;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::referenced_files::{Variables, interpolated};
+use crate::docker::compose::{Compose, Scope, TempFile, home, required_in_copy};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::stacks::model::privileges::paths;
+use crate::stacks::model::variables::plain;
+use crate::stacks::resolve::spec::DEADLINE;
+use crate::sys::fs::{read_bounded, real, text_or_empty};
+use crate::sys::path::normal;
+use crate::text::dotenv::assignments;
+use texts::{decode, documents, escape_dollars};
+
+/// The trust in the authors of a stack. It matters when compose cannot parse the files one by one,
+/// which usually means that they are broken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Authors {
+    /// They may ask anything of the host. Compose gets the files and reports the error itself.
+    Trusted,
+    /// Their service is contained. Compose never gets the files.
+    Contained,
+}
+
+/// Paths of the host, by the compose service that needs them. The empty name stands for all.
+pub type Reached = BTreeMap<String, BTreeSet<String>>;
+
+/// The prefix of the keys under which compose is given documents to parse. Compose interpolates
+/// the values of `x-` keys and otherwise prints them unchanged.
+const KEY_PREFIX: &str = "x-renew-text-";
+/// The size limit of a compose file.
+const BYTES_MAX: u64 = 1 << 20;
+/// The limit on includes and templates. Only a malicious stack has more.
+const PARTS_MAX: usize = 1_000;
+
+/// A survey of the files of one stack.
+pub struct Survey<'a> {
+    /// The compose that parses the files.
+    pub compose: &'a Compose<'a>,
+    /// The arguments that select the stack.
+    pub scope: Scope,
+    /// The root of the commit's files. A canonical path below it belongs to the commit.
+    pub root: PathBuf,
+    /// The folder for temporary files.
+    pub temp: &'a Path,
+    /// Hears of each lead before the survey goes on, so that it can put files in place.
+    pub on_lead: &'a dyn Fn(Lead<'_>),
+}
+
+/// Where the files of a stack lead compose.
+#[derive(Clone, Copy)]
+pub enum Lead<'p> {
+    /// To this path, which need not exist.
+    To(&'p Path),
+    /// To files that the survey cannot tell.
+    Unknown,
+}
+
+/// The paths that a survey has found so far.
+#[derive(Default)]
+pub struct NamedFiles {
+    /// The paths outside the commit, with links resolved.
+    pub outside: Reached,
+    /// Everything that compose may open, existing or not, with the compose services that need it.
+    pub files: BTreeMap<PathBuf, BTreeSet<String>>,
+}
+
+/// Files that compose merges: those of the stack, of an include, or of an `extends` template.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Part {
+    files: Vec<PathBuf>,
+    /// The base of relative paths in the files.
+    folder: PathBuf,
+    /// True if variables may have other values here than in the stack: an include can set its own.
+    has_own_variables: bool,
+    /// The files that set its variables; the last one wins.
+    env_files: Vec<PathBuf>,
+    /// The service used as a template and the service that extends it. `None` means all services.
+    template: Option<(String, String)>,
+}
+
+/// The variables of a stack, as far as they can be told without compose.
+pub fn variables_of(scope: &Scope) -> Variables {
+    Part::of_stack(scope).variables(scope)
+}
+
+impl Part {
+    fn of_stack(scope: &Scope) -> Part {
+        Part {
+            files: scope.files.clone(),
+            folder: scope.directory.clone(),
+            has_own_variables: false,
+            env_files: [&[scope.directory.join(".env")], &scope.env_files[..]].concat(),
+            template: None,
+        }
+    }
+
+    fn variables(&self, scope: &Scope) -> Variables {
+        let pwd = scope.pwd.as_ref().unwrap_or(&scope.directory).display().to_string();
+        let home = scope.home.clone().unwrap_or_else(home).display().to_string();
+        let mut variables = Variables::from([("PWD".to_owned(), pwd), ("HOME".to_owned(), home)]);
+        for file in &self.env_files {
+            for assignment in assignments(&text_or_empty(file, BYTES_MAX)) {
+                let value = interpolated(&assignment.value, &variables).unwrap_or_default();
+                variables.insert(assignment.key, value);
+            }
+        }
+        variables
+    }
+}
+
+/// The parsed documents of each file, by its path and [`Part::has_own_variables`]. Files with their
+/// own variables are not interpolated.
+type Texts = BTreeMap<(PathBuf, bool), Vec<Value>>;
+
+/// What compose has made of some files.
+enum Parsing {
+    Done,
+    /// It has rejected this copy of their texts.
+    Failed(TempFile),
+}
+
+impl Survey<'_> {
+    /// Follows the files of the stack and returns the paths that they reach.
+    ///
+    /// # Errors
+    /// A file cannot be read, or compose cannot parse it.
+    pub fn reached(&self) -> Result<NamedFiles, Problem> {
+        self.run(Authors::Contained)
+    }
+
+    /// Has compose parse one file of the stack, without looking at what it names.
+    pub(crate) fn document(&self, file: &Path) -> Result<Value, Problem> {
+        let (part, mut texts) =
+            (Part { files: vec![file.to_owned()], ..Part::of_stack(&self.scope) }, Texts::new());
+        if let Parsing::Failed(_) = self.load_documents(std::slice::from_ref(&part), &mut texts)? {
+            // A variable may be required and not set.
+            self.load_documents(&[Part { has_own_variables: true, ..part }], &mut texts)?;
+        }
+        texts
+            .into_values()
+            .flatten()
+            .last()
+            .ok_or_else(|| inconclusive(&self.scope, "compose cannot parse them"))
+    }
+
+    /// Follows the files. Those of trusted authors are followed only as far as compose parses them.
+    fn run(&self, authors: Authors) -> Result<NamedFiles, Problem> {
+        let (mut found, mut texts, mut seen) =
+            (NamedFiles::default(), Texts::new(), BTreeSet::new());
+        let first = Part::of_stack(&self.scope);
+        self.reach(&first, ".env", "", &mut found);
+        let mut open = vec![first];
+        while !open.is_empty() {
+            found.refuse_special()?;
+            if let Parsing::Failed(copy) = self.load_documents(&open, &mut texts)? {
+                if authors == Authors::Contained {
+                    return Err(self.unparsed(&copy)?);
+                }
+                (self.on_lead)(Lead::Unknown);
+                return Ok(found);
+            }
+            for part in std::mem::take(&mut open) {
+                if seen.insert(part.clone()) {
+                    open.extend(self.follow(&part, &texts, &mut found));
+                }
+                if seen.len() + open.len() > PARTS_MAX {
+                    return Err(inconclusive(&self.scope, "they lead to too many others"));
+                }
+            }
+        }
+        found.refuse_special()?;
+        Ok(found)
+    }
+
+    /// Records the files that `part` names, and returns its includes and templates.
+    fn follow(&self, part: &Part, texts: &Texts, found: &mut NamedFiles) -> Vec<Part> {
+        let mut next = Vec::new();
+        let known = part.files.iter().map(|file| (file.clone(), part.has_own_variables));
+        for document in known.filter_map(|key| texts.get(&key)).flatten() {
+            for (name, service) in document["services"].as_object().into_iter().flatten() {
+                let user = match &part.template {
+                    None => name,
+                    Some((used, user)) if used == name => user,
+                    Some(_) => continue,
+                };
+                for key in ["env_file", "label_file"] {
+                    for file in paths(&service[key]) {
+                        self.reach(part, &file, user, found);
+                    }
+                }
+                next.extend(self.template(part, &service["extends"], user, found));
+            }
+            for include in document["include"].as_array().into_iter().flatten() {
+                next.push(self.included(part, include, found));
+            }
+        }
+        next
+    }
+
+    /// The parts that may hold the template of a service: the same files, or another file.
+    fn template(
+        &self,
+        part: &Part,
+        extends: &Value,
+        user: &str,
+        found: &mut NamedFiles,
+    ) -> Vec<Part> {
+        let Some(used) = extends.as_str().or(extends["service"].as_str()) else {
+            return Vec::new();
+        };
+        if part.has_own_variables && used.contains('$') {
+            (self.on_lead)(Lead::Unknown);
+        }
+        let template = Some((plain(used), user.to_owned()));
+        let Some(file) = extends["file"].as_str() else {
+            return vec![Part { template, ..part.clone() }];
+        };
+        let files = self.reach(part, &plain(file), user, found).into_iter();
+        let parts = files.map(|file| Part {
+            folder: file.parent().map(Path::to_path_buf).unwrap_or_default(),
+            files: vec![file],
+            template: template.clone(),
+            ..part.clone()
+        });
+        parts.collect()
+    }
+
+    /// The part for one include. Its files count as needed by all services.
+    fn included(&self, part: &Part, include: &Value, found: &mut NamedFiles) -> Part {
+        let names = paths(include).into_iter();
+        let files: Vec<PathBuf> =
+            names.flat_map(|file| self.reach(part, &file, "", found)).collect();
+        let beside = files.first().and_then(|file| file.parent()).unwrap_or(&part.folder);
+        let folder = match include["project_directory"].as_str().map(plain) {
+            Some(folder) => {
+                self.reach(part, &folder, "", found);
+                normal(&part.folder.join(folder))
+            }
+            None => beside.to_path_buf(),
+        };
+        let env_files = paths(&include["env_file"]);
+        let mut inner =
+            Part { files, folder, has_own_variables: true, env_files: Vec::new(), template: None };
+        inner.env_files = match env_files.is_empty() {
+            true => self.reach(&inner, ".env", "", found),
+            false => env_files.iter().flat_map(|file| self.reach(part, file, "", found)).collect(),
+        };
+        // Duplicates are dropped so that the survey of files that include each other ends.
+        inner.env_files.retain(|file| !part.env_files.contains(file));
+        inner.env_files.extend_from_slice(&part.env_files);
+        let is_alike = env_files.is_empty()
+            && (inner.folder == self.scope.directory || !inner.folder.join(".env").exists());
+        inner.has_own_variables = part.has_own_variables || !is_alike;
+        inner
+    }
+
+    /// Records the paths that `name` may refer to, and returns those that are files. There can be
+    /// several, because versions of compose differ in the base of a relative path.
+    fn reach(&self, part: &Part, name: &str, user: &str, found: &mut NamedFiles) -> Vec<PathBuf> {
+        // Compose does not reveal the value of such a name. It counts as reaching `/`, and the
+        // survey goes on with a best guess.
+        let is_guess = part.has_own_variables && name.contains('$');
+        let guess = if is_guess { interpolated(name, &part.variables(&self.scope)) } else { None };
+        let name = guess.as_deref().unwrap_or(name);
+        let mut outside = Vec::new();
+        let beside = part.files.iter().filter_map(|file| file.parent());
+        let folders = beside.chain([part.folder.as_path(), &self.scope.directory]);
+        let mut places: BTreeSet<PathBuf> =
+            folders.map(|folder| normal(&folder.join(name))).collect();
+        // An absolute path reaches the kernel unchanged, and that follows a link before `..`.
+        places.extend(name.starts_with('/').then(|| PathBuf::from(name)));
+        if let Some(rest) = name.strip_prefix('~') {
+            let home = self.scope.home.clone().unwrap_or_else(home);
+            places.insert(normal(&home.join(rest.trim_start_matches('/'))));
+        }
+        let mut existing = Vec::new();
+        for place in places.into_iter().filter(|place| place != Path::new("/dev/null")) {
+            (self.on_lead)(Lead::To(&place));
+            found.files.entry(place.clone()).or_default().insert(user.to_owned());
+            match fs::canonicalize(&place) {
+                Ok(end) => {
+                    outside.extend((!end.starts_with(&self.root)).then_some(end));
+                    existing.extend(place.is_file().then_some(place));
+                }
+                // The file may be created later.
+                Err(_) if Path::new(name).is_absolute() => outside.push(real(&place)),
+                Err(_) => {}
+            }
+        }
+        if is_guess {
+            (self.on_lead)(Lead::Unknown);
+            outside = vec![PathBuf::from("/")];
+        }
+        for path in outside {
+            let path = path.to_string_lossy().into_owned();
+            found.outside.entry(user.to_owned()).or_default().insert(path);
+        }
+        existing
+    }
+
+    /// Lets compose parse the files of `parts` that are not in `texts`.
+    fn load_documents(&self, parts: &[Part], texts: &mut Texts) -> Result<Parsing, Problem> {
+        let mut yaml = format!("{}\nservices: {{one: {{image: one}}}}\n", self.name_line());
+        let mut keys = Vec::new();
+        for part in parts {
+            for file in &part.files {
+                let key = (file.clone(), part.has_own_variables);
+                if texts.contains_key(&key) {
+                    continue;
+                }
+                texts.insert(key.clone(), Vec::new());
+                let text = read_bounded(file, BYTES_MAX).map_err(|why| {
+                    inconclusive(&self.scope, &format!("{}: {why}", file.display()))
+                })?;
+                let text = decode(&text);
+                if text.contains("%TAG !") {
+                    return Err(inconclusive(&self.scope, "they rename YAML tags with %TAG"));
+                }
+                let text = if part.has_own_variables { escape_dollars(&text) } else { text };
+                for document in documents(&text) {
+                    yaml.push_str(&format!("{KEY_PREFIX}{}:\n -\n{document}\n", keys.len()));
+                    keys.push(key.clone());
+                }
+            }
+        }
+        if keys.is_empty() {
+            return Ok(Parsing::Done);
+        }
+        let copy = TempFile::write(self.temp, "texts.yaml", yaml.as_bytes())?;
+        let output = self.run_config(&copy)?;
+        for (number, key) in keys.into_iter().enumerate() {
+            let Some(parsed) = output[format!("{KEY_PREFIX}{number}")].as_array() else {
+                return Ok(Parsing::Failed(copy));
+            };
+            // Paths may contain the name of the project, which `name_line` can miss.
+            let has_other_name =
+                |it: &Value| it["name"].is_string() && it["name"] != output["name"];
+            let may_name = self.scope.project.is_none() && self.scope.files.contains(&key.0);
+            if may_name && parsed.iter().any(has_other_name) {
+                (self.on_lead)(Lead::Unknown);
+            }
+            texts.entry(key).or_default().extend(parsed.iter().cloned());
+        }
+        Ok(Parsing::Done)
+    }
+
+    /// The stack's `name:` line, unless the scope names the project. Paths may contain the name.
+    fn name_line(&self) -> String {
+        let mut files = self.scope.files.iter().rev().filter(|_| self.scope.project.is_none());
+        let line = files.find_map(|file| {
+            let text = decode(&read_bounded(file, BYTES_MAX).ok()?);
+            text.lines()
+                .find(|line| line.starts_with("name: ") && !line.contains(['*', '&', '|', '>']))
+                .map(str::to_owned)
+        });
+        line.unwrap_or_default()
+    }
+
+    /// Says why compose has rejected a copy, as far as that can be told without quoting it.
+    fn unparsed(&self, copy: &TempFile) -> Result<Problem, Problem> {
+        Ok(match required_in_copy(self.compose, &self.scope, &self.scope_of(copy), self.temp)? {
+            Some(unset) => Problem::setup(Cause::ComposeUntold, &unset.message, &unset.resolution),
+            None => inconclusive(&self.scope, "compose cannot parse them one by one"),
+        })
+    }
+
+    fn scope_of(&self, copy: &TempFile) -> Scope {
+        Scope { files: vec![copy.path.clone()], profiles: Vec::new(), ..self.scope.clone() }
+    }
+
+    /// Runs `docker compose config` on a copy. Returns null if compose rejects it.
+    fn run_config(&self, copy: &TempFile) -> Result<Value, Problem> {
+        match self.compose.config(&self.scope_of(copy), DEADLINE) {
+            Ok((output, _)) => Ok(serde_json::from_slice(&output).unwrap_or_default()),
+            Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
+            // The error is dropped because it may quote a value of an env file.
+            Err(_) => Ok(Value::Null),
+        }
+    }
+}
+
+fn inconclusive(scope: &Scope, why: &str) -> Problem {
+    let files: Vec<String> = scope.files.iter().map(|file| file.display().to_string()).collect();
+    Problem::setup(
+        Cause::ComposeUntold,
+        format!("cannot tell which files {} lead to: {why}", files.join(", ")),
+        "see whether `docker compose config` accepts them; if so, use simpler YAML",
+    )
+}

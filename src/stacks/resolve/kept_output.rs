@@ -1,0 +1,98 @@
+//! `env_check_every`: the daemon keeps the output of `env_command` in memory, since secret managers
+//! count requests.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::Resolver;
+use crate::clients::Clients;
+use crate::clients::process_cache::EnvOutput;
+use crate::config::Service;
+use crate::problem::{Cause, Problem};
+use crate::state::{History, StateDir};
+use crate::sys::mutex::locked;
+use crate::sys::path::normal;
+use crate::sys::sha256::sha256;
+
+/// Returns the kept output if it still holds, else the result of `ask`.
+pub(super) fn or_ask(
+    service: &Service,
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+    ask: impl FnOnce() -> Result<Vec<u8>, Problem>,
+) -> Result<Vec<u8>, Problem> {
+    let Some(cache) = clients
+        .process_cache()
+        .filter(|_| !service.env_check_every.is_zero() && service.may_run_scripts())
+    else {
+        return ask();
+    };
+    let (name, commit, now) =
+        (service.name.to_string(), resolver.revision.commit.id.clone(), clients.clock.monotonic());
+    let oldest = now
+        .saturating_sub(service.env_check_every)
+        .max(clients.round.requested_at().unwrap_or_default());
+    let kept = locked(&cache.env_outputs).get(&name).cloned();
+    // A sync of another process leaves the hash of its output with the model, or its failure in the history.
+    let state = StateDir::at(&resolver.state_dir);
+    let resolved_with = state.cached(&name, 0).and_then(|model| model.env_sha256);
+    let error = History::read_status(&state, &name).ok().and_then(|history| history.last?.error);
+    let has_failed = error.is_some_and(|error| error.reason == Cause::EnvCommand.key());
+    let holds = |kept: &EnvOutput| {
+        kept.command == service.env_command
+            && !has_failed
+            && kept.asked >= oldest
+            && (resolved_with == kept.resolved_with || resolved_with == Some(sha256(&kept.text)))
+            && (kept.commit == commit || !is_touched(service, resolver, &kept.commit))
+    };
+    let output = match kept.filter(holds) {
+        Some(kept) => EnvOutput { commit, resolved_with, ..kept },
+        None => {
+            let (command, text) = (service.env_command.clone(), ask()?);
+            clients.round.asked_for_secrets.borrow_mut().insert(name.clone());
+            EnvOutput { command, commit, resolved_with, asked: now, text }
+        }
+    };
+    let mut all = locked(&cache.env_outputs);
+    all.retain(|name, _| resolver.all_services().iter().any(|it| it.name.as_str() == name));
+    all.insert(name, output.clone());
+    Ok(output.text)
+}
+
+/// Forgets the output of a service if it is older than this pass. Returns true if so.
+pub fn discard(service: &str, resolver: &Resolver<'_>, clients: &Clients<'_>) -> bool {
+    let is_fresh = clients.round.asked_for_secrets.borrow().contains(service);
+    let cache = clients.process_cache().filter(|_| !is_fresh);
+    let was_kept = cache.is_some_and(|cache| locked(&cache.env_outputs).remove(service).is_some());
+    if was_kept {
+        resolver.memory.env_outputs.borrow_mut().remove(service);
+    }
+    was_kept
+}
+
+/// Returns true if the target may differ from an `earlier` commit in the folder of a stack, in what the
+/// stack uses, or in a file that the command names.
+fn is_touched(service: &Service, resolver: &Resolver<'_>, earlier: &str) -> bool {
+    let words = service
+        .env_command
+        .iter()
+        .flat_map(|it| it.split([' ', '=', ';', '<', '|', '"', '\'']).chain([it.as_str()]));
+    let folders = service.stacks.iter().flatten().filter_map(|file| file.parent());
+    let named = words
+        .filter(|it| !it.is_empty() && *it != ".")
+        .map(Path::new)
+        .chain(folders)
+        .map(|it| normal(&resolver.git.base().join(it)));
+    let mut paths: BTreeSet<String> = named
+        .filter(|it| it.is_relative() && !it.starts_with(".."))
+        .map(|it| it.display().to_string())
+        .collect();
+    let state = StateDir::at(&resolver.state_dir);
+    for cached in
+        (0..service.stacks.len()).filter_map(|index| state.cached(service.name.as_str(), index))
+    {
+        paths.extend(cached.tracked.into_keys().chain(cached.footprint.whole));
+    }
+    paths.contains("")
+        || resolver.git.differ_in((earlier, &resolver.revision.commit.id), &paths).unwrap_or(true)
+}

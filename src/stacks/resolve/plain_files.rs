@@ -1,0 +1,264 @@
+//! Puts the plain text of a stack's encrypted env files into the export, for as long as compose
+//! resolves that stack. Other stacks and scripts share the export, and see the commit as it is.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::Resolver;
+use super::decrypt::{Use, decrypt, settings_hash};
+use super::env_file::{BYTES_MAX, Env};
+use super::export::{Export, needed};
+use super::sealed_mounts::SealedMounts;
+use super::spec::StackSpec;
+use crate::clients::Clients;
+use crate::config::Service;
+use crate::git::EntryKind;
+use crate::problem::foreign::decrypt::sops_format;
+use crate::problem::{Cause, Problem, Trouble};
+use crate::state::Resolved;
+use crate::sys::files::Files;
+use crate::sys::fs::{replace, text_or_empty};
+use crate::sys::path::{is_yaml, normal};
+use crate::sys::temp::TempDir;
+
+/// The decrypted files of one stack. The export has the ciphertext again when this is dropped.
+pub struct PlainFiles<'a> {
+    service: &'a Service,
+    resolver: &'a Resolver<'a>,
+    clients: &'a Clients<'a>,
+    /// The encrypted files that compose may read, each with the problem that kept it encrypted.
+    encrypted: BTreeMap<String, Option<Problem>>,
+    /// The encrypted files that stand for an `.env`, by the path of that.
+    stand_ins: BTreeMap<PathBuf, String>,
+    /// The files of the commit that the command names, such as a script.
+    scripts: BTreeSet<String>,
+    /// The replaced entries of the export, by their paths in the commit.
+    swaps: BTreeMap<PathBuf, Swap>,
+}
+
+impl<'a> PlainFiles<'a> {
+    /// Decrypts the files that compose may read for a stack. A file that stays encrypted is an
+    /// error only in [`PlainFiles::conclude`], since it may belong to an inactive profile.
+    ///
+    /// # Errors
+    /// The export cannot be written, an `encrypted_env` is no file of the commit, or renew is asked
+    /// to stop.
+    pub fn lay_out(
+        service: &'a Service,
+        spec: &StackSpec,
+        env: &Env,
+        resolver: &'a Resolver<'a>,
+        clients: &'a Clients<'a>,
+    ) -> Result<PlainFiles<'a>, Problem> {
+        let (encrypted, stand_ins, scripts, swaps) = Default::default();
+        let mut plain =
+            PlainFiles { service, resolver, clients, encrypted, stand_ins, scripts, swaps };
+        if service.decrypt_command.is_empty() {
+            return Ok(plain);
+        }
+        let export = resolver.export()?;
+        // The variables of `.env` may name the other files, and so may those of an included project.
+        plain.open(export, &spec.folder().join(".env"))?;
+        spec.variable_files.iter().try_for_each(|file| plain.open(export, &file.path))?;
+        loop {
+            let named = match plain.named_by(export, spec, env) {
+                Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+                // Resolving the stack meets the same problem.
+                named => named.unwrap_or_default(),
+            };
+            let n_swaps = plain.swaps.len();
+            named.iter().try_for_each(|path| plain.open(export, path))?;
+            let may_include = named.iter().any(is_yaml);
+            if plain.swaps.len() == n_swaps || !may_include {
+                break;
+            }
+        }
+        let words = service.decrypt_command.iter().filter(|_| !plain.is_empty());
+        let paths = words.map(|word| normal(&resolver.git.base().join(word)));
+        let relative = paths.filter(|path| path.is_relative());
+        plain.scripts = relative.filter_map(|path| file_at(export, &path)).collect();
+        Ok(plain)
+    }
+
+    /// Returns true if nothing can be decrypted for the stack.
+    pub fn is_empty(&self) -> bool {
+        self.encrypted.is_empty() && !self.service.decrypt_files
+    }
+
+    /// Returns true if the stack names an encrypted env file.
+    pub fn has_env_files(&self) -> bool {
+        !self.encrypted.is_empty()
+    }
+
+    /// The sealed files that containers mount.
+    pub fn mounts(&self) -> SealedMounts<'a> {
+        SealedMounts { service: self.service, resolver: self.resolver, clients: self.clients }
+    }
+
+    /// Adds the inputs of the decryption to the `result` of resolving the stack.
+    ///
+    /// # Errors
+    /// Compose needed a file that could not be decrypted, or `result` is an error.
+    pub fn conclude(&self, result: Result<Resolved, Problem>) -> Result<Resolved, Problem> {
+        let result = result.map_err(|problem| self.with_real_names(problem));
+        let mut failures = self.encrypted.iter().filter_map(|(file, failure)| match &result {
+            Ok(resolved) => failure.as_ref().filter(|_| resolved.tracked.contains_key(file)),
+            Err(problem) => failure.as_ref().filter(|_| problem.trouble != Trouble::Interrupted),
+        });
+        if let Some(first) = failures.next() {
+            // If compose has failed, any of the files may be the cause, or none.
+            let other = result.as_ref().err().filter(|it| it.cause != Cause::EncryptedValue);
+            let all = [first].into_iter().chain(failures).chain(other);
+            let messages: Vec<&str> = all.map(|problem| problem.message.as_str()).collect();
+            return Err(first.clone().with_message(messages.join("; ")));
+        }
+        let mut resolved = Resolved { decryption: settings_hash(self.service), ..result? };
+        let decrypted = self.encrypted.iter().filter(|(_, failure)| failure.is_none());
+        resolved.decrypted = decrypted.map(|(file, _)| file.clone()).collect();
+        self.mounts().enter(&mut resolved)?;
+        if self.resolver.repository.is_some() {
+            self.mounts().store(&resolved)?;
+        }
+        if !resolved.decrypted.is_empty() {
+            let inputs = &resolved.decrypted | &self.scripts;
+            resolved.tracked.extend(self.resolver.export()?.object_ids(&inputs));
+        }
+        Ok(resolved)
+    }
+
+    /// Where compose finds fault with an `.env`, names the file that stands for it.
+    fn with_real_names(&self, mut problem: Problem) -> Problem {
+        let named = |path: &Path| format!("{}:", self.resolver.git.top().join(path).display());
+        for (dotenv, file) in &self.stand_ins {
+            problem.message = problem.message.replace(&named(dotenv), &named(Path::new(file)));
+        }
+        problem
+    }
+
+    /// The paths in the repository that the compose files name, existing or not.
+    fn named_by(
+        &self,
+        export: &Export,
+        spec: &StackSpec,
+        env: &Env,
+    ) -> Result<Vec<PathBuf>, Problem> {
+        let resolver = self.resolver;
+        let copy = env.copy_below(resolver.temp())?;
+        let scope = resolver.scope(export, spec, copy.as_ref())?;
+        let (_, surveyed) = resolver.prepare_inputs(export, spec, &scope)?;
+        let paths = surveyed.all.iter().map(|path| export.surroundings().without_alias(path));
+        Ok(paths.filter_map(|path| resolver.git.inside(&path).map(PathBuf::from)).collect())
+    }
+
+    /// Makes `path` lead to plain text, if it leads to an encrypted file or to an `.env` for which
+    /// one stands.
+    fn open(&mut self, export: &Export, path: &Path) -> Result<(), Problem> {
+        let folder = path.parent().and_then(|folder| export.links().inside(folder).ok());
+        let start = folder.zip(path.file_name()).map(|(folder, name)| folder.join(name));
+        for dotenv in start.into_iter().chain(export.links().inside(path).ok()) {
+            if let Some(file) = self.stand_in_for(export, &dotenv)? {
+                self.decrypt(export, &file)?;
+                self.stand_ins.insert(dotenv.clone(), file.clone());
+                // Through a link, compose opens the file itself, which so counts as its input.
+                let target = export.root().join(&file);
+                return self.swap(export, &dotenv, &|place| Files::OWN.link(&target, place));
+            }
+        }
+        match file_at(export, path) {
+            Some(file) if has_marks(&export.root().join(&file)) => self.decrypt(export, &file),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// The file that `encrypted_env` names beside `path`, if that is an `.env`.
+    fn stand_in_for(&self, export: &Export, path: &Path) -> Result<Option<String>, Problem> {
+        let name = self.service.encrypted_env.as_ref().filter(|_| path.ends_with(".env"));
+        let Some(sought) = name.map(|name| path.with_file_name(name)) else { return Ok(None) };
+        let shown = sought.to_string_lossy();
+        if export.entry(&shown).is_none() {
+            return Ok(None);
+        }
+        needed::supply(export, self.resolver.git, &BTreeSet::from([export.root().join(&sought)]))?;
+        file_at(export, &sought).map(Some).ok_or_else(|| {
+            Problem::setup(
+                Cause::NotAFile,
+                format!("{shown}, which encrypted_env names, leads to no file of the commit"),
+                "push the encrypted file itself; until then the last good target stays in use",
+            )
+        })
+    }
+
+    fn decrypt(&mut self, export: &Export, file: &str) -> Result<(), Problem> {
+        if self.encrypted.contains_key(file) {
+            return Ok(());
+        }
+        let failure =
+            match decrypt(self.service, (file, Use::Variables), self.resolver, self.clients) {
+                Ok(plain) => {
+                    self.swap(export, Path::new(file), &|place| replace(place, &plain))?;
+                    None
+                }
+                Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+                Err(problem) => Some(problem),
+            };
+        self.encrypted.insert(file.to_owned(), failure);
+        Ok(())
+    }
+
+    /// Lets `write` replace the entry at `path`, unless that is settled already.
+    fn swap(&mut self, export: &Export, path: &Path, write: &Writer<'_>) -> Result<(), Problem> {
+        if self.swaps.contains_key(path) || self.encrypted.contains_key(&*path.to_string_lossy()) {
+            return Ok(());
+        }
+        let swap = Swap::make(export, path, write).map_err(|cause| {
+            let message = format!("cannot write below {}: {cause}", self.resolver.temp().display());
+            Problem::setup(Cause::Export, message, "free space there, or make it writable")
+        })?;
+        self.swaps.insert(path.to_path_buf(), swap);
+        Ok(())
+    }
+}
+
+/// The file of the commit at which `path` ends. Only such a file may be replaced: any other path
+/// of the export may lead into the working tree.
+fn file_at(export: &Export, path: &Path) -> Option<String> {
+    let end = export.links().inside(path).ok()?;
+    let entry = export.entry(end.to_str()?)?;
+    matches!(entry.kind, EntryKind::File | EntryKind::Program).then(|| entry.path.to_owned())
+}
+
+fn has_marks(file: &Path) -> bool {
+    sops_format(&text_or_empty(file, BYTES_MAX)).is_some()
+}
+
+/// Creates an entry at a path.
+type Writer<'w> = dyn Fn(&Path) -> io::Result<()> + 'w;
+
+/// A replaced entry of the export. The original, if there is one, returns when this is dropped.
+struct Swap {
+    place: PathBuf,
+    original: PathBuf,
+    _shelf: TempDir,
+}
+
+impl Swap {
+    fn make(export: &Export, path: &Path, write: &Writer<'_>) -> io::Result<Swap> {
+        let shelf = TempDir::create_in(&export.surroundings().place(Path::new("/")))?;
+        let (place, original) = (export.root().join(path), shelf.path().join("original"));
+        if place.symlink_metadata().is_ok() {
+            Files::OWN.rename(&place, &original)?;
+        }
+        let swap = Swap { place, original, _shelf: shelf };
+        write(&swap.place)?;
+        Ok(swap)
+    }
+}
+
+impl Drop for Swap {
+    fn drop(&mut self) {
+        // After a failure the plain text still goes with the export, at the end of the pass.
+        let _ = Files::OWN.remove(&self.place);
+        let _ = Files::OWN.rename(&self.original, &self.place);
+    }
+}

@@ -1,0 +1,157 @@
+//! Finds what a commit contributes to the images that are built from it. Builds nothing, and
+//! refuses nothing: a stack resolves even if its build would fail.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::export::Export;
+use super::export::selection::FILE_BYTES_MAX;
+use super::inputs::mounted::in_tree;
+use crate::docker::dockerfile::Dockerfile;
+use crate::docker::reference::is_same_name;
+use crate::git::Git;
+use crate::problem::Problem;
+use crate::stacks::model::build::{
+    BuildContext, CONTEXT, DOCKERFILE, MORE_CONTEXTS, OWN_IGNORE, Section, context_part,
+};
+use crate::stacks::model::opened::Delivery;
+use crate::stacks::model::{Model, opened};
+use crate::state::Recipe;
+use crate::sys::fs::text_or_empty;
+use crate::sys::sha256::sha256;
+
+/// The recipe of each compose service that is built.
+///
+/// # Errors
+/// Fails if a Dockerfile cannot be exported.
+pub(super) fn of_model(
+    git: &Git<'_>,
+    export: &Export,
+    model: Model<'_>,
+) -> Result<BTreeMap<String, Recipe>, Problem> {
+    let mut recipes = BTreeMap::new();
+    for (name, service) in model.services() {
+        let Some(section) = Section::of(service) else { continue };
+        let recipe = Recipe { tags: section.tags().collect(), ..Recipe::default() };
+        let mut draft = Draft { git, export, model, recipe };
+        draft.add_settings(section, &service["platform"]);
+        // They are no part of the image, but the stack depends on whether they are sealed.
+        for secret in opened::uses(model, name).iter().filter(|it| it.delivery == Delivery::Build) {
+            in_commit(git, export, secret.path.as_ref());
+        }
+        draft.add_context(CONTEXT.to_owned(), section.context());
+        for (name, context) in section.more_contexts() {
+            draft.add_context(context_part(name), context);
+        }
+        let text = draft.add_dockerfile(section)?;
+        draft.add_bases(section, &text);
+        recipes.insert(name.clone(), draft.recipe);
+    }
+    Ok(recipes)
+}
+
+/// The path and the object id of what the commit has at a path of the host, behind any links.
+pub fn in_commit(git: &Git<'_>, export: &Export, path: &Path) -> Option<(String, String)> {
+    let written = in_tree(path, git.top())?;
+    export.follow(&git.top().join(&written));
+    let end = export.links().inside(Path::new(&written)).ok()?.to_str()?.to_owned();
+    let id = if end.is_empty() { export.tree() } else { export.entry(&end)?.oid };
+    Some((end, id.to_owned()))
+}
+
+/// A recipe in the making.
+struct Draft<'a> {
+    git: &'a Git<'a>,
+    export: &'a Export,
+    model: Model<'a>,
+    recipe: Recipe,
+}
+
+impl Draft<'_> {
+    /// Adds the keys that name no source, as hashes: an argument may be secret.
+    fn add_settings(&mut self, section: Section<'_>, platform: &Value) {
+        let keys = section.0.as_object().into_iter().flatten().map(|(key, it)| (key.as_str(), it));
+        for (key, value) in keys.chain([("platform", platform)]) {
+            let names_source = [CONTEXT, MORE_CONTEXTS].contains(&key)
+                || key == DOCKERFILE && section.dockerfile().is_some();
+            if !names_source && !value.is_null() && !key.starts_with("x-") {
+                self.recipe.parts.insert(key.to_owned(), sha256(&value.to_string()));
+            }
+        }
+    }
+
+    fn add_context(&mut self, part: String, context: BuildContext) {
+        let text = match context {
+            BuildContext::Folder(folder) => return self.add_path(part, &folder),
+            BuildContext::Image(image) => {
+                self.recipe.bases.insert(image.clone());
+                image
+            }
+            BuildContext::Service(name) => {
+                let image = self.model.service(&name).map(|it| self.model.image(&name, it));
+                self.recipe.bases.extend(image);
+                name
+            }
+            BuildContext::Remote(address) => {
+                self.recipe.unfollowed.push(format!("the remote {part}"));
+                address
+            }
+        };
+        self.recipe.parts.insert(part, sha256(&text));
+    }
+
+    /// Adds a part by its object id, or else by its path.
+    fn add_path(&mut self, part: String, path: &Path) {
+        if !self.add_if_committed(&part, path) {
+            self.recipe.unfollowed.push(format!("{}, which is not in git", path.display()));
+            self.recipe.parts.insert(part, sha256(&*path.to_string_lossy()));
+        }
+    }
+
+    fn add_if_committed(&mut self, part: &str, path: &Path) -> bool {
+        let Some((path, id)) = in_commit(self.git, self.export, path) else { return false };
+        self.recipe.paths.insert(part.to_owned(), path);
+        self.recipe.parts.insert(part.to_owned(), id);
+        true
+    }
+
+    /// Adds the Dockerfile and the files that exclude parts of the context. Returns its text.
+    fn add_dockerfile(&mut self, section: Section<'_>) -> Result<String, Problem> {
+        if let BuildContext::Folder(folder) = section.context() {
+            // It may be a link out of the context.
+            self.add_if_committed("dockerignore", &folder.join(".dockerignore"));
+        }
+        let Some(path) = section.dockerfile() else {
+            return Ok(section.inline().unwrap_or_default());
+        };
+        // The builders take this spelling too.
+        let has_lower_case = path.ends_with("Dockerfile")
+            && in_commit(self.git, self.export, &path).is_none()
+            && self.add_if_committed(DOCKERFILE, &path.with_file_name("dockerfile"));
+        if !has_lower_case {
+            self.add_path(DOCKERFILE.to_owned(), &path);
+        }
+        let Some(path) = self.recipe.paths.get(DOCKERFILE).cloned() else {
+            return Ok(String::new());
+        };
+        let ignore = PathBuf::from(format!("{path}.dockerignore"));
+        self.add_if_committed(OWN_IGNORE, &self.git.top().join(ignore));
+        self.export.provide(self.git, &[self.git.top().join(&path)])?;
+        Ok(text_or_empty(&self.export.root().join(path), FILE_BYTES_MAX))
+    }
+
+    fn add_bases(&mut self, section: Section<'_>, text: &str) {
+        let dockerfile = Dockerfile::read(text, &section.arguments());
+        for base in dockerfile.bases(section.target().as_deref()) {
+            match base {
+                // A context of that name takes the place of the image.
+                Ok(image) if section.more_contexts().any(|(name, _)| is_same_name(name, image)) => {
+                }
+                Ok(image) => drop(self.recipe.bases.insert(image.to_owned())),
+                Err(written) => self.recipe.unfollowed.push(format!("the base image {written}")),
+            }
+        }
+    }
+}

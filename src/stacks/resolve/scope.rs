@@ -1,0 +1,58 @@
+//! The arguments with which compose reads a stack in the export.
+
+use super::export::Export;
+use super::spec::{StackSpec, env_files};
+use crate::config::VariableFile;
+use crate::docker::compose::{Scope, TempFile};
+use crate::git::{Commit, Git};
+use crate::problem::{Cause, Problem};
+use crate::stacks::source::target::short;
+
+/// Checks that the files of a stack are usable, and returns the arguments for compose.
+pub(super) fn in_export(
+    (git, commit): (&Git<'_>, &Commit),
+    export: &Export,
+    spec: &StackSpec,
+    env_copy: Option<&TempFile>,
+) -> Result<Scope, Problem> {
+    let directory = export.root().join(spec.folder());
+    let names: Vec<String> =
+        spec.files.iter().map(|file| file.to_string_lossy().into_owned()).collect();
+    export.check_inputs(git, names.iter())?;
+    for file in &spec.files {
+        export.links().inside(file)?;
+        if !export.root().join(file).is_file() {
+            return Err(Problem::setup(
+                Cause::ComposeFileMissing,
+                format!("commit {} has no file {}", short(&commit.id), file.display()),
+                "correct compose_files, or push the file",
+            ));
+        }
+    }
+    export.links().inside(&spec.folder().join(".env"))?;
+    for VariableFile { path, is_required } in &spec.variable_files {
+        export.links().inside(path)?;
+        if *is_required && !export.root().join(path).is_file() {
+            let message = format!("commit {} has no file {}", short(&commit.id), path.display());
+            return Err(Problem::setup(
+                Cause::EnvFileMissing,
+                message,
+                "correct variable_files, or push the file",
+            ));
+        }
+    }
+    let env_files = env_files(
+        spec.variables_in(export.root()),
+        &directory,
+        env_copy.map(|copy| copy.path.clone()),
+    );
+    Ok(Scope {
+        project: spec.project.clone(),
+        files: spec.files.iter().map(|file| export.root().join(file)).collect(),
+        env_files,
+        profiles: spec.profiles.clone(),
+        pwd: Some(spec.folder_in(git.top())),
+        directory,
+        ..Scope::default()
+    })
+}

@@ -1,0 +1,164 @@
+//! Finds the files of sops that containers get, and with `decrypt_files` opens them into the state
+//! directory. A file there is named by its content, so each release keeps its own.
+
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::Resolver;
+use super::decrypt::{Use, decrypt};
+use super::env_file::BYTES_MAX;
+use super::recipe::in_commit;
+use crate::clients::Clients;
+use crate::config::Service;
+use crate::git::{EntryKind, ending};
+use crate::problem::foreign::decrypt::{has_mac, sops_ending};
+use crate::problem::{Cause, Problem};
+use crate::stacks::model::opened::{Delivery, FileUse};
+use crate::stacks::model::{Model, opened};
+use crate::state::{Resolved, StateDir};
+use crate::sys::files::Files;
+use crate::sys::fs::{replace, text_or_empty};
+use crate::sys::sha256::sha256;
+use crate::sys::temp::TempDir;
+
+/// The sealed files of one resolved stack.
+pub struct SealedMounts<'a> {
+    pub service: &'a Service,
+    pub resolver: &'a Resolver<'a>,
+    pub clients: &'a Clients<'a>,
+}
+
+impl SealedMounts<'_> {
+    /// Enters them into a stack. Those that it has `decrypted` for compose are plain in the export.
+    pub fn enter(&self, resolved: &mut Resolved) -> Result<(), Problem> {
+        // Only renew may name such a place.
+        resolved.model = opened::without(&resolved.model);
+        for (name, file, usage) in self.find(resolved)? {
+            if self.service.decrypt_files {
+                let place = self.place(Model::new(&resolved.model).project(), &file)?;
+                opened::enter(&mut resolved.model, &usage.pointer, place.to_str());
+                resolved.decrypted.insert(file.clone());
+                resolved.opened.insert(file, place);
+            } else {
+                let files = resolved.sealed.entry(name).or_default();
+                let list = if usage.delivery == Delivery::Secret {
+                    &mut files.secrets
+                } else {
+                    &mut files.others
+                };
+                list.insert(file);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the plain texts that are missing.
+    pub fn store(&self, resolved: &Resolved) -> Result<(), Problem> {
+        for (file, place) in resolved.opened.iter().filter(|(_, place)| !place.is_file()) {
+            self.write(file, place, &self.plain(file)?).map_err(|cause| {
+                let message = format!(
+                    "cannot store the plain text of {file} in {}: {cause}",
+                    self.resolver.state_dir.display()
+                );
+                Problem::setup(
+                    Cause::StateWrite,
+                    message,
+                    "free space or make the state directory writable",
+                )
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Lists each use of a sealed file, with its compose service and its path in the commit.
+    fn find(&self, resolved: &Resolved) -> Result<Vec<(String, String, FileUse)>, Problem> {
+        let (git, export, model) =
+            (self.resolver.git, self.resolver.export()?, Model::new(&resolved.model));
+        let mut found = Vec::new();
+        for (name, _) in model.services() {
+            for usage in opened::uses(model, name) {
+                if let Some((file, _)) = in_commit(git, export, Path::new(&usage.path))
+                    && let Some(entry) = export.entry(&file)
+                    && matches!(entry.kind, EntryKind::File | EntryKind::Program)
+                {
+                    found.push((name.clone(), file, usage));
+                }
+            }
+        }
+        export
+            .provide(git, &Vec::from_iter(found.iter().map(|(_, file, _)| git.top().join(file))))?;
+        let mut sealed = Vec::new();
+        for (name, file, usage) in found {
+            if resolved.decrypted.contains(&file) || self.is_sealed(&file)? {
+                sealed.push((name, file, usage));
+            }
+        }
+        Ok(sealed)
+    }
+
+    /// Returns true for a file of sops. Fails for one that is to be opened, and too large for the export.
+    fn is_sealed(&self, file: &str) -> Result<bool, Problem> {
+        let export = self.resolver.export()?;
+        let Some(large) = export.entry(file).filter(|entry| entry.size > BYTES_MAX) else {
+            return Ok(sops_ending(&text_or_empty(&export.root().join(file), BYTES_MAX)).is_some());
+        };
+        let is_sealed = has_mac(&ending::read(self.resolver.git, large)?);
+        if is_sealed && self.service.decrypt_files {
+            return Err(Problem::setup(
+                Cause::EncryptedValue,
+                format!(
+                    "{file} is encrypted with sops, and larger than the 1 MiB that renew opens"
+                ),
+                "split the file, or keep its plain text outside git",
+            ));
+        }
+        Ok(is_sealed)
+    }
+
+    fn plain(&self, file: &str) -> Result<Vec<u8>, Problem> {
+        decrypt(self.service, (file, Use::Mount), self.resolver, self.clients)
+    }
+
+    fn place(&self, project: &str, file: &str) -> Result<PathBuf, Problem> {
+        let name = sha256(&format!(
+            "{project} {file} {} {}",
+            self.mode_in_git(file),
+            sha256(&self.plain(file)?)
+        ));
+        Ok(StateDir::at(&self.resolver.state_dir).opened().join(name))
+    }
+
+    fn mode_in_git(&self, file: &str) -> u32 {
+        let entry = self.resolver.export().ok().and_then(|export| export.entry(file));
+        if entry.is_some_and(|entry| entry.kind == EntryKind::Program) { 0o755 } else { 0o644 }
+    }
+
+    /// Gives the file the owner and the mode that the sealed one has in the working tree, or will get.
+    fn write(&self, file: &str, place: &Path, plain: &[u8]) -> io::Result<()> {
+        let (top, state) = (self.resolver.git.top(), StateDir::at(&self.resolver.state_dir));
+        let (mut mode, mut owner) = (self.mode_in_git(file), top.metadata()?);
+        if let Some(original) = top.join(file).symlink_metadata().ok().filter(|it| it.is_file()) {
+            mode = if original.mode() & 0o100 == mode & 0o100 {
+                original.mode() & 0o777
+            } else {
+                mode
+            };
+            owner = original;
+        }
+        // After lost state the engine may have made both paths, as open folders.
+        Files::OWN.create_private_dirs(&state.opened())?;
+        Files::OWN.set_mode(&state.opened(), 0o700)?;
+        let _ = Files::OWN.remove_dir(place);
+        Files::OWN.create_private_dirs(&state.temp())?;
+        let folder = TempDir::create_in(&state.temp())?;
+        let new = folder.path().join("plain");
+        replace(&new, plain)?;
+        Files::OWN.set_mode(&new, mode)?;
+        if crate::sys::env::effective_uid() == 0 {
+            Files::OWN.set_owner(&new, owner.uid(), owner.gid())?;
+        }
+        Files::OWN.rename(&new, place)?;
+        Files::OWN.sync_dir(&state.opened())
+    }
+}

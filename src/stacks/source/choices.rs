@@ -1,0 +1,320 @@
+//! Collects the facts from which the files of discovered folders are chosen: those of the target for a
+//! pass, and those of the working tree for `validate`.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::evidence::EngineEvidence;
+use super::open::open;
+use super::outlines::{entry_at, file_at};
+use crate::clients::Clients;
+use crate::config::default_files::{ENV, compose_files_among};
+use crate::config::discover::{Catalogue, Choice, Folder, InGit, NoEvidence, file_in, name_of};
+use crate::config::{Config, tree_top};
+use crate::git::{self, EntryKind, Git, Listing, Move, Tracked};
+use crate::problem::{Problem, Trouble};
+use crate::state::StateDir;
+use crate::sys::fs::{Stamp, real};
+use crate::sys::path::{is_yaml, normal};
+use crate::text::dotenv;
+
+/// The time limit for listing the index in `validate`.
+const GIT_DEADLINE: Duration = Duration::from_secs(60);
+
+/// The items of the `COMPOSE_FILE` in each folder that has one.
+type Lists = BTreeMap<String, Vec<String>>;
+
+/// A tree of git.
+pub(super) struct Snapshot<'a> {
+    pub id: &'a str,
+    pub listing: &'a Listing,
+    pub links: BTreeMap<String, PathBuf>,
+}
+
+/// Chooses files for the folders of a target.
+pub(super) struct Choices<'a> {
+    pub config: &'a Config,
+    pub git: &'a Git<'a>,
+    /// The moves that bring the working tree to the target, if they are known.
+    pub differences: Option<&'a [Move]>,
+    pub evidence: &'a EngineEvidence<'a>,
+    /// The catalogue of the last pass.
+    pub old: &'a Catalogue,
+}
+
+impl Choices<'_> {
+    /// Returns true if nothing on the host changes the stored choices. Starts no program.
+    pub fn are_current(&self) -> bool {
+        self.old.choices.iter().all(|(path, old)| {
+            let folder = self.config.folder(path);
+            folder.is_some_and(|it| it.choose(&old.in_git, old, self.evidence) == *old)
+        })
+    }
+
+    /// Chooses the files of each selected folder of the `target`.
+    ///
+    /// # Errors
+    /// Fails if git cannot read the target or the index.
+    pub fn of(&self, target: &Snapshot<'_>) -> Result<BTreeMap<String, Choice>, Problem> {
+        let paths = self.candidates(target);
+        let lists = self.lists(target, &paths)?;
+        let ignored = self.ignored_lists(&lists)?;
+        let index = LazyCell::new(|| git::tracked::list(self.git));
+        let mut choices = BTreeMap::new();
+        for path in &paths {
+            let Some(folder) = self.config.folder(path) else { continue };
+            let list = lists.get(path).cloned().unwrap_or_default();
+            let has = |name: &str| target.has_file(&self.git.base().join(file_in(path, name)));
+            let mut in_git = folder.in_git(list, &has);
+            for name in folder.sought(&in_git.compose_file).difference(&in_git.names) {
+                let file = folder.place(name);
+                if folder.has_say(name)
+                    && self.may_move(&file)
+                    && is_tracked(self.git, index.as_ref().map_err(Problem::clone)?, &file)
+                {
+                    in_git.leaving.insert(name.clone(), Stamp::of(&file));
+                }
+            }
+            let ignored = ignored.get(path).cloned().unwrap_or_default();
+            let before = earlier_choice(self.config, self.old, folder, ignored);
+            choices.insert(path.clone(), folder.choose(&in_git, &before, self.evidence));
+        }
+        Ok(choices)
+    }
+
+    /// Lets each folder that the target has renamed build on the choice of its former place.
+    pub fn follow_moves(&self, catalogue: &mut Catalogue) {
+        for (path, stack) in &mut catalogue.folders {
+            if !self.old.folders.contains_key(path)
+                && let Some(moved) = &stack.moved
+                && let Some(before) = self.old.choices.get(&moved.folder)
+                && let Some(choice) = catalogue.choices.get_mut(path)
+                && let Some(folder) = self.config.folder(path)
+            {
+                let again =
+                    folder.choose(&choice.in_git, &before.moved_from(&moved.folder), self.evidence);
+                if !again.files.is_empty() {
+                    stack.files.clone_from(&again.files);
+                    stack.flaw.clone_from(&again.flaw);
+                    *choice = again;
+                }
+            }
+        }
+    }
+
+    /// Returns false for a file that the target leaves in the working tree, even if the index has it.
+    fn may_move(&self, file: &Path) -> bool {
+        let Some(differences) = self.differences else { return true };
+        let ends = ends_of(file);
+        let mut moving = differences.iter().map(|it| self.git.top().join(&it.path));
+        moving.any(|path| ends.iter().any(|end| end.starts_with(&path)))
+    }
+
+    /// The selected folders that no written entry has, with an `.env` or a YAML file in or below them.
+    fn candidates(&self, target: &Snapshot<'_>) -> BTreeSet<String> {
+        let mut found = BTreeSet::new();
+        for entry in target.listing.entries().filter(|it| it.kind != EntryKind::LeftOut) {
+            let file = Path::new(entry.path);
+            if is_yaml(file) || file.ends_with(ENV) {
+                found.extend(file.ancestors().skip(1));
+            }
+        }
+        let claimed = self.config.written_folders();
+        let mut paths = BTreeSet::new();
+        for (path, _) in target.ways_to(&found) {
+            if let Ok(path) = path.strip_prefix(self.git.base())
+                && !claimed.contains(path)
+                && let Some(path) = path.to_str()
+                && self.config.folder(path).is_some()
+            {
+                paths.insert(path.to_owned());
+            }
+        }
+        paths
+    }
+
+    /// Reads the `.env` of some folders, with one git process for all.
+    fn lists(&self, tree: &Snapshot<'_>, folders: &BTreeSet<String>) -> Result<Lists, Problem> {
+        let mut files = BTreeMap::new();
+        for folder in folders {
+            let file = self.git.base().join(folder).join(ENV);
+            files.extend(file_at(&file, tree.listing, &tree.links).map(|entry| (folder, entry)));
+        }
+        let mut by_path = BTreeMap::new();
+        let mut binary = BTreeMap::new();
+        self.git.contents::<Problem>(
+            &Vec::from_iter(files.values().copied()),
+            |entry, content| {
+                if content.contains(&0) {
+                    binary.insert(entry.path, *entry);
+                }
+                by_path.insert(entry.path.to_owned(), items_in(content));
+                Ok(())
+            },
+        )?;
+        // A filter such as git-crypt makes text of these.
+        if !binary.is_empty() {
+            for (path, content) in git::filtered::contents(self.git, tree.id, &binary)? {
+                match content {
+                    Some(content) => by_path.insert(path, items_in(&content)),
+                    None => by_path.remove(&path),
+                };
+            }
+        }
+        let mut lists = Lists::new();
+        for (folder, entry) in files {
+            let last_known = self.old.choices.get(folder).map(|it| &it.in_git.compose_file);
+            if let Some(list) = by_path.get(entry.path).or(last_known).filter(|it| !it.is_empty()) {
+                lists.insert(folder.clone(), list.clone());
+            }
+        }
+        Ok(lists)
+    }
+
+    /// The lists at the last pass of a renew that followed none, since the first pass after an upgrade may
+    /// bring the commit that changes one. Where that is unknown, they are the `present` ones.
+    fn ignored_lists(&self, present: &Lists) -> Result<Lists, Problem> {
+        if present.is_empty() || !self.old.predates_choices() {
+            return Ok(present.clone());
+        }
+        let listing = match git::tree::list(self.git, &self.old.tree) {
+            Ok(listing) => listing,
+            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+            // The earlier tree may be gone for good, as after a new clone.
+            Err(_) => return Ok(present.clone()),
+        };
+        let links = self.git.links(&listing)?;
+        let tree = Snapshot { id: &self.old.tree, listing: &listing, links };
+        self.lists(&tree, &present.keys().cloned().collect())
+    }
+}
+
+impl Snapshot<'_> {
+    /// Each path that leads to one of these folders, with that folder. A folder for each host is often made
+    /// of links to shared stacks.
+    pub fn ways_to<'f>(&self, folders: &BTreeSet<&'f Path>) -> Vec<(PathBuf, &'f Path)> {
+        let mut ways = Vec::from_iter(folders.iter().map(|&path| (path.to_owned(), path)));
+        for (link, target) in &self.links {
+            let target = normal(&Path::new(link).with_file_name(target));
+            for &folder in folders {
+                if let Ok(below) = folder.strip_prefix(&target) {
+                    ways.push((normal(&Path::new(link).join(below)), folder));
+                }
+            }
+        }
+        ways
+    }
+
+    /// Returns true if it has a file or a link at a path. A linked `.env` is the file that it leads to.
+    fn has_file(&self, path: &Path) -> bool {
+        let entry = if path.ends_with(ENV) {
+            entry_at(path, self.listing, &self.links)
+        } else {
+            let folder = entry_at(&path.with_file_name(""), self.listing, &self.links);
+            let name = path.file_name().unwrap_or_default();
+            let place = folder.map_or(path.to_owned(), |it| Path::new(it.path).join(name));
+            self.listing.entry(&place.to_string_lossy())
+        };
+        entry.is_some_and(|it| !matches!(it.kind, EntryKind::Folder | EntryKind::Submodule))
+    }
+}
+
+/// Lists the stacks of the working tree, with the files that a pass would choose. Asks git and the engine
+/// only about a folder that has an override or a `COMPOSE_FILE`, and does without them if they fail.
+pub(crate) fn folders_in_working_tree(clients: &Clients<'_>, config: &Config) -> Catalogue {
+    let old = config.stored_folders().load().unwrap_or_default();
+    let evidence = EngineEvidence::new(clients, config);
+    let repository = LazyCell::new(|| {
+        let git = open(clients, config, GIT_DEADLINE).ok()?;
+        Some((git::tracked::list(&git).ok()?, git))
+    });
+    config.folders_on_disk(&|folder| {
+        let mut in_git = folder.as_checked_out(&|_| true);
+        if is_plain(&in_git) {
+            return folder.choose(&in_git, &Choice::default(), &NoEvidence);
+        }
+        // A folder of which git knows nothing is checked as it will be committed.
+        if let Some((index, git)) = &*repository
+            && is_tracked(git, index, &real(&folder.place("")))
+        {
+            let main = compose_files_among(|name| in_git.names.contains(name));
+            let main = main.first().map(|name| folder.place(name));
+            in_git = folder
+                .as_checked_out(&|it| main.as_deref() == Some(it) || is_tracked(git, index, it));
+        }
+        let before = earlier_choice(config, &old, folder, in_git.compose_file.clone());
+        folder.choose(&in_git, &before, &evidence)
+    })
+}
+
+/// Returns true for a folder with neither an override nor a `COMPOSE_FILE`.
+fn is_plain(in_git: &InGit) -> bool {
+    in_git.compose_file.is_empty() && compose_files_among(|it| in_git.names.contains(it)).len() < 2
+}
+
+/// The last choice for a folder. If none is stored, its stack may have run all the same: under an earlier
+/// renew, under a written entry, or before the catalogue was lost. It then goes on with the files that it
+/// had, whatever the `ignored` items of its `COMPOSE_FILE` were.
+fn earlier_choice(
+    config: &Config,
+    old: &Catalogue,
+    folder: Folder<'_>,
+    ignored: Vec<String>,
+) -> Choice {
+    if let Some(stored) = old.choices.get(folder.path) {
+        return stored.clone();
+    }
+    let model = StateDir::at(&config.state_dir).cached(&name_of(folder.path), 0);
+    let top = tree_top(folder.root);
+    let mut files = Vec::new();
+    for file in model.iter().flat_map(|it| it.files()) {
+        files.extend(top.join(file).strip_prefix(real(folder.root)).map(|it| folder.name_of(it)));
+    }
+    if let Some(model) = model
+        && files.iter().any(|name| !name.starts_with("../"))
+    {
+        let stamps = stamps_of(folder, &files, &model.untracked);
+        return Choice { stamps, ..Choice::regardless_of(ignored, files) };
+    }
+    if old.predates_choices() {
+        let files = old.folders.get(folder.path).map(|it| it.files.clone());
+        return Choice::regardless_of(ignored, files.unwrap_or_default());
+    }
+    Choice::default()
+}
+
+/// Finds the files of the host that gave a stack these `files`, among the `untracked` inputs of its model.
+fn stamps_of(
+    folder: Folder<'_>,
+    files: &[String],
+    untracked: &[(PathBuf, Stamp)],
+) -> BTreeMap<String, Stamp> {
+    let mut names = Vec::from_iter(files.iter().map(String::as_str));
+    // Other files than compose's own choice have come from a `COMPOSE_FILE`.
+    if names != compose_files_among(|name| names.contains(&name)) {
+        names.push(ENV);
+    }
+    let mut stamps = BTreeMap::new();
+    for (path, stamp) in untracked.iter().filter(|(_, stamp)| *stamp != Stamp::Absent) {
+        if let Some(&name) = names.iter().find(|name| real(&folder.place(name)) == real(path)) {
+            stamps.insert(name.to_owned(), stamp.clone());
+        }
+    }
+    stamps
+}
+
+/// Returns true if the index has a file of the working tree. Of a link it must have both ends.
+fn is_tracked(git: &Git<'_>, index: &Tracked, file: &Path) -> bool {
+    ends_of(file).iter().all(|end| git.inside(end).is_some_and(|path| index.has(path)))
+}
+
+/// The real place of a file, and the one that it leads to if it is a link.
+fn ends_of(file: &Path) -> [PathBuf; 2] {
+    [real(&file.with_file_name("")).join(file.file_name().unwrap_or_default()), real(file)]
+}
+
+fn items_in(env: &[u8]) -> Vec<String> {
+    dotenv::compose_files(&String::from_utf8_lossy(env))
+}

@@ -1,0 +1,87 @@
+//! Downloads the commit of the remote branch. A pass waits for that only briefly. The download then goes
+//! on outside the repository lock, while passes heal what was fetched before.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::repository::Repository;
+use crate::clients::Clients;
+use crate::clients::freshness::NoPrograms;
+use crate::git::{self, DOWNLOAD_MAX, Git};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::state::{StateDir, failed_download};
+use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::exec::{Exec, SystemExec};
+
+/// The time for which a pass waits for its download. An ordinary commit arrives well within it.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Fetches the branch, which is at `tip`. The caller holds the repository lock.
+///
+/// # Errors
+/// Fails with `downloading` while a download goes on. Otherwise as the last download has failed.
+pub(super) fn fetch(repository: &Repository<'_>, git: &Git<'_>, tip: &str) -> Result<(), Problem> {
+    let (Repository { clients, remote, branch, .. }, state) = (*repository, repository.state());
+    let slot = &clients.download;
+    slot.take().transpose()?;
+    if let Some(problem) = failed_download::resting(&state, tip, clients.clock.now())
+        && !clients.urgency.skips_backoff()
+    {
+        return Err(problem);
+    }
+    let lock = match state.lock_download() {
+        Ok(None) => return Err(under_way(remote, branch)),
+        Err(_) if !slot.is_idle() => return Err(under_way(remote, branch)),
+        // The fetch tells better what is wrong with the disk.
+        lock => lock.ok(),
+    };
+    let exec: Arc<dyn Exec> = match clients.process_cache() {
+        Some(_) => Arc::new(SystemExec::until(slot.cancel.clone())),
+        None => Arc::clone(&clients.exec),
+    };
+    let git = git.with_exec(NoPrograms::unobserved()).recorded_at(state.running_download());
+    let names = [remote, branch, tip].map(str::to_owned);
+    slot.start(move || {
+        let (_lock, [remote, branch, tip]) = (lock, names);
+        let fetched = git::fetch::remote_branch(&git.with_exec(exec.as_ref()), &remote, &branch);
+        count(&state, &tip, &fetched);
+        fetched
+    })?;
+    slot.wait(PATIENCE);
+    slot.take().unwrap_or_else(|| Err(under_way(remote, branch)))
+}
+
+/// Notes a result for the back-off. A failure that a repair mends, or that comes before any data, does
+/// not count.
+fn count(state: &StateDir, tip: &str, fetched: &Result<(), Problem>) {
+    let failure = fetched.as_ref().err();
+    if failure
+        .is_none_or(|it| matches!(it.cause, Cause::GitFetch | Cause::GitTimeout | Cause::GitFailed))
+        && let Err(problem) =
+            failed_download::record(state, tip, failure, SystemClock::default().now())
+    {
+        log::debug!("{problem}");
+    }
+}
+
+fn under_way(remote: &str, branch: &str) -> Problem {
+    let message = format!("a new commit of {branch} is still being downloaded from {remote}");
+    let resolution = "nothing is needed: it is deployed when it has arrived, and healing goes on";
+    Problem::new(Trouble::Busy, Cause::Downloading, message, resolution)
+}
+
+/// Waits for the download that a pass outside the daemon has met. Returns true if another pass is due.
+/// The download of another process is awaited only by a person: cron would pile up its runs.
+pub(crate) fn await_end(clients: &Clients<'_>, state: &StateDir) -> bool {
+    let is_own = !clients.download.is_idle();
+    if !clients.awaits_download.get() || !is_own && !clients.urgency.skips_backoff() {
+        return false;
+    }
+    log::info!("waiting for the download of the new commit");
+    if is_own {
+        while !clients.download.wait(DOWNLOAD_MAX) {}
+    } else {
+        state.await_download(DOWNLOAD_MAX, (clients.clock, &clients.cancel));
+    }
+    !clients.cancel.is_set()
+}

@@ -1,0 +1,116 @@
+//! Asks the engine which compose files containers were made with, and which paths they can write. It is
+//! asked once, and only if a discovered folder has a file that git lacks.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use chrono::{DateTime, Utc};
+
+use crate::clients::Clients;
+use crate::config::Config;
+use crate::config::discover::{Evidence, name_of};
+use crate::docker::engine::{Container, Engine};
+use crate::problem::Problem;
+use crate::state::StateDir;
+use crate::sys::fs::real;
+use crate::sys::path::follow_links;
+
+/// The containers of the host as evidence.
+pub(super) struct EngineEvidence<'a> {
+    clients: &'a Clients<'a>,
+    config: &'a Config,
+    answers: OnceCell<Result<Answers, Problem>>,
+}
+
+struct Answers {
+    containers: Vec<Container>,
+    /// The real paths of all writable mounts, with the names of their containers.
+    written: BTreeMap<PathBuf, BTreeSet<String>>,
+}
+
+impl<'a> EngineEvidence<'a> {
+    pub fn new(clients: &'a Clients<'a>, config: &'a Config) -> Self {
+        EngineEvidence { clients, config, answers: OnceCell::new() }
+    }
+
+    /// Checks that runs may build on the answers. Without an engine they may, since they change nothing.
+    ///
+    /// # Errors
+    /// Fails if the engine is there, and has failed a request.
+    pub fn check(&self) -> Result<(), Problem> {
+        match self.answers.get() {
+            Some(Err(problem)) => Err(problem.clone()),
+            Some(Ok(_)) | None => Ok(()),
+        }
+    }
+
+    fn answers(&self) -> Option<&Answers> {
+        let engine = self.clients.engine().ok()?;
+        self.answers.get_or_init(|| ask(engine)).as_ref().ok()
+    }
+
+    /// The compose projects of the stack in a folder; none if only its files can tell.
+    fn projects(&self, folder: &str) -> Vec<String> {
+        if let Some(project) = self.config.project_for(folder) {
+            return vec![project];
+        }
+        let record = StateDir::at(&self.config.state_dir).record(&name_of(folder));
+        record.unwrap_or_default().projects.into_keys().collect()
+    }
+}
+
+impl Evidence for EngineEvidence<'_> {
+    fn made_at(
+        &self,
+        folder: &str,
+        directory: &Path,
+        fit: &dyn Fn(&[PathBuf]) -> bool,
+    ) -> Option<DateTime<Utc>> {
+        let projects = self.projects(folder);
+        let directory = real(directory);
+        let mut own = Vec::from_iter(&self.answers()?.containers);
+        own.retain(|it| it.is_of_a_service());
+        own.retain(|it| projects.is_empty() || projects.contains(&it.project));
+        own.retain(|it| it.working_dir.iter().any(|dir| real(Path::new(dir)) == directory));
+        // Compose relabels only the containers that it recreates, so the newest know the last call.
+        let newest = own.iter().filter_map(|it| it.created).max()?;
+        for container in own.iter().filter(|it| it.created == Some(newest)) {
+            if fit(&Vec::from_iter(container.compose_files().iter().map(|file| real(file)))) {
+                return Some(newest);
+            }
+        }
+        None
+    }
+
+    fn writers(&self, file: &Path) -> Option<BTreeSet<String>> {
+        let written = &self.answers()?.written;
+        // Whoever can write a folder on the way can replace a link in it.
+        let mut writers = written.get(Path::new("/")).cloned().unwrap_or_default();
+        let end = follow_links(file, |step| {
+            writers.extend(written.get(step).into_iter().flatten().cloned());
+            step.read_link().ok()
+        });
+        // A way that has no end may lead into any mount.
+        if end.is_none() {
+            writers.extend(written.values().flatten().cloned());
+        }
+        Some(writers)
+    }
+}
+
+fn ask(engine: &Engine) -> Result<Answers, Problem> {
+    let containers = engine.every_container()?;
+    let bound = engine.bound_paths()?;
+    let mut written: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
+    // A container of renew has the engine's socket, and gains nothing by a file.
+    for container in containers.iter().filter(|it| !it.is_renew()) {
+        for mount in &container.mounts {
+            let source = bound.get(&mount.name).map_or(Path::new(&mount.source), PathBuf::as_path);
+            if mount.writable && source.is_absolute() {
+                written.entry(real(source)).or_default().insert(container.name.clone());
+            }
+        }
+    }
+    Ok(Answers { containers, written })
+}

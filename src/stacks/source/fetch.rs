@@ -1,0 +1,156 @@
+//! Fetches the branch from the remote. The passes of a daemon share its answers; any
+//! other pass asks for itself. Chooses no commit.
+
+use std::time::Duration;
+
+use super::download;
+use super::pushed::follows_branch;
+use super::repository::Repository;
+use crate::clients::Clients;
+use crate::clients::freshness::Freshness;
+use crate::clients::remote::RemoteAnswer;
+use crate::config::{Config, Repo};
+use crate::git::{self, Commit, FetchOutcome, Git};
+use crate::problem::{Cause, Problem};
+use crate::state::{StateDir, commits};
+use crate::sys::lock::Lock;
+use crate::wait::{Halt, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
+
+/// The result of [`fetch`].
+pub struct Fetched {
+    /// The effect on the remote-tracking branch.
+    pub outcome: Result<FetchOutcome, Problem>,
+    /// The monotonic time at which the remote answered, or failed to.
+    pub answered: Duration,
+    /// The monotonic time up to which no push to the remote can have been missed.
+    pub asked: Duration,
+}
+
+/// Has a pass of the daemon wait for the request that is under way, if it lacks an answer.
+///
+/// # Errors
+/// Never fails.
+pub fn await_pending(clients: &Clients<'_>, repo: &Repo) -> Resumable<()> {
+    if let (Some((requests, _)), Some(doorbell)) = (clients.remote(), &clients.doorbell)
+        && lacks_answer(clients, repo)
+        && !requests.wait(doorbell, &clients.cancel, clients.clock)
+    {
+        return Err(Halt::wait(clients.clock, PAUSE_WITH_DOORBELL, WaitReason::Remote));
+    }
+    Ok(())
+}
+
+/// Gets a pass of the daemon an answer, before it takes the repository lock.
+///
+/// # Errors
+/// Fails if renew is asked to stop, or git cannot be run.
+pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Resumable<()> {
+    let Some((requests, _)) = clients.remote() else { return Ok(()) };
+    let repo = &config.repo;
+    // Finding out whether a host that takes pushes has a remote costs a git process.
+    let has_answered = requests.last(repo).is_some_and(|last| last.tip.is_ok());
+    let is_followed = has_answered && config.push.follow.is_none() || follows_branch(config, git)?;
+    if !is_followed {
+        return Ok(());
+    }
+    // The first request may have begun before this pass. The second has not.
+    for _ in 0..2 {
+        if clients.cancel.is_set() {
+            return Err(Problem::interrupted().into());
+        }
+        if lacks_answer(clients, repo) && requests.start(repo, git, clients.clock) {
+            await_pending(clients, repo)?;
+        }
+    }
+    Ok(())
+}
+
+/// Fetches the branch unless it is still at `known`. The facts of the pass count as
+/// [`Freshness::Own`] from here on, unless it relies on a request that is older than itself.
+pub fn fetch(
+    clients: &Clients<'_>,
+    repo: &Repo,
+    (repository, lock): (&Repository<'_>, &Lock),
+    known: Option<&Commit>,
+) -> Fetched {
+    let (Repo { remote, branch, .. }, began) = (repo, clients.clock.monotonic());
+    clients.awaits_download.set(false);
+    if clients.is_healing() {
+        let last = clients.remote().and_then(|(requests, _)| requests.last(repo));
+        let error = last.and_then(|last| last.tip.err());
+        return Fetched {
+            outcome: error.map_or(Ok(FetchOutcome::Unchanged), Err),
+            answered: began,
+            asked: Duration::ZERO,
+        };
+    }
+    let (answer, freshness) = usable_answer(clients, repo).unzip();
+    clients.round.freshness.set(freshness.unwrap_or(Freshness::Own));
+    let download = |git: &Git<'_>, tip: &str| {
+        if known.is_some_and(|known| known.id == tip) {
+            // Whatever became of an earlier download, its commit is here or withdrawn.
+            clients.download.take();
+            return Ok(FetchOutcome::Unchanged);
+        }
+        download::fetch(repository, git, tip).map(|()| FetchOutcome::Fetched)
+    };
+    let outcome = match answer {
+        Some(RemoteAnswer { tip: Ok(tip), .. }) if known.is_none_or(|known| known.id != tip) => {
+            repository.with_repair(lock, |git| download(git, &tip))
+        }
+        Some(RemoteAnswer { tip, began, ended }) => {
+            let asked = if tip.is_ok() { began } else { ended };
+            let outcome = tip.and_then(|tip| download(repository.git, &tip));
+            return Fetched { outcome, answered: ended, asked };
+        }
+        None => repository
+            .with_repair(lock, |git| download(git, &git::fetch::remote_id(git, remote, branch)?)),
+    };
+    let ended = clients.clock.monotonic();
+    match (clients.remote(), &outcome) {
+        (_, Err(problem)) if problem.cause == Cause::Downloading => {
+            clients.awaits_download.set(true)
+        }
+        (Some((requests, _)), Err(problem)) => {
+            requests.note(repo, RemoteAnswer { began: ended, ended, tip: Err(problem.clone()) });
+        }
+        _ => {}
+    }
+    Fetched { outcome, answered: ended, asked: began }
+}
+
+/// Returns true for the first pass that has this result, of all that share it.
+pub(crate) fn is_new_poll(clients: &Clients<'_>, fetched: &Fetched) -> bool {
+    clients.remote().is_none_or(|(requests, _)| requests.is_first_use(fetched.answered))
+}
+
+/// The result for a pass that follows no remote. It cannot miss any news.
+pub fn without_remote(clients: &Clients<'_>) -> Fetched {
+    clients.round.freshness.set(Freshness::Own);
+    let now = clients.clock.monotonic();
+    Fetched { outcome: Ok(FetchOutcome::Unchanged), answered: now, asked: now }
+}
+
+/// Returns true if the daemon has learned that the remote's branch is not at the stored target.
+pub(super) fn has_news(clients: &Clients<'_>, repo: &Repo, state: &StateDir) -> bool {
+    let tip = usable_answer(clients, repo).and_then(|(answer, _)| answer.tip.ok());
+    tip.is_some_and(|tip| commits::head(state).is_some_and(|(head, _)| head != tip))
+}
+
+fn lacks_answer(clients: &Clients<'_>, repo: &Repo) -> bool {
+    !clients.is_healing() && usable_answer(clients, repo).is_none()
+}
+
+/// Returns the last answer if this pass may use it, and the freshness that it gives the pass.
+fn usable_answer(clients: &Clients<'_>, repo: &Repo) -> Option<(RemoteAnswer, Freshness)> {
+    let (requests, began) = clients.remote()?;
+    let began = clients.round.requested_at().unwrap_or(began);
+    let last =
+        requests.last(repo).filter(|last| last.ended + clients.round.age_max.get() >= began)?;
+    // A request that began earlier may have missed the push for which this pass was requested.
+    // A failure is shared regardless, so that a hanging remote delays a round only once.
+    if last.tip.is_err() || last.began >= began {
+        return Some((last, Freshness::Own));
+    }
+    (clients.round.freshness.get() != Freshness::Own).then_some((last, Freshness::Local))
+}

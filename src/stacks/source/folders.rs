@@ -1,0 +1,383 @@
+//! Brings the catalogue of stack folders up to the target: which folders came, moved or left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::choices::{Choices, Snapshot};
+use super::evidence::EngineEvidence;
+use super::outlines::{Outlines, file_at};
+use super::target::TargetChoice;
+use crate::clients::Clients;
+use crate::config::discover::{
+    Catalogue, Departure, Extent, Member, Moved, StackFolder, file_in, name_of,
+};
+use crate::config::{Config, default_files};
+use crate::docker::engine::Container;
+use crate::git::{self, EntryKind, Git, Listing};
+use crate::problem::{Problem, Trouble};
+use crate::stacks::model::data::{Data, is_anonymous, written_by};
+use crate::state::{Record, StateDir};
+use crate::sys::fs::real;
+use crate::sys::lock::Lock;
+use crate::sys::path::{is_yaml, normal};
+
+/// Whether git could tell which folders were renamed.
+#[derive(Clone, Copy, PartialEq)]
+enum Moves {
+    Known,
+    Unknown,
+}
+
+/// The facts from which the folders of a target are found.
+pub struct Folders<'a> {
+    /// The clock and the engine.
+    pub clients: &'a Clients<'a>,
+    /// The configuration.
+    pub config: &'a Config,
+    /// The repository.
+    pub git: &'a Git<'a>,
+    /// The target, which has passed the deploy rules.
+    pub choice: &'a TargetChoice,
+}
+
+impl Folders<'_> {
+    /// Stores the catalogue of the target, and returns it if the configuration lacks its services.
+    ///
+    /// # Errors
+    /// Fails if git cannot list the target.
+    pub fn store(&self, lock: &Lock) -> Result<Option<Catalogue>, Problem> {
+        if !self.config.discovers() && self.choice.listing.is_none() {
+            return Ok(None);
+        }
+        let stored = self.config.stored_folders().load();
+        let new = self.after(stored.clone())?;
+        if stored.as_ref() != Some(&new)
+            && let Err(cause) = self.config.stored_folders().store(&new, lock)
+        {
+            log::warn!("cannot store the stack folders of the target: {cause}");
+        }
+        Ok(Some(new).filter(|new| !self.config.has_services_of(new)))
+    }
+
+    /// Returns the catalogue that a sync would store.
+    ///
+    /// # Errors
+    /// Fails if git cannot list the target.
+    pub fn preview(&self) -> Result<Catalogue, Problem> {
+        match self.config.stored_folders().load() {
+            None if !self.config.discovers() && self.choice.listing.is_none() => {
+                Ok(Catalogue::default())
+            }
+            stored => self.after(stored),
+        }
+    }
+
+    fn after(&self, stored: Option<Catalogue>) -> Result<Catalogue, Problem> {
+        let Folders { config, git, choice, .. } = self;
+        let tree = if config.discovers() { choice.target.tree.as_str() } else { "" };
+        let choice_of_files = config.choice_of_files();
+        let selection = config.selection_hash();
+        let is_current = stored.as_ref().is_some_and(|old| {
+            old.tree == tree && old.choice_of_files == choice_of_files && old.selection == selection
+        });
+        let old = stored.map(|old| Catalogue { members: config.matches(&old).members, ..old });
+        let old = old.or_else(|| self.before_renew());
+        let since = old.is_some().then(|| self.clients.clock.now());
+        let old = old.unwrap_or_default();
+        let evidence = &EngineEvidence::new(self.clients, config);
+        let differences = choice.differences.as_deref().map(Vec::as_slice);
+        let choices = Choices { config, git, differences, evidence, old: &old };
+        let listed;
+        let listing = match &choice.listing {
+            Some(listing) => listing.as_ref(),
+            None if is_current && choices.are_current() => return evidence.check().map(|()| old),
+            None => {
+                listed = git::tree::list(git, &choice.target.tree)?;
+                &listed
+            }
+        };
+        let before = &old.folders;
+        let mut catalogue = Catalogue {
+            dir: config.repo.dir.clone(),
+            tree: old.tree.clone(),
+            choice_of_files,
+            selection,
+            members: old.members.clone(),
+            ..self.stacks_of_target(listing, &choices)?
+        };
+        let present: BTreeSet<String> = catalogue.folders.keys().cloned().collect();
+        for (folder, stack) in &mut catalogue.folders {
+            match before.get(folder) {
+                Some(known) => (stack.since, stack.moved) = (known.since, known.moved.clone()),
+                None => stack.since = since,
+            }
+            // A new stack in the old folder is another stack.
+            stack.moved.take_if(|moved| present.contains(&moved.folder));
+        }
+        // What a submodule holds is unknown while it cannot be fetched, and a link may lead there.
+        let is_unknown = |folder: &String| {
+            let is_below = |kind| is_below(listing, &git.base().join(folder), kind);
+            !present.contains(folder)
+                && (is_below(EntryKind::Submodule)
+                    || !listing.is_whole() && is_below(EntryKind::Link))
+        };
+        catalogue.folders.extend(before.clone().into_iter().filter(|(it, _)| is_unknown(it)));
+        catalogue.choices.extend(old.choices.clone().into_iter().filter(|(it, _)| is_unknown(it)));
+        let moves = match self.note_moves(&mut catalogue, before, listing) {
+            Err(problem) if problem.trouble != Trouble::Interrupted => Moves::Unknown,
+            moves => moves?,
+        };
+        choices.follow_moves(&mut catalogue);
+        evidence.check()?;
+        self.note_departures(&mut catalogue, listing, moves);
+        catalogue.note_claims(config);
+        tree.clone_into(&mut catalogue.tree);
+        Ok(catalogue)
+    }
+
+    /// Finds the stacks of the target, without their past.
+    fn stacks_of_target(
+        &self,
+        listing: &Listing,
+        choices: &Choices<'_>,
+    ) -> Result<Catalogue, Problem> {
+        let links =
+            if self.config.discovers() { self.git.links(listing)? } else { BTreeMap::new() };
+        let target = Snapshot { id: &self.choice.target.tree, listing, links };
+        let mut found = Catalogue::of_folders(self.stack_folders(&target));
+        if self.config.discovers() {
+            for (folder, choice) in choices.of(&target)? {
+                found.enter(folder, choice);
+            }
+            self.add_stack_files(&target, &choices.old.folders, &mut found)?;
+        }
+        Ok(found)
+    }
+
+    /// The folders of the commit that is checked out, if the first target is another.
+    fn before_renew(&self) -> Option<Catalogue> {
+        let head = &self.choice.position.head;
+        if self.config.discovers() || *head == self.choice.target || git::blank::is_blank(head) {
+            return None;
+        }
+        let listing = git::tree::list(self.git, &head.tree).ok()?;
+        let tree = Snapshot { id: &head.tree, listing: &listing, links: BTreeMap::new() };
+        Some(Catalogue::of_folders(self.stack_folders(&tree)))
+    }
+
+    /// Lists the folders below `repo.dir` that are stacks by the names of their files.
+    fn stack_folders(&self, tree: &Snapshot<'_>) -> BTreeMap<String, StackFolder> {
+        let listing = tree.listing;
+        let listed =
+            self.config.discovery.entries.iter().flat_map(|entry| &entry.files).map(String::as_str);
+        let mut names: BTreeSet<&str> = default_files::names().collect();
+        names.extend(listed);
+        let files = listing.entries().filter_map(|entry| entry.path.rsplit_once('/'));
+        let found: BTreeSet<&Path> = files
+            .filter(|(_, name)| names.contains(name))
+            .map(|(folder, _)| Path::new(folder))
+            .collect();
+        let mut folders = BTreeMap::new();
+        for (path, place) in tree.ways_to(&found) {
+            let Some(folder) = self.below_dir(&path).filter(|folder| !folder.is_empty()) else {
+                continue;
+            };
+            let kind = |name: &str| kind_of(listing, &place.join(name));
+            let files = self.config.files_of(&folder, |name| {
+                kind(name).is_some_and(|it| !matches!(it, EntryKind::Folder | EntryKind::Submodule))
+            });
+            // A stack that a sparse checkout has only in part is found, and then refused.
+            if files.iter().any(|name| kind(name) != Some(EntryKind::LeftOut)) {
+                folders.insert(folder, StackFolder { files, ..StackFolder::default() });
+            }
+        }
+        folders
+    }
+
+    /// Enters the selected files. One that was a stack `before` stays one, so that a
+    /// typing error takes nothing down.
+    fn add_stack_files(
+        &self,
+        Snapshot { listing, links, .. }: &Snapshot<'_>,
+        before: &BTreeMap<String, StackFolder>,
+        found: &mut Catalogue,
+    ) -> Result<(), Problem> {
+        if self.config.discovery.entries.iter().all(|entry| !entry.pattern.is_of_files()) {
+            return Ok(());
+        }
+        for path in
+            listing.entries().map(|entry| Path::new(entry.path)).filter(|path| is_yaml(path))
+        {
+            let Some(file) = self.below_dir(path).filter(|file| self.config.selects_file(file))
+            else {
+                continue;
+            };
+            if before.contains_key(&file) {
+                found.folders.insert(file, StackFolder::of_file());
+            } else if let Some(entry) = file_at(path, listing, links) {
+                found.enter_file(file, Some(&self.git.content(entry)?));
+            } else if !matches!(
+                kind_of(listing, path),
+                Some(EntryKind::Folder | EntryKind::LeftOut)
+            ) {
+                found.enter_file(file, None);
+            }
+        }
+        Ok(())
+    }
+
+    fn below_dir(&self, path: &Path) -> Option<String> {
+        Some(path.strip_prefix(self.git.base()).ok()?.to_str()?.to_owned())
+    }
+
+    /// Enters into each new folder the member that has moved there: the one whose compose file git
+    /// sees moved, else one with data that it resembles.
+    fn note_moves(
+        &self,
+        catalogue: &mut Catalogue,
+        before: &BTreeMap<String, StackFolder>,
+        listing: &Listing,
+    ) -> Result<Moves, Problem> {
+        let Catalogue { tree, folders, members, .. } = catalogue;
+        let mut gone = members.clone();
+        gone.retain(|_, it| it.departure.is_none() && !folders.contains_key(&it.folder));
+        let mut new = folders.clone();
+        new.retain(|folder, _| !before.contains_key(folder));
+        if gone.is_empty() || new.is_empty() {
+            return Ok(Moves::Known);
+        }
+        let (renamed, moves) = match self.git.renamed(tree, &self.choice.target.tree) {
+            Ok(renamed) => (renamed, Moves::Known),
+            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+            // The earlier tree may be gone for good, as after a new clone.
+            Err(_) => (BTreeMap::new(), Moves::Unknown),
+        };
+        let mut unexplained = Vec::new();
+        for (name, member) in gone {
+            let record = StateDir::at(&self.config.state_dir).record(&name).ok();
+            let Some(moved) = self.origin(&member, record.as_ref()) else { continue };
+            let from = self.git.base().join(file_in(&moved.folder, &moved.file));
+            // Of a linked folder, git sees only the link move.
+            let to = from
+                .ancestors()
+                .find_map(|above| Some(renamed.get(above)?.join(from.strip_prefix(above).ok()?)));
+            let to = to.and_then(|to| {
+                normal(&to)
+                    .ancestors()
+                    .take(Path::new(&moved.file).iter().count().max(1) + 1)
+                    .filter_map(|it| self.below_dir(it))
+                    .find(|it| new.contains_key(it))
+            });
+            match to.filter(|to| new.remove(to).is_some()).and_then(|to| folders.get_mut(&to)) {
+                Some(stack) => stack.moved = Some(moved),
+                None if moved.had_data => unexplained.extend(record.map(|record| (record, moved))),
+                None => {}
+            }
+        }
+        new.retain(|folder, _| !unexplained.is_empty() && self.config.entry_of(folder).is_some());
+        let mut outlines = Outlines::read(self.git, listing, &new)?;
+        for (record, moved) in unexplained {
+            if let Some(stack) =
+                outlines.take_most_like(&record).and_then(|it| folders.get_mut(&it))
+            {
+                stack.moved = Some(moved);
+            }
+        }
+        Ok(moves)
+    }
+
+    /// Describes a member as the earlier place of a stack.
+    fn origin(&self, member: &Member, record: Option<&Record>) -> Option<Moved> {
+        let earlier = member.continues().map(Moved::recorded_file);
+        let recorded_as = earlier.filter(|file| {
+            record
+                .is_some_and(|it| it.paths.contains(&*self.git.base().join(file).to_string_lossy()))
+        });
+        let holds_back =
+            |it: &Record| it.hold.is_some() || it.went_back && !it.pending.changes.is_empty();
+        // Where that cannot be told, the data guard gets to judge.
+        let had_data = record.is_none_or(|it| holds_back(it) || self.has_data(it).unwrap_or(true));
+        let folder = member.folder.clone();
+        // A file that it shares with other folders does not move with it.
+        let own = member.files.iter().find(|name| !name.starts_with("../"));
+        let file = own.or(member.files.first())?.clone();
+        let before = member.moved.iter().flat_map(Moved::folders).cloned().collect();
+        Some(Moved { folder, file, had_data, recorded_as, before })
+    }
+
+    /// Returns true if a service may have data that its folder or its project leads to.
+    fn has_data(&self, record: &Record) -> Result<bool, Problem> {
+        let mut has_data = false;
+        for project in record.projects.keys() {
+            let containers = self.clients.engine()?.containers(project)?;
+            has_data |= containers.is_empty() || containers.iter().any(writes_own_data);
+        }
+        Ok(has_data)
+    }
+
+    /// Marks the members whose compose file is gone, with the number that leave together.
+    fn note_departures(&self, catalogue: &mut Catalogue, listing: &Listing, moves: Moves) {
+        let Catalogue { folders, members, .. } = catalogue;
+        let (mut in_use, mut continued) = (BTreeSet::new(), BTreeSet::new());
+        let matched = self.config.matches(&Catalogue::of_folders(folders.clone())).members;
+        // These went to a folder that is selected, but gets no service, as after a clash of names.
+        let stranded: BTreeSet<&String> = (folders.iter())
+            .filter(|(folder, _)| {
+                self.config.entry_of(folder).is_some()
+                    && matched.get(&name_of(folder)).is_none_or(|it| it.folder != **folder)
+            })
+            .filter_map(|(_, stack)| Some(&stack.moved.as_ref()?.folder))
+            .collect();
+        for member in matched.values() {
+            in_use.extend(self.config.entry_of(&member.folder));
+            continued.extend(member.moved.iter().map(|moved| moved.folder.clone()));
+        }
+        let is_gone = |member: &Member| !folders.contains_key(&member.folder);
+        let n_leaving =
+            members.values().filter(|it| is_gone(it) && !continued.contains(&it.folder)).count();
+        for member in members.values_mut() {
+            let extent = match self.config.entry_of(&member.folder) {
+                _ if continued.contains(&member.folder) => Extent::Few,
+                Some(entry) if !in_use.contains(&entry) => Extent::All,
+                _ if n_leaving > Extent::FEW_MAX => Extent::Many,
+                _ => Extent::Few,
+            };
+            // Consent for some of many is none for the rest.
+            let earlier = member.departure.unwrap_or_default();
+            let extent = extent.max(earlier.extent);
+            let path = self.git.base().join(&member.folder);
+            let folder_remains = !continued.contains(&member.folder)
+                && (kind_of(listing, &path).is_some() || is_below(listing, &path, EntryKind::Link));
+            let may_have_moved = earlier.may_have_moved
+                || moves == Moves::Unknown && member.departure.is_none()
+                || stranded.contains(&member.folder);
+            let has_other_ending = member.is_file()
+                && !continued.contains(&member.folder)
+                && ["yml", "yaml"]
+                    .iter()
+                    .any(|it| kind_of(listing, &path.with_extension(it)).is_some());
+            let departure = Departure { extent, folder_remains, may_have_moved, has_other_ending };
+            member.departure = is_gone(member).then_some(departure);
+        }
+    }
+}
+
+/// Returns true if a container writes below the folder that it was made in, to a volume that goes
+/// with its project, or to a place that an `.env` in that folder may name: git does not move that.
+fn writes_own_data(container: &Container) -> bool {
+    let folder = real(Path::new(container.working_dir.as_deref().unwrap_or("/")));
+    written_by(container).iter().any(|data| match data {
+        _ if folder.join(".env").exists() => true,
+        Data::Path(path) => path.starts_with(&folder),
+        Data::Volume(name) => name.contains(&container.project) || is_anonymous(name),
+    })
+}
+
+/// Returns true if `path` is an entry of this kind, or lies below one.
+fn is_below(listing: &Listing, path: &Path, kind: EntryKind) -> bool {
+    path.ancestors().any(|above| kind_of(listing, above) == Some(kind))
+}
+
+fn kind_of(listing: &Listing, path: &Path) -> Option<EntryKind> {
+    Some(listing.entry(path.to_str()?)?.kind)
+}

@@ -1,0 +1,164 @@
+//! Opens the repository with its credentials, and clones it if it is missing. Chooses no commit.
+
+use std::time::Duration;
+
+use super::validate::clone_check;
+use crate::clients::Clients;
+use crate::config::Config;
+use crate::docker::own_container::{require_namespace, require_same};
+use crate::git::clone::CloneLock;
+use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::state::{StateDir, pushed};
+use crate::sys::container::{self, Namespace};
+use crate::sys::env::hostname;
+
+/// The time for a git command that only reads the repository.
+const LOCAL_DEADLINE: Duration = Duration::from_secs(30);
+
+/// Opens the working tree with the configured credentials. If these are missing or accessible to
+/// other users, only requests to the remote fail.
+///
+/// # Errors
+/// Fails if there is no working tree.
+pub fn open<'a>(
+    clients: &'a Clients<'_>,
+    config: &Config,
+    deadline: Duration,
+) -> Result<Git<'a>, Problem> {
+    let repo = &config.repo;
+    let access = access(config);
+    let git = git::open(&repo.dir, deadline, clients.exec.as_ref())?;
+    let git = if repo.submodules { git.with_submodules(&repo.remote) } else { git };
+    let git =
+        if repo.allowed_signers.is_some() { git::settings::require_own_tree(git) } else { git };
+    if access == CredentialFiles::default() || git.distrust().is_some() {
+        return Ok(git);
+    }
+    match git::access::with_credentials(git.clone(), &repo.remote, &access) {
+        Err(problem) if problem.trouble != Trouble::Interrupted => {
+            Ok(git.without_credentials(problem))
+        }
+        result => result,
+    }
+}
+
+/// Like [`open`], but clones a missing working tree from `repo.url` if that is set.
+///
+/// # Errors
+/// As [`open`], or when it cannot be cloned.
+pub fn open_or_clone<'a>(
+    clients: &'a Clients<'_>,
+    config: &Config,
+    deadline: Duration,
+) -> Result<Git<'a>, Problem> {
+    check_container(clients, config)?;
+    let repo = &config.repo;
+    let url = match (open(clients, config, deadline), &repo.url) {
+        (Err(problem), Some(url)) if is_missing(&problem) => url,
+        (opened, _) => return opened.map_err(|problem| with_push_hint(config, problem)),
+    };
+    let existed = repo.dir.exists();
+    match clone_alone(clients, config, url, deadline) {
+        // A daemon that starts meanwhile creates the folder, for the state directory in it.
+        Err(problem) if problem.cause == Cause::RepoDir && !existed && repo.dir.exists() => {
+            clone_alone(clients, config, url, deadline)?;
+        }
+        cloned => cloned?,
+    }
+    open(clients, config, deadline)
+}
+
+/// Clones, unless another run does: of all threads and processes one clones, and the others wait.
+fn clone_alone(
+    clients: &Clients<'_>,
+    config: &Config,
+    url: &str,
+    deadline: Duration,
+) -> Result<(), Problem> {
+    let repo = &config.repo;
+    // The holder has one deadline for the clone, and one for the checkout.
+    let patience = deadline.saturating_mul(2);
+    let _lock = CloneLock::take(&repo.dir, patience, (clients.clock, &clients.cancel))?;
+    if open(clients, config, deadline).is_err_and(|problem| is_missing(&problem)) {
+        log::info!("cloning {} into {}", redact(url), repo.dir.display());
+        let source = CloneSource { url, remote: &repo.remote, branch: &repo.branch };
+        let (access, check) = (access(config), clone_check(config));
+        git::clone::create(&source, &repo.dir, &access, &check, deadline, clients.exec.as_ref())?;
+    }
+    Ok(())
+}
+
+/// Like [`open`], but the error for a missing working tree says that a sync would clone it.
+///
+/// # Errors
+/// As [`open`].
+pub fn open_for_plan<'a>(
+    clients: &'a Clients<'_>,
+    config: &Config,
+    deadline: Duration,
+) -> Result<Git<'a>, Problem> {
+    check_container(clients, config)?;
+    open(clients, config, deadline).map_err(|problem| match config.repo.url {
+        Some(_) if is_missing(&problem) => {
+            problem.with_resolution("`renew sync` clones it from repo.url".to_owned())
+        }
+        _ => with_push_hint(config, problem),
+    })
+}
+
+/// In a container, checks that renew and the engine mean the same folders and the same host.
+pub fn check_container(clients: &Clients<'_>, config: &Config) -> Result<(), Problem> {
+    if !container::is_inside() {
+        return Ok(());
+    }
+    clients.engine()?;
+    require_same("repo.dir", &config.repo.dir)?;
+    require_same("state_dir", &config.state_dir)?;
+    // The engine names a container after its id, unless it is given a name.
+    if container::id().is_some_and(|id| id.get(..12) == Some(&hostname()))
+        && config.depends_on_hostname()
+    {
+        require_namespace(Namespace::Uts, "renew cannot tell which services are for this host")?;
+    }
+    Ok(())
+}
+
+fn with_push_hint(config: &Config, problem: Problem) -> Problem {
+    if !config.push.may_start_blank() || !is_missing(&problem) {
+        return problem;
+    }
+    problem.with_resolution("the first push to this host creates it".to_owned())
+}
+
+/// Returns true if the host has no files to deploy, and has never had any.
+pub(crate) fn awaits_first_push(clients: &Clients<'_>, config: &Config) -> bool {
+    let (repo, state) = (&config.repo, StateDir::at(&config.state_dir));
+    if !config.push.may_start_blank()
+        || repo.url.is_some()
+        || !state.recorded().is_empty()
+        || pushed::load(&state) != Ok(None)
+    {
+        return false;
+    }
+    // A plan leaves a repository with one blank commit.
+    let head = open(clients, config, LOCAL_DEADLINE)
+        .and_then(|git| git::position::read(&git, &repo.remote, &repo.branch));
+    match head {
+        Ok(position) => position.upstream.is_none() && git::blank::is_blank(&position.head),
+        Err(problem) => is_missing(&problem) || problem.cause == Cause::NothingCommitted,
+    }
+}
+
+/// Returns true if the problem is that there is no working tree.
+pub fn is_missing(problem: &Problem) -> bool {
+    matches!(problem.cause, Cause::RepoMissing | Cause::NotARepository)
+}
+
+fn access(config: &Config) -> CredentialFiles {
+    CredentialFiles {
+        ssh_key_file: config.repo.ssh_key_file.clone(),
+        known_hosts_file: config.repo.known_hosts_file.clone(),
+        token_file: config.repo.token_file.clone(),
+    }
+}

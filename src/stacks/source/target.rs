@@ -1,0 +1,405 @@
+//! Fetches and chooses the target commit of a pass. A refused commit never stops healing: the last
+//! accepted commit remains the target.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::ceded::Ceded;
+use super::clean_tree;
+use super::fetch::{self, Fetched};
+use super::open::open;
+use super::pushed::{self, PUSH_TRIGGER};
+use super::repository::Repository;
+use super::validate::{CheckedListing, check_commit};
+use crate::clients::Clients;
+use crate::config::{Config, FILE_BYTES_MAX};
+use crate::decide::way_on::WayOn;
+use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
+use crate::problem::{Cause, Owner, Problem, Trouble};
+use crate::state::pushed::{PushedCommit, load as load_push};
+use crate::state::{StateDir, commits};
+use crate::sys::fs::read_bounded;
+use crate::sys::lock::Lock;
+
+/// The commit that a pass works towards, and how the tree differs from it.
+#[derive(Clone)]
+pub struct TargetChoice {
+    /// The position of the working tree at the start of the pass.
+    pub position: TreePosition,
+    /// The chosen commit.
+    pub target: Commit,
+    /// The paths in which the working tree differs from the target, if already listed.
+    pub differences: Option<Arc<Vec<Move>>>,
+    /// The written files, once they have been taken out of those paths.
+    pub(crate) kept: Option<Arc<Vec<Move>>>,
+    /// The reason why the newest commit was not chosen.
+    pub refused: Option<Problem>,
+    /// The paths of the target, if validation had to list them.
+    pub listing: CheckedListing,
+    /// The files that git leaves to the host.
+    pub(crate) ceded: Arc<Ceded>,
+    /// The commit to stay on if the working tree cannot move to the target.
+    fallback: Option<Commit>,
+}
+
+impl TargetChoice {
+    /// Chooses the fallback commit, because the target was `refused`.
+    ///
+    /// # Errors
+    /// Returns `refused` if there is no fallback.
+    pub fn fall_back(
+        &self,
+        state: &StateDir,
+        git: &Git<'_>,
+        refused: Problem,
+    ) -> Result<TargetChoice, Problem> {
+        let choice =
+            TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refused)?;
+        if self.differences.is_none() {
+            return Ok(choice);
+        }
+        let ceded = Arc::new(Ceded::short_of_target(state, git, &self.target));
+        Ok(TargetChoice { ceded, ..choice })
+    }
+
+    fn from_fallback(
+        state: &StateDir,
+        position: &TreePosition,
+        fallback: Option<&Commit>,
+        refused: Problem,
+    ) -> Result<TargetChoice, Problem> {
+        let Some(target) = fallback.cloned() else { return Err(refused) };
+        let (position, fallback) = (position.clone(), fallback.cloned());
+        let (differences, listing, refused) = (None, None, Some(refused));
+        let ceded = Arc::new(Ceded::stored(state));
+        Ok(TargetChoice {
+            position,
+            target,
+            differences,
+            kept: None,
+            refused,
+            listing,
+            ceded,
+            fallback,
+        })
+    }
+}
+
+/// Fetches and chooses the target of a sync.
+///
+/// # Errors
+/// Fails if the position of the tree cannot be read, another branch is checked out, renew is asked
+/// to stop, or [`choose`] fails.
+pub fn fetch_and_choose(
+    clients: &Clients<'_>,
+    config: &Config,
+    state: &StateDir,
+    repository: &Repository<'_>,
+    lock: &Lock,
+) -> Result<(TargetChoice, Fetched), Problem> {
+    let repo = &config.repo;
+    let (remote, branch) = (&repo.remote, &repo.branch);
+    let read_position =
+        || repository.with_repair(lock, |git| git::position::read(git, remote, branch));
+    // Proving a tree clean may take a walk over it, and one that has to move is walked anyway.
+    let has_to_move = clients.round.is_touched.get() || fetch::has_news(clients, repo, state);
+    let settled =
+        if has_to_move { None } else { clean_tree::position(config, state, repository.git) };
+    let was_settled = settled.is_some();
+    let mut position = settled.map_or_else(read_position, Ok)?;
+    let fetches = clients.trigger != PUSH_TRIGGER
+        && (pushed::has_upstream(config, &position)
+            || pushed::follows_branch(config, repository.git)?);
+    let fetched = match fetches {
+        true => fetch::fetch(clients, repo, (repository, lock), position.upstream.as_ref()),
+        false => fetch::without_remote(clients),
+    };
+    if clients.cancel.is_set() {
+        return Err(Problem::interrupted());
+    }
+    if fetched.outcome == Ok(FetchOutcome::Fetched) {
+        position = read_position()?;
+    }
+    check_branch(repository.git, &position, branch)?;
+    let wanted = position.upstream.as_ref().unwrap_or(&position.head);
+    // A settled tree does not differ from its own HEAD.
+    let differences = (was_settled && *wanted == position.head).then(Vec::new);
+    let choice = repository.with_repair(lock, |git| {
+        choose(config, state, git, &position, wanted.clone(), differences.clone())
+    });
+    let choice =
+        choice.or_else(|problem| stay_after(problem, config, state, repository.git, &position))?;
+    // Saving the final position spares the next pass a git process.
+    let Commit { id, tree } = &choice.target;
+    // A saved commit is not validated again, so only a valid one may be saved.
+    let is_whole = choice.listing.as_ref().is_none_or(|listing| listing.is_whole());
+    let is_valid = is_whole && (choice.refused.is_none() || choice.target != *wanted);
+    if is_valid && let Err(problem) = commits::save_head(state, lock, &position.head.id, (id, tree))
+    {
+        log::debug!("{problem}");
+    }
+    Ok((choice, fetched))
+}
+
+/// Stays on the last accepted commit after git has failed in the working tree, as on a filter whose
+/// program is missing. Any other problem is passed on.
+fn stay_after(
+    problem: Problem,
+    config: &Config,
+    state: &StateDir,
+    git: &Git<'_>,
+    position: &TreePosition,
+) -> Result<TargetChoice, Problem> {
+    if problem.cause.owner() != Owner::Repository {
+        return Err(problem);
+    }
+    let accepted = commits::accepted(state).filter(|_| has_rules(config));
+    let fallback =
+        fallback_commit(config, state, git, position, accepted.as_deref()).unwrap_or_default();
+    TargetChoice::from_fallback(state, position, fallback.as_ref(), problem)
+}
+
+/// Records that the target passed the deploy rules, once the tree follows it. The entry is kept up
+/// to date after the rules are switched off, because they may be switched on again.
+pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &TargetChoice) {
+    // A branch that has grown since a restore was not part of that data.
+    if choice.refused.is_none()
+        && choice.position.upstream.as_ref() == Some(&choice.target)
+        && commits::restored(state).is_some_and(|(tip, _)| tip != choice.target.id)
+        && let Err(problem) = commits::forget_restore(state)
+    {
+        log::warn!("{problem}");
+    }
+    let follows_rules = has_rules(config) || commits::accepted(state).is_some();
+    if follows_rules
+        && choice.refused.is_none()
+        && let Err(problem) = commits::save_accepted(state, lock, &choice.target.id)
+    {
+        log::warn!("{problem}");
+    } else if choice.refused.is_none()
+        && let Err(problem) =
+            pushed::end_if_overtaken(config, state, lock, &choice.position, &choice.target)
+    {
+        log::warn!("{problem}");
+    }
+}
+
+/// Reads the position of the working tree and checks that the configured branch is checked out.
+///
+/// # Errors
+/// Fails if git fails, or another branch, or none, is checked out.
+pub fn position(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem> {
+    let position = git::position::read(git, &config.repo.remote, &config.repo.branch)?;
+    check_branch(git, &position, &config.repo.branch)?;
+    Ok(position)
+}
+
+/// Chooses between `tip`, the commit of the branch, and a push; then as [`choose_commit`]. `known`
+/// gives the differences between the working tree and `tip`, if the caller has them.
+///
+/// # Errors
+/// As [`choose_commit`].
+pub fn choose(
+    config: &Config,
+    state: &StateDir,
+    git: &Git<'_>,
+    position: &TreePosition,
+    tip: Commit,
+    known: Option<Vec<Move>>,
+) -> Result<TargetChoice, Problem> {
+    let push = load_push(state)?;
+    let wanted = pushed::wanted(config, git, position, tip.clone(), push.as_ref())?;
+    let known = known.filter(|_| wanted == tip);
+    choose_commit(config, state, git, position, (wanted, push.as_ref()), known)
+}
+
+/// Chooses `wanted`, unless it may not be deployed or an untracked file is in its way. Then it
+/// stays on the last accepted commit, so that healing continues. `known` gives the differences
+/// between the working tree and `wanted`, if the caller has them.
+///
+/// # Errors
+/// Fails if git fails, or the commit is refused and there is none that was accepted before.
+pub fn choose_commit(
+    config: &Config,
+    state: &StateDir,
+    git: &Git<'_>,
+    position: &TreePosition,
+    (wanted, push): (Commit, Option<&PushedCommit>),
+    known: Option<Vec<Move>>,
+) -> Result<TargetChoice, Problem> {
+    let accepted = commits::accepted(state).filter(|_| has_rules(config));
+    let fallback = fallback_commit(config, state, git, position, accepted.as_deref())?;
+    let refuse = |problem| TargetChoice::from_fallback(state, position, fallback.as_ref(), problem);
+    // A push has passed the rules on arrival, and the branch need not build on it.
+    let last = push.and_then(|push| push.accepted.as_deref()).or(accepted.as_deref());
+    if has_rules(config)
+        && push.is_none_or(|push| push.commit != wanted.id)
+        && accepted.as_ref() != Some(&wanted.id)
+        && let Err(problem) = may_deploy(config, git, &wanted, last)
+    {
+        return refuse(problem);
+    }
+    if push.is_none_or(|push| push.commit != wanted.id)
+        && let Some(problem) = moved_back_after_restore(state, git, position, &wanted)?
+    {
+        return refuse(problem);
+    }
+    let listing = match check_commit(config, state, git, &wanted) {
+        Err(problem) if problem.cause.owner() == Owner::Commit => return refuse(problem),
+        listed => listed?,
+    };
+    let differences = match known.map_or_else(|| git::differences::list(git, &wanted), Ok) {
+        Err(problem) if problem.cause == Cause::Unmerged => return refuse(problem),
+        found => found?,
+    };
+    let ceded = match Ceded::at(config, state, git, &wanted, fallback.as_ref(), &differences) {
+        Err(problem) if problem.cause == Cause::TempDir => return refuse(problem),
+        found => Arc::new(found?),
+    };
+    let differences = ceded.adjust(git, differences);
+    let moving: Vec<&Move> = differences.iter().collect();
+    if let Err(problem) = git::in_the_way::check(git, &moving, &wanted) {
+        return refuse(problem);
+    }
+    let (position, differences) = (position.clone(), Some(Arc::new(differences)));
+    Ok(TargetChoice {
+        position,
+        target: wanted,
+        differences,
+        kept: None,
+        refused: None,
+        listing,
+        ceded,
+        fallback,
+    })
+}
+
+/// Refuses a branch that lacks what it had before a restore of data. That data may have been the
+/// repository, and all other services would go back with it.
+fn moved_back_after_restore(
+    state: &StateDir,
+    git: &Git<'_>,
+    position: &TreePosition,
+    wanted: &Commit,
+) -> Result<Option<Problem>, Problem> {
+    let Some((tip, service)) = commits::restored(state).filter(|_| position.head != *wanted) else {
+        return Ok(None);
+    };
+    if git::fast_forward::is_ancestor(git, &tip, &wanted.id)? {
+        return Ok(None);
+    }
+    let message = format!(
+        "the branch has moved back from {} to {} since the data of {service} was restored",
+        short(&tip),
+        short(&wanted.id)
+    );
+    let resolution = format!(
+        "push the lost commits again; or {} lets all services follow the branch as it is",
+        WayOn::Accept.command(&service)
+    );
+    Ok(Some(Problem::new(Trouble::Refused, Cause::BranchMovedBack, message, resolution)))
+}
+
+/// Returns true if the configuration restricts which commits may be deployed.
+fn has_rules(config: &Config) -> bool {
+    config.repo.allowed_signers.is_some() || config.repo.fast_forward_only
+}
+
+/// Returns the commit to stay on after a refusal.
+///
+/// Under deploy rules HEAD is not trusted, since a person or a fresh clone may have put it there.
+/// It qualifies only if it passes the rules or was deployed before they were set.
+fn fallback_commit(
+    config: &Config,
+    state: &StateDir,
+    git: &Git<'_>,
+    position: &TreePosition,
+    accepted: Option<&str>,
+) -> Result<Option<Commit>, Problem> {
+    let head = &position.head;
+    let known = match accepted {
+        Some(id) if *id == head.id => Some(head.clone()),
+        Some(id) => git.commit(id)?,
+        None => None,
+    };
+    if known.is_some() {
+        return Ok(known);
+    }
+    let is_trusted = !has_rules(config)
+        || is_deployed(config, state, head)
+        || may_deploy(config, git, head, None).is_ok();
+    Ok(is_trusted.then(|| head.clone()))
+}
+
+/// Returns true if the current release of any service comes from `commit`.
+fn is_deployed(config: &Config, state: &StateDir, commit: &Commit) -> bool {
+    config.services.iter().any(|service| {
+        state.record(service.name.as_str()).is_ok_and(|record| record.commit == commit.id)
+    })
+}
+
+/// Checks a commit against the deploy rules. `accepted` is the last commit that passed them.
+pub fn may_deploy(
+    config: &Config,
+    git: &Git<'_>,
+    wanted: &Commit,
+    accepted: Option<&str>,
+) -> Result<(), Problem> {
+    if let Some(problem) = git.distrust() {
+        return Err(problem.clone());
+    }
+    if let Some(signers) = &config.repo.allowed_signers {
+        AllowedSigners::read(signers, git)?.verify(git, &wanted.id)?;
+    }
+    if config.repo.fast_forward_only {
+        git::fast_forward::check(git, &wanted.id, accepted)?;
+    }
+    Ok(())
+}
+
+/// Returns the content of the configuration file at the target, if a sync would change the file.
+/// A plan needs it to predict that sync.
+///
+/// # Errors
+/// Fails if the repository cannot be read. An unreachable remote is no error: nothing would change.
+pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<Vec<u8>>, Problem> {
+    let git = open(clients, config, Duration::from_secs(120))?;
+    let Some(path) = config_path(config, &git) else { return Ok(None) };
+    let Ok(Some(fetched)) = pushed::preview_branch(config, &git) else {
+        return Ok(None);
+    };
+    let state = StateDir::at(&config.state_dir);
+    state.check()?;
+    let position = git::position::read(&git, &config.repo.remote, &config.repo.branch)?;
+    let choice = choose(config, &state, &fetched.git, &position, fetched.target.clone(), None)?;
+    let path = path.to_string_lossy().into_owned();
+    let Some(incoming) = fetched.git.content_at(&choice.target.id, &path)? else { return Ok(None) };
+    let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
+    let moves = incoming != present && git::tracked::list(&git)?.has(Path::new(&path));
+    Ok(moves.then_some(incoming))
+}
+
+/// Returns the path of the configuration file within the repository, if it lies there.
+pub fn config_path(config: &Config, git: &Git<'_>) -> Option<PathBuf> {
+    let real = std::fs::canonicalize(&config.path).ok()?;
+    git.inside(&real).map(Path::to_path_buf)
+}
+
+/// Refuses a tree with another branch checked out, since somebody is working in it.
+fn check_branch(git: &Git<'_>, position: &TreePosition, branch: &str) -> Result<(), Problem> {
+    if position.branch == format!("refs/heads/{branch}") {
+        return Ok(());
+    }
+    let now = position.branch.strip_prefix("refs/heads/").unwrap_or("no branch");
+    Err(Problem::setup(
+        Cause::OtherBranch,
+        format!("{} has {now} checked out, not {branch}", git.top().display()),
+        format!("run `git -C {} switch {branch}`, or set repo.branch", git.top().display()),
+    ))
+}
+
+/// Abbreviates a commit id for display.
+pub fn short(id: &str) -> &str {
+    id.get(..12).unwrap_or(id)
+}

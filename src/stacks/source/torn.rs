@@ -1,0 +1,101 @@
+//! Notes the containers that have started on a torn file, so that the runs of their services recreate
+//! them once it is repaired. Repairs nothing itself.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use chrono::{DateTime, Utc};
+
+use crate::clients::Clients;
+use crate::docker::engine::{Container, Inspected};
+use crate::git::{self, Commit, Git, Move};
+use crate::problem::Problem;
+use crate::state::StateDir;
+use crate::state::torn_files::{self, TornFile};
+use crate::sys::fs::real;
+use crate::sys::lock::Lock;
+use crate::sys::marks::host_booted_at;
+
+/// The look for containers on torn files, under the repository lock.
+pub(super) struct Witness<'a> {
+    pub clients: &'a Clients<'a>,
+    pub state: StateDir,
+    pub git: &'a Git<'a>,
+    pub lock: &'a Lock,
+}
+
+impl Witness<'_> {
+    /// Looks for torn files among the `differences` of a tree on its way between two `commits`.
+    pub fn find(&self, differences: &[Move], commits: [&Commit; 2]) {
+        let commits = || &released_commits(&self.state) | &commits.map(|it| it.id.clone()).into();
+        match git::torn::among(self.git, differences, commits) {
+            Ok(torn) => self.note(&torn),
+            Err(problem) => log::debug!("{problem}"),
+        }
+    }
+
+    /// Notes the containers on the `torn` files, and forgets the files whose containers are gone.
+    pub fn note(&self, torn: &[PathBuf]) {
+        if let Err(problem) = self.try_note(torn) {
+            log::warn!("cannot look for containers on damaged files: {problem}");
+        }
+    }
+
+    fn try_note(&self, torn: &[PathBuf]) -> Result<(), Problem> {
+        let (Witness { clients, state, lock, .. }, top) = (self, self.git.top());
+        let known = torn_files::load(state);
+        if torn.is_empty() && known.is_empty() {
+            return Ok(());
+        }
+        let engine = clients.engine()?;
+        let (containers, mut all) = (engine.all_compose_containers()?, known.clone());
+        for file in torn {
+            let path = file.strip_prefix(top).unwrap_or(file).to_string_lossy();
+            // If it cannot be repaired, its containers are still recreated only once.
+            let is_known = all.iter().any(|it| it.path == path && it.is_in(top));
+            let Some(mut entry) = TornFile::at(top, &path).filter(|_| !is_known) else { continue };
+            for container in containers.iter().filter(|it| mounts(it, top, file)) {
+                let (seen, now) = (engine.inspect(&container.id)?, clients.clock.now());
+                if seen.is_some_and(|seen| has_started_on(&seen, entry.written, now)) {
+                    log::warn!("{} has started on {path}, which was damaged", container.name);
+                    entry.containers.insert(container.id.0.clone());
+                }
+            }
+            all.extend((!entry.containers.is_empty()).then_some(entry));
+        }
+        all.retain(|file| {
+            file.is_in(top) || containers.iter().any(|it| file.containers.contains(&it.id.0))
+        });
+        if all == known { Ok(()) } else { torn_files::save(state, lock, all) }
+    }
+}
+
+/// The commits at which the files of some compose service may have stayed.
+fn released_commits(state: &StateDir) -> BTreeSet<String> {
+    let mut commits = BTreeSet::new();
+    for record in state.recorded().iter().filter_map(|name| state.record(name).ok()) {
+        commits.extend(record.services().map(|(_, it)| it.files_commit(&record.commit).to_owned()));
+    }
+    // An empty name would mean the index.
+    commits.remove("");
+    commits
+}
+
+/// Returns true if a container has the file through a mount of the working tree `top`.
+fn mounts(container: &Container, top: &Path, file: &Path) -> bool {
+    let mut sources = container.mounts.iter().map(|mount| real(mount.source.as_ref()));
+    sources.any(|source| source.starts_with(top) && file.starts_with(source))
+}
+
+/// Returns true if the engine has started a container again since a file was `written`. A first start
+/// does not count: a program may empty its own file when it stops, and would be recreated for ever.
+///
+/// A board without a clock boots in the past, so that its times cannot be compared. But whatever runs
+/// has started after the boot.
+fn has_started_on(seen: &Inspected, written: DateTime<Utc>, now: DateTime<Utc>) -> bool {
+    let booted = host_booted_at(now);
+    let is_from_before_boot = !(booted..=now).contains(&written);
+    let has_started_since = |time| seen.started_at.is_some_and(|started| started >= time);
+    is_from_before_boot && (seen.has_process() || has_started_since(booted))
+        || seen.finished_at.is_some() && has_started_since(written)
+}

@@ -1,0 +1,326 @@
+//! Keeps the tracked files that have been written in a writable mount: they are data.
+//!
+//! Git often has a placeholder of such a file, because docker makes a folder for a missing one. While the
+//! target has the version that was put there last, the file is no difference at all, so no later step can
+//! move it or take it for drift. If the target has yet another version, the file is contested: it is a
+//! difference that cannot move without a consent. If the target lacks it, it is ceded, and a revert
+//! of that finds it as it was.
+//!
+//! What compose or renew reads is never data, or a container could change its own definition.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::{Differences, Known, TreeDiff};
+use crate::config::Service;
+use crate::config::default_files::ENV;
+use crate::decide::plan::Danger;
+use crate::git::written::{self, Released, ReleasedId};
+use crate::git::{self, Blob, Commit, Move, Written};
+use crate::problem::Problem;
+use crate::stacks::model::mounts::seccomp_profile;
+use crate::stacks::source::ceded::{Ceded, has_compose_name};
+use crate::state::written_files::{self, WrittenFiles};
+use crate::state::{Resolved, ServiceRecord, ceded_files};
+use crate::sys::lock::Lock;
+use crate::sys::path::normal;
+
+/// The files by which git treats others.
+const GIT_FILES: [&str; 3] = [".gitattributes", ".gitignore", ".gitmodules"];
+
+/// What the runs of a pass have found out and done about written files.
+#[derive(Clone, Default)]
+pub(super) struct WrittenMemory {
+    /// The files that compose reads for the target.
+    inputs: BTreeSet<String>,
+    /// The fingerprints that each service has accepted.
+    consents: BTreeMap<String, BTreeSet<String>>,
+    /// The files in writable mounts to which this pass has given another version. What is written there before
+    /// the verdict belongs to that version, and must not keep the old one from coming back.
+    replaced: BTreeSet<String>,
+}
+
+/// The written files that the target removes, each with the id of the version that was put there.
+pub type RemovedData = BTreeMap<String, String>;
+
+/// A written file for which the target has yet other content.
+pub struct Conflict {
+    pub path: String,
+    /// What a consent names: the file, and the version that is to replace it.
+    pub fingerprint: String,
+}
+
+impl TreeDiff<'_> {
+    /// Notes what a service can write at the target, and the `inputs` that compose reads for it.
+    pub fn learn_mounts(&self, service: &str, sources: Vec<PathBuf>, inputs: BTreeSet<String>) {
+        let before = self.ownership().writable();
+        self.ownership.borrow_mut().add_writable(service, sources, self.git.top());
+        let now = self.ownership().writable();
+        let is_news = |change: &Move| match change.written {
+            Some(_) => inputs.contains(&change.path),
+            None => now.contains(&change.path) && !before.contains(&change.path),
+        };
+        let is_outdated = match &self.memory.borrow().known {
+            Known::Sorted(known) => known.all().any(is_news),
+            Known::Listed(_) | Known::Nothing | Known::Failed => false,
+        };
+        if is_outdated {
+            self.forget();
+        }
+        self.memory.borrow_mut().written.inputs.extend(inputs);
+    }
+
+    /// Notes what a service has `accepted`.
+    pub fn learn_consents(&self, service: &str, accepted: &BTreeSet<String>) {
+        self.memory.borrow_mut().written.consents.insert(service.to_owned(), accepted.clone());
+    }
+
+    /// Returns true if a file outside all known writable mounts may have been written.
+    pub fn has_edit_outside_mounts(&self) -> bool {
+        let writable = self.ownership().writable();
+        let is_edited = |it: &Move| it.is_touched && written::is_possible(self.git, it);
+        let changes = self.get_or_none().moves;
+        changes.iter().any(|change| !writable.contains(&change.path) && is_edited(change))
+    }
+
+    /// The written files that a service uses, and that git goes on tracking.
+    pub fn written_files(&self, service: &str) -> BTreeSet<String> {
+        let mut files = self.written_where(|written| written != Written::Removed);
+        files.retain(|path| self.ownership().uses(service, path));
+        files
+    }
+
+    /// Returns true if a file that a release has from git has become the host's.
+    pub fn is_data(&self, path: &str) -> bool {
+        self.written_where(|_| true).contains(path)
+            || Ceded::stored(self.state).paths.contains(path)
+    }
+
+    /// The conflicts in the files that a service uses, whether or not it has accepted them.
+    pub fn conflicts(&self, service: &str) -> Vec<Conflict> {
+        let changes = self.get_or_none().moves;
+        let own = changes.iter().filter(|it| self.ownership().uses(service, &it.path));
+        let contested = own.filter(|change| change.written == Some(Written::Contested));
+        contested
+            .map(|it| Conflict { path: it.path.clone(), fingerprint: fingerprint(it) })
+            .collect()
+    }
+
+    /// Returns true if only a consent lets a service replace a file.
+    pub fn awaits_consent(&self, service: &str, path: &str) -> bool {
+        let changes = self.moves_for(service);
+        changes.iter().any(|change| change.path == path && change.written.is_some())
+    }
+
+    /// Returns true if an accepted fingerprint is that of a file which this pass has replaced.
+    pub fn has_used(&self, accepted: &str) -> bool {
+        let replaced = &self.memory.borrow().written.replaced;
+        replaced.iter().any(|path| accepted.starts_with(&fingerprint_prefix(path)))
+    }
+
+    /// Lists the paths in which the working tree differs from any commit, apart from data.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn differences_from(&self, commit: &Commit) -> Result<Arc<Vec<Move>>, Problem> {
+        Ok(self.sort(commit, Arc::new(git::differences::list(self.git, commit)?))?.moves)
+    }
+
+    /// Lists the written files that the target removes.
+    pub fn removed_data(&self) -> RemovedData {
+        let kept = self.get_or_none().kept;
+        let removed = kept.iter().filter(|change| change.written == Some(Written::Removed));
+        removed.filter_map(|it| Some((it.path.clone(), it.last_put.clone()?.oid))).collect()
+    }
+
+    /// Has git asked again if this pass has replaced a file in a writable mount. An old container may have
+    /// written it again while it stopped.
+    pub fn forget_if_replaced(&self) {
+        if !self.memory.borrow().written.replaced.is_empty() {
+            self.forget();
+        }
+    }
+
+    /// The written files that stand in some way to the target.
+    fn written_where(&self, is_wanted: impl Fn(Written) -> bool) -> BTreeSet<String> {
+        let differences = self.get_or_none();
+        let found = differences.all().filter(|it| it.written.is_some_and(&is_wanted));
+        found.map(|change| change.path.clone()).collect()
+    }
+
+    /// Takes the data out of the paths that differ from a `commit`, and marks what is contested.
+    pub fn sort(&self, commit: &Commit, listed: Arc<Vec<Move>>) -> Result<Differences, Problem> {
+        let mut found = self.written_among(commit, &listed)?;
+        found.extend(self.returning(&listed));
+        if found.is_empty() {
+            return Ok(Differences { moves: listed, ..Differences::default() });
+        }
+        let mut all = Arc::unwrap_or_clone(listed);
+        for change in &mut all {
+            (change.written, change.last_put) = found.remove(&change.path).unzip();
+        }
+        let (kept, moves) = all
+            .into_iter()
+            .partition(|it| matches!(it.written, Some(Written::Kept | Written::Removed)));
+        Ok(Differences { moves: Arc::new(moves), kept: Arc::new(kept) })
+    }
+
+    /// Lets the contested files among some `changes` move, as far as a service may replace them.
+    pub fn with_consents(&self, service: &str, mut changes: Arc<Vec<Move>>) -> Arc<Vec<Move>> {
+        let WrittenMemory { consents, replaced, .. } = &self.memory.borrow().written;
+        let is_accepted =
+            |it: &Move| consents.get(service).is_some_and(|all| all.contains(&fingerprint(it)));
+        let may_move =
+            |it: &Move| it.written.is_some() && (replaced.contains(&it.path) || is_accepted(it));
+        if changes.iter().any(may_move) {
+            for change in Arc::make_mut(&mut changes).iter_mut().filter(|it| may_move(it)) {
+                change.written = None;
+            }
+        }
+        changes
+    }
+
+    /// The paths that are to move, as one service sees them. Like [`TreeDiff::get_or_none`], it has no error.
+    pub fn moves_for(&self, service: &str) -> Arc<Vec<Move>> {
+        self.with_consents(service, self.get_or_none().moves)
+    }
+
+    /// Returns true if a container may have written one of these files since they were compared.
+    pub fn has_writable(&self, changes: &[&Move]) -> bool {
+        let writable = self.ownership().writable();
+        changes.iter().any(|it| writable.contains(&it.path) && written::is_possible(self.git, it))
+    }
+
+    /// Notes the files that are about to get another version.
+    pub fn note_replaced(&self, moving: &[&Move]) {
+        let replaced = moving.iter().filter(|change| self.has_writable(&[change]));
+        self.memory
+            .borrow_mut()
+            .written
+            .replaced
+            .extend(replaced.map(|change| change.path.clone()));
+    }
+
+    /// Stores which files are written, if that is news. Without the list they are still safe in their mounts.
+    pub fn store_written(&self, lock: &Lock) {
+        let writable = self.ownership().writable();
+        let paths = self.written_where(|_| true).into_iter();
+        let files: WrittenFiles =
+            paths.map(|path| (path.clone(), writable.writers(&path))).collect();
+        if files != written_files::load(self.state)
+            && let Err(problem) = written_files::save(self.state, lock, files)
+        {
+            log::warn!("{problem}");
+        }
+    }
+
+    /// Finds the written files among those that differ from a `commit`.
+    fn written_among(
+        &self,
+        commit: &Commit,
+        listed: &[Move],
+    ) -> Result<BTreeMap<String, (Written, Blob)>, Problem> {
+        let writable = self.ownership().writable();
+        let mut suspects = Vec::from_iter(listed.iter().filter(|it| writable.contains(&it.path)));
+        suspects.retain(|change| written::is_possible(self.git, change));
+        if suspects.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let users = self.users_of(&suspects);
+        let inputs = self.inputs_of(&users);
+        suspects.retain(|it| !inputs.contains(&it.path) && !self.is_named_like_input(it));
+        written::find(self.git, commit, (&suspects, listed), &self.released(&users))
+    }
+
+    /// Finds the ceded data that a commit has again, in the version that was put there.
+    fn returning(&self, listed: &[Move]) -> Vec<(String, (Written, Blob))> {
+        let mut found = Vec::new();
+        for Move { path, to, .. } in listed.iter().filter(|change| change.is_contested()) {
+            let last = ceded_files::load(self.state).remove(path).and_then(|it| it.written_over);
+            let same = to.clone().filter(|to| Some(&to.oid) == last.as_ref());
+            found.extend(same.map(|version| (path.clone(), (Written::Kept, version))));
+        }
+        found
+    }
+
+    /// The services that use one of these files.
+    fn users_of(&self, files: &[&Move]) -> Vec<&Service> {
+        let ownership = self.ownership();
+        let uses =
+            |it: &&Service| files.iter().any(|file| ownership.uses(it.name.as_str(), &file.path));
+        self.config.here().filter(uses).collect()
+    }
+
+    /// What the releases of some services mount.
+    fn released(&self, services: &[&Service]) -> Released {
+        let mut released = Released::default();
+        for service in services {
+            let record = self.state.record(service.name.as_str()).unwrap_or_default();
+            for (_, past) in record.services() {
+                for (path, id) in &past.files {
+                    let oid = id.trim_end_matches(ServiceRecord::PROGRAM).to_owned();
+                    released
+                        .mounts
+                        .insert((path.clone(), ReleasedId { is_program: oid != *id, oid }));
+                    released.commits.insert(past.commit.clone());
+                }
+            }
+        }
+        released
+    }
+
+    /// The files that compose reads for the `users`, and those that renew runs for anybody.
+    fn inputs_of(&self, users: &[&Service]) -> BTreeSet<String> {
+        let mut inputs = self.memory.borrow().written.inputs.clone();
+        for service in users {
+            let indices = 0..service.stacks.len();
+            let models =
+                indices.filter_map(|index| self.state.cached(service.name.as_str(), index));
+            inputs.extend(models.flat_map(|model| inputs_of_compose(&model)));
+        }
+        for service in self.config.here() {
+            let scripts =
+                service.pre_script.iter().chain(&service.clean_script).map(PathBuf::as_path);
+            // Any argument may be a script, as in `sh decrypt.sh`.
+            let words = service.env_command.iter().chain(&service.decrypt_command).map(Path::new);
+            let paths = scripts.chain(words).map(|path| normal(&self.git.base().join(path)));
+            inputs.extend(paths.map(|path| path.to_string_lossy().into_owned()));
+        }
+        inputs
+    }
+
+    /// Returns true for a file that compose, git or renew would read by its name alone.
+    fn is_named_like_input(&self, change: &Move) -> bool {
+        let path = Path::new(&change.path);
+        let folders =
+            self.config.here().flat_map(|it| &it.stacks).filter_map(|files| files.first());
+        let mut variables =
+            folders.map(|file| normal(&self.git.base().join(file).with_file_name(ENV)));
+        self.is_config(change)
+            || GIT_FILES.iter().any(|name| path.ends_with(name))
+            || has_compose_name(self.config, self.git, path)
+            || path.ends_with(ENV) && variables.any(|file| file == path)
+    }
+}
+
+/// The files of the repository that compose reads for a stack, or that are decrypted for it.
+pub fn inputs_of_compose(stack: &Resolved) -> BTreeSet<String> {
+    let mut inputs = BTreeSet::from_iter(stack.tracked.keys().chain(stack.opened.keys()).cloned());
+    inputs.extend(stack.decrypted.iter().cloned());
+    // The path of a context is a folder, and so stands for no file.
+    inputs.extend(stack.recipes.values().flat_map(|recipe| recipe.paths.values().cloned()));
+    let profiles =
+        stack.behind.iter().flatten().filter(|(source, _)| seccomp_profile(source).is_some());
+    inputs.extend(profiles.flat_map(|(_, paths)| paths.iter().cloned()));
+    inputs
+}
+
+fn fingerprint(change: &Move) -> String {
+    let version = change.to.as_ref().map_or("nothing", |to| &to.oid);
+    fingerprint_prefix(&change.path) + version
+}
+
+fn fingerprint_prefix(path: &str) -> String {
+    format!("{} {path} -> ", Danger::WRITTEN_FILE)
+}

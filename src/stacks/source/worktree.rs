@@ -1,0 +1,472 @@
+//! Moves the working tree to the target: unused paths at once, the others in the run of a service
+//! that uses them. Changes no container.
+
+mod ceding;
+mod local_work;
+
+use std::cell::{Ref, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use super::ceded::Ceded;
+use super::clean_tree;
+use super::path_owners::{FailedFile, Ownership, covers, overlaps};
+use super::repository::Repository;
+use super::target::{self, TargetChoice, short};
+use super::tree_diff::{DiffMemory, Differences, TreeDiff};
+use super::unmoved::Unmoved;
+use crate::clients::Clients;
+use crate::config::{Config, Service};
+use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
+use crate::problem::{Cause, Owner, Problem};
+use crate::state::{Record, StateDir, torn_files};
+use crate::sys::lock::Lock;
+
+/// The files of a service that may move to the target.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Moving {
+    /// No files: the changes of the service are deferred, or it is only observed.
+    #[default]
+    Nothing,
+    /// All but these, whose compose services wait or are only observed.
+    AllBut(BTreeSet<String>),
+}
+
+impl Moving {
+    /// The same, without these further paths.
+    #[must_use]
+    pub fn except<'p>(mut self, paths: impl IntoIterator<Item = &'p String>) -> Moving {
+        if let Moving::AllBut(staying) = &mut self {
+            staying.extend(paths.into_iter().cloned());
+        }
+        self
+    }
+
+    /// Returns true if a changed path may move.
+    pub fn includes(&self, path: &str) -> bool {
+        matches!(self, Moving::AllBut(staying) if !overlaps(staying, path))
+    }
+}
+
+/// The paths of the repository that the stacks of one service use.
+pub struct UsedPaths {
+    /// Every path that compose reads or a container mounts.
+    pub all: BTreeSet<String>,
+    /// Mounted paths with content in large file storage.
+    pub large: BTreeSet<String>,
+    /// Mounted paths by compose service.
+    pub mounted: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// A check that may refuse to move paths to a commit. It runs right before they move.
+pub type MoveCheck = fn(&Worktree<'_>, &Commit, &[&Move]) -> Result<(), Problem>;
+
+/// The working tree on its way to the target commit of a pass.
+pub struct Worktree<'a> {
+    /// Source of the time and of stop requests.
+    pub clients: &'a Clients<'a>,
+    /// The configuration of the pass.
+    pub config: &'a Config,
+    /// The state directory.
+    pub state: &'a StateDir,
+    /// The repository.
+    pub git: &'a Git<'a>,
+    /// Locks and repairs the repository. A plan has none and moves nothing.
+    pub repository: Option<Repository<'a>>,
+    /// The target commit, and the position of the tree when the pass began.
+    pub choice: &'a TargetChoice,
+    position: RefCell<TreePosition>,
+    ownership: RefCell<Ownership>,
+    diff: RefCell<DiffMemory>,
+}
+
+/// The knowledge of a [`Worktree`], kept while its pass waits.
+pub struct TreeMemory {
+    position: TreePosition,
+    ownership: Ownership,
+    diff: DiffMemory,
+}
+
+impl<'a> Worktree<'a> {
+    /// Reads from the state which service uses which path. Moves nothing yet.
+    pub fn new(
+        clients: &'a Clients<'a>,
+        config: &'a Config,
+        state: &'a StateDir,
+        git: &'a Git<'a>,
+        repository: Option<Repository<'a>>,
+        choice: &'a TargetChoice,
+    ) -> Worktree<'a> {
+        let ownership = Ownership::read(clients, config, git, state);
+        let worktree = Worktree::read_only(clients, config, state, git, choice, ownership);
+        Worktree { repository, ..worktree }
+    }
+
+    /// Creates a working tree that moves nothing, with known owners.
+    pub fn read_only(
+        clients: &'a Clients<'a>,
+        config: &'a Config,
+        state: &'a StateDir,
+        git: &'a Git<'a>,
+        choice: &'a TargetChoice,
+        ownership: Ownership,
+    ) -> Worktree<'a> {
+        Worktree {
+            clients,
+            config,
+            state,
+            git,
+            repository: None,
+            choice,
+            position: RefCell::new(choice.position.clone()),
+            ownership: RefCell::new(ownership),
+            diff: RefCell::new(DiffMemory::of(choice)),
+        }
+    }
+
+    /// Ends the borrows, and keeps what has been learned.
+    pub fn into_memory(self) -> TreeMemory {
+        let (ownership, diff) = (self.ownership.take(), self.diff.take());
+        TreeMemory { position: self.position.into_inner(), ownership, diff }
+    }
+
+    /// Continues where an earlier value for the same choice ended.
+    pub fn recall(&self, memory: TreeMemory) {
+        self.position.replace(memory.position);
+        self.ownership.replace(memory.ownership);
+        self.diff.replace(memory.diff);
+    }
+
+    /// Returns the position of the tree after the moves so far.
+    pub fn position(&self) -> TreePosition {
+        self.position.borrow().clone()
+    }
+
+    /// Returns the choice as a pass that began now would make it.
+    ///
+    /// # Errors
+    /// Fails if git cannot compare the files.
+    pub fn remaining(&self) -> Result<TargetChoice, Problem> {
+        let mut choice = self.choice.clone();
+        choice.position = self.position();
+        let Differences { moves, kept } = self.diff().get()?;
+        (choice.differences, choice.kept, choice.listing) = (Some(moves), Some(kept), None);
+        Ok(choice)
+    }
+
+    /// Spares later passes a git process, if the whole tree has arrived at the remote's commit.
+    pub fn remember_if_clean(&self) {
+        let TreePosition { head, upstream, .. } = &self.position();
+        let has_arrived = *head == self.choice.target && upstream.as_ref() == Some(head);
+        if has_arrived && self.diff().get().is_ok_and(|it| it.all().next().is_none()) {
+            clean_tree::remember(self.config, self.state, self.git, head, self.clients.clock);
+        }
+    }
+
+    /// The comparison with the target.
+    pub fn diff(&self) -> TreeDiff<'_> {
+        let Worktree { config, state, git, choice, ownership, diff, .. } = self;
+        TreeDiff { config, state, git, choice, ownership, memory: diff }
+    }
+
+    /// Returns the owners of paths and compose services.
+    pub fn ownership(&self) -> Ref<'_, Ownership> {
+        self.ownership.borrow()
+    }
+
+    /// As [`Ownership::add_parents`].
+    pub fn add_parents(&self, service: &str, record: &Record) {
+        self.ownership.borrow_mut().add_parents(service, record);
+    }
+
+    /// As [`Ownership::set_failed`].
+    pub fn set_failed_files(&self, service: &str, files: Vec<FailedFile>) -> BTreeSet<String> {
+        self.ownership.borrow_mut().set_failed(service, files)
+    }
+
+    /// Moves every path that no service uses. Returns true if the configuration file moved.
+    /// If all services are only observed, nothing moves unless that file changes.
+    ///
+    /// # Errors
+    /// Fails if `check` refuses, an untracked file is in the way, or git fails.
+    pub fn follow_branch(&self, lock: &Lock, check: MoveCheck) -> Result<bool, Problem> {
+        let Differences { moves: changes, kept } = self.diff().get()?;
+        self.diff().store_written(lock);
+        if let Some(repository) = &self.repository {
+            let commits = [&self.choice.position.head, &self.choice.target];
+            repository.witness(lock).find(&changes, commits);
+        }
+        let (free, mut staying): (Vec<&Move>, Vec<&Move>) =
+            changes.iter().partition(|change| self.ownership.borrow().is_free(change));
+        let (denied, moving): (Vec<&Move>, Vec<&Move>) =
+            free.into_iter().partition(|change| change.cannot_move());
+        staying.extend(denied.iter().copied().chain(kept.iter()));
+        let config = target::config_path(self.config, self.git);
+        let config_moves =
+            moving.iter().any(|change| config.as_deref() == Some(Path::new(&change.path)));
+        if self.only_observes() && !config_moves {
+            return Ok(false);
+        }
+        let behind = self.position.borrow().head != self.choice.target;
+        if let Some(change) = denied.first().filter(|_| behind) {
+            let why = match change.is_contested() {
+                true => "it had left git, and this host has other content",
+                false if change.written.is_some() => "it was written on this host",
+                false => "the tree's owner may not read or replace it",
+            };
+            log::warn!("{} does not follow git: {why}", change.path);
+        }
+        let removed = self.diff().removed_data();
+        let cedes = !removed.is_empty() || !self.choice.ceded.leaving.is_empty();
+        if behind || !moving.is_empty() || cedes {
+            check(self, &self.choice.target, &moving)?;
+            self.cede(lock, &removed)?;
+            let saved = self.move_tree(self.git, &moving, &staying)?;
+            self.report_saved_work(lock, saved, None);
+        }
+        self.tidy_saved_work(lock);
+        Ok(config_moves)
+    }
+
+    /// Returns true if this host has services and all of them are only observed.
+    fn only_observes(&self) -> bool {
+        let mut here = self.config.here().peekable();
+        here.peek().is_some() && here.all(Service::is_observed)
+    }
+
+    /// Registers `paths` for a service, and returns its paths that still differ from the target.
+    ///
+    /// # Errors
+    /// Fails if git fails.
+    pub fn unmoved(&self, service: &str, paths: BTreeSet<String>) -> Result<Unmoved, Problem> {
+        self.ownership.borrow_mut().add(service, paths.clone());
+        let ownership = self.ownership.borrow();
+        let changes = match self.differences() {
+            // No path moves during an unfinished merge, or while git cannot compare the tree.
+            Err(problem) if problem.cause.owner() == Owner::Repository => {
+                return Ok(Unmoved(ownership.paths(service)));
+            }
+            changes => changes?,
+        };
+        let used = changes.iter().filter(|change| ownership.uses(service, &change.path));
+        // A contested file may never move, so a service that has let go of it must not wait for that.
+        let used = used.filter(|change| change.written.is_none() || covers(&paths, &change.path));
+        Ok(Unmoved(used.map(|change| change.path.clone()).collect()))
+    }
+
+    /// Selects the `unmoved` paths that a service cannot move.
+    pub(crate) fn denied(&self, service: &str, unmoved: &Unmoved) -> Vec<String> {
+        let changes = self.diff().moves_for(service);
+        let denied = changes.iter().filter(|it| it.cannot_move() && unmoved.0.contains(&it.path));
+        denied.map(|change| change.path.clone()).collect()
+    }
+
+    /// Moves the paths of one service to the target, as far as `moving` allows.
+    ///
+    /// # Errors
+    /// As [`Worktree::follow_branch`]; nothing was moved then.
+    pub fn move_files(
+        &self,
+        service: &Service,
+        used: &UsedPaths,
+        moving: &Moving,
+        check: MoveCheck,
+    ) -> Result<(), Problem> {
+        if *moving == Moving::Nothing {
+            return Ok(());
+        }
+        self.recover_checkout()?;
+        self.ownership.borrow_mut().add(service.name.as_str(), used.all.clone());
+        let changes = self.differences_for(service.name.as_str())?;
+        let due = Vec::from_iter(changes.iter().filter(|it| self.moves_with(service, moving, it)));
+        let large = &used.large;
+        if due.is_empty() && large.is_empty() {
+            return Ok(());
+        }
+        let Some(repository) = &self.repository else { return Ok(()) };
+        let lock = repository.lock()?;
+        // Files and containers change together.
+        if !self.clients.stop.may_change() {
+            return Err(Problem::interrupted());
+        }
+        // The pulls may have taken minutes.
+        if self.diff().has_writable(&due) {
+            self.diff().forget();
+        }
+        let (changes, kept) =
+            (self.differences_for(service.name.as_str())?, self.diff().get()?.kept);
+        let (moving, mut staying): (Vec<&Move>, Vec<&Move>) =
+            changes.iter().partition(|change| self.moves_with(service, moving, change));
+        staying.extend(kept.iter());
+        if !moving.is_empty() {
+            check(self, &self.choice.target, &moving)?;
+            self.diff().note_replaced(&moving);
+            let saved =
+                repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
+            self.report_saved_work(&lock, saved, Some(used));
+            // Without the lock, git could fail on a file that another run is just replacing.
+            // An error comes again when the differences are needed.
+            let _ = self.differences();
+        }
+        if !large.is_empty() {
+            repository.with_repair(&lock, |git| git::lfs::fill_pointers(git, large))?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if a path moves with the files of a service.
+    fn moves_with(&self, service: &Service, moving: &Moving, change: &Move) -> bool {
+        self.ownership.borrow().uses(service.name.as_str(), &change.path)
+            && moving.includes(&change.path)
+            && !change.cannot_move()
+    }
+
+    /// Restores `paths` from an earlier commit, except those that another service uses. A torn file,
+    /// and one that this service has failed with, is restored all the same. A ceded file stays the host's, and
+    /// so does a written one.
+    ///
+    /// # Errors
+    /// As [`Worktree::follow_branch`], or the commit is not there any more.
+    pub fn move_back(
+        &self,
+        service: &Service,
+        paths: &BTreeSet<String>,
+        commit: &str,
+        check: MoveCheck,
+    ) -> Result<(), Problem> {
+        let Some(repository) = &self.repository else { return Ok(()) };
+        let (name, id) = (service.name.as_str(), short(commit));
+        let Some(target) = self.git.commit(commit)? else {
+            return Err(Problem::setup(
+                Cause::CommitGone,
+                format!("the files of {name} cannot go back: commit {id} is not here"),
+                "the containers stay as they are; push a good commit, or restore the files by hand",
+            ));
+        };
+        self.recover_checkout()?;
+        let list = || git::differences::list(self.git, &target);
+        // Another run may just have replaced a file.
+        let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
+        // A later pass may have ceded more while this run was parked.
+        let ceded = Ceded::stored(self.state);
+        let Differences { moves, kept } =
+            self.diff().sort(&target, Arc::new(ceded.adjust(self.git, changes)))?;
+        let changes = self.diff().with_consents(name, moves);
+        let (ownership, torn) = (self.ownership.borrow(), torn_files::load(self.state));
+        let mut moving = Vec::new();
+        for change in changes.iter() {
+            let is_own = ownership.others(name, &change.path).is_empty()
+                || ownership.has_failed_with(name, &change.path)
+                || torn.iter().any(|file| file.path == change.path && file.is_in(self.git.top()));
+            if is_own
+                && !self.diff().is_config(change)
+                && change.changes_file()
+                && !change.is_ceded
+                && change.written.is_none()
+                && overlaps(paths, &change.path)
+            {
+                moving.push(change);
+            }
+        }
+        let (tracked_again, moving): (Vec<&Move>, Vec<&Move>) = moving
+            .into_iter()
+            .partition(|change| change.to.is_none() && ceded.paths.contains(&change.path));
+        self.cede_again(service, &tracked_again, check)?;
+        if moving.is_empty() {
+            return Ok(());
+        }
+        let lock = repository.lock()?;
+        check(self, &target, &moving)?;
+        let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
+        let staying = changes.iter().chain(kept.iter()).filter(|it| it.written.is_some()).collect();
+        let moves = Moves { from, target: &target, moving, staying, save_as };
+        self.diff().forget();
+        let saved = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
+        self.report_saved_work(&lock, git::saved::with_submodules(self.git, saved, save_as), None);
+        let files = if count == 1 { "file" } else { "files" };
+        log::info!("restored {count} {files} from commit {id}; git shows that as a local edit");
+        let behind = self.diff().get()?;
+        self.move_tree(self.git, &[], &Vec::from_iter(behind.all()))?;
+        Ok(())
+    }
+
+    /// Recovers an interrupted checkout by taking the lock, and drops the cached differences.
+    fn recover_checkout(&self) -> Result<(), Problem> {
+        if let Some(repository) =
+            self.repository.filter(|repository| git::partial_checkout::exists(repository.git))
+        {
+            drop(repository.lock()?);
+            self.diff().forget();
+        }
+        Ok(())
+    }
+
+    /// Returns the timestamp under which local work is saved.
+    fn save_as(&self) -> String {
+        self.clients.clock.now().format("%Y%m%dT%H%M%S%.3fZ").to_string().replace('.', "-")
+    }
+
+    fn move_tree(
+        &self,
+        git: &Git<'_>,
+        moving: &[&Move],
+        staying: &[&Move],
+    ) -> Result<Vec<SavedWork>, Problem> {
+        // Drop the cache first: the checkout may fail halfway.
+        self.diff().forget();
+        let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
+        let target = &self.choice.target;
+        let moves =
+            Moves { from, target, moving: moving.to_vec(), staying: staying.to_vec(), save_as };
+        let saved = git::checkout::follow(git, &moves).inspect_err(|_| {
+            for SavedWork { tree, reference, .. } in git::saved::with_submodules(git, None, save_as)
+            {
+                log::warn!("local work in {} was put aside as {reference}", tree.display());
+            }
+        })?;
+        if count > 0 {
+            let files = if count == 1 { "file" } else { "files" };
+            log::info!("checked out {count} {files} of commit {}", short(&target.id));
+        } else {
+            // Only the branch moved, so the differences can usually be derived without git.
+            let remaining: Option<Vec<Move>> =
+                staying.iter().map(|change| change.after_index_update()).collect();
+            if let Some(remaining) = remaining {
+                self.diff().assume(remaining);
+            }
+        }
+        let mut position = self.position.borrow_mut();
+        if position.head != *target {
+            position.before = Some(std::mem::replace(&mut position.head, target.clone()));
+        }
+        Ok(git::saved::with_submodules(git, saved, save_as))
+    }
+
+    /// Returns the paths that are to move to the target.
+    fn differences(&self) -> Result<Arc<Vec<Move>>, Problem> {
+        Ok(self.diff().get()?.moves)
+    }
+
+    /// The same for one service, to which a written file is no obstacle if it has a consent.
+    fn differences_for(&self, service: &str) -> Result<Arc<Vec<Move>>, Problem> {
+        Ok(self.diff().with_consents(service, self.differences()?))
+    }
+
+    /// Returns a note for each changed path that a service shares with others. Such a path moves
+    /// with the first of them.
+    pub fn shared_paths(&self, service: &str, paths: BTreeSet<String>) -> Vec<String> {
+        let Ok(changes) = self.differences() else { return Vec::new() };
+        self.ownership.borrow_mut().add(service, paths);
+        let ownership = self.ownership.borrow();
+        let mut notes = Vec::new();
+        for Move { path, .. } in changes.iter() {
+            let others = ownership.others(service, path);
+            if ownership.uses(service, path) && !others.is_empty() {
+                let others = others.join(", ");
+                notes.push(format!("{path} is also used by {others} and changes for all at once"));
+            }
+        }
+        notes
+    }
+}

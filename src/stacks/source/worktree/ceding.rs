@@ -1,0 +1,110 @@
+//! Cedes files to the host, also in the rollback of a commit that has tracked one again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::local_work::name_files;
+use super::{MoveCheck, Worktree};
+use crate::config::Service;
+use crate::events::{self, Event};
+use crate::git::{Move, ceding};
+use crate::problem::Problem;
+use crate::stacks::source::tree_diff::written::RemovedData;
+use crate::stacks::source::unmoved::Unmoved;
+use crate::state::ceded_files::{self, CededFile, CededFiles};
+use crate::sys::lock::Lock;
+
+impl Worktree<'_> {
+    /// Takes the files that the target cedes out of the index, and the `written` ones that it removes. They are
+    /// listed first, so that after a kill the next pass finishes the work and does not announce it again.
+    pub(super) fn cede(&self, lock: &Lock, written: &RemovedData) -> Result<(), Problem> {
+        let ceded = &self.choice.ceded;
+        let (stored, leaving) = (ceded_files::load(self.state), self.leaving_with(written));
+        let news = newly_ceded(&leaving, &stored);
+        let mut files = stored.clone();
+        files.retain(|path, _| ceded.paths.contains(path) || leaving.contains(path));
+        for path in news.iter().chain(written.keys()) {
+            let services =
+                self.ownership().others("", path).into_iter().map(str::to_owned).collect();
+            let written_over = written.get(path).cloned();
+            files.insert(path.clone(), CededFile { services, saved_in: None, written_over });
+        }
+        if files != stored {
+            ceded_files::save(self.state, lock, files)?;
+        }
+        if let Some(message) = &describe(&news, written) {
+            // The daemon logs every event by itself.
+            if self.repository.is_some_and(|repository| repository.doorbell.is_none()) {
+                log::warn!("{message}");
+            }
+            let event = Event::Announcement { reason: "file_kept", message };
+            events::publish(self.config, self.clients.clock.now(), None, event);
+        }
+        ceding::untrack(self.git, &self.choice.target, &leaving)
+    }
+
+    /// The notice that a sync would give of ceded files.
+    pub(super) fn ceding_note(&self) -> Option<String> {
+        let written = self.diff().removed_data();
+        describe(
+            &newly_ceded(&self.leaving_with(&written), &ceded_files::load(self.state)),
+            &written,
+        )
+    }
+
+    fn leaving_with(&self, written: &RemovedData) -> BTreeSet<String> {
+        self.choice.ceded.leaving.iter().chain(written.keys()).cloned().collect()
+    }
+
+    /// The files of the host for which the target has other content: ceded ones that it tracks again, and
+    /// written ones that a service may not replace.
+    pub(crate) fn contested(&self, service: &str) -> Unmoved {
+        let changes = self.diff().moves_for(service);
+        let contested = changes.iter().filter(|it| it.is_contested() || it.written.is_some());
+        Unmoved(contested.map(|change| change.path.clone()).collect())
+    }
+
+    /// Gives files that git has tracked again back to the host. A rollback would delete them otherwise, since
+    /// its commit lacks them. They keep their content, unless an earlier renew has replaced and saved that.
+    pub(super) fn cede_again(
+        &self,
+        service: &Service,
+        files: &[&Move],
+        check: MoveCheck,
+    ) -> Result<(), Problem> {
+        let Some(repository) = self.repository.filter(|_| !files.is_empty()) else { return Ok(()) };
+        let stored = ceded_files::load(self.state);
+        let mut by_commit: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for Move { path, .. } in files {
+            if let Some(commit) = stored.get(path).and_then(|file| file.saved_in.as_deref()) {
+                by_commit.entry(commit).or_default().insert(path.clone());
+            }
+        }
+        for (commit, paths) in by_commit {
+            // Saved work expires. Then git's content is better than none.
+            if self.git.commit(commit)?.is_some() {
+                self.move_back(service, &paths, commit, check)?;
+            }
+        }
+        let paths = files.iter().map(|change| change.path.clone()).collect();
+        self.diff().forget();
+        repository.with_repair(&repository.lock()?, |git| {
+            ceding::untrack(git, &self.choice.target, &paths)
+        })
+    }
+}
+
+fn newly_ceded(leaving: &BTreeSet<String>, stored: &CededFiles) -> Vec<String> {
+    let is_new = |path: &&String| stored.get(*path).is_none_or(|file| file.saved_in.is_some());
+    leaving.iter().filter(is_new).cloned().collect()
+}
+
+/// Says that some `paths` stay. The `written` ones need not be ignored.
+fn describe(paths: &[String], written: &RemovedData) -> Option<String> {
+    let fate = match paths {
+        [] => return None,
+        [_] => "it stays on this host as an untracked file",
+        _ => "they stay on this host as untracked files",
+    };
+    let deed = if written.is_empty() { "removed and ignores" } else { "removed" };
+    Some(format!("git has {deed} {}: {fate}", name_files(paths)))
+}

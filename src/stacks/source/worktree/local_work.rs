@@ -1,0 +1,232 @@
+//! Predicts, reports and expires the local work that a checkout saves before overwriting it.
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use super::{Moving, UsedPaths, Worktree};
+use crate::config::{Retention, Service};
+use crate::git::{self, LocalWork, Move, Moves, SavedWork};
+use crate::stacks::source::path_owners::covers;
+use crate::state::{SavedWorkEntry, local_work};
+use crate::sys::lock::Lock;
+
+/// The most edited files that a message names.
+const FILES_NAMED: usize = 10;
+
+impl Worktree<'_> {
+    /// Describes the local work that a sync would save when it moves the paths no service uses, and
+    /// the files that it would cede.
+    pub fn unowned_local_work_notes(&self) -> Vec<String> {
+        let Ok(changes) = self.differences() else { return Vec::new() };
+        if self.only_observes() {
+            return Vec::new();
+        }
+        let free = changes.iter().filter(|change| self.ownership.borrow().is_free(change));
+        let free = free.filter(|change| change.written.is_none());
+        let mut notes = self.preview_saved_work(free.collect(), None);
+        notes.extend(self.ceding_note());
+        notes
+    }
+
+    /// Describes the local work that a sync would save when it moves the files of a service.
+    pub fn local_work_notes(
+        &self,
+        service: &Service,
+        used: &UsedPaths,
+        moving: &Moving,
+    ) -> Vec<String> {
+        let Ok(changes) = self.differences_for(service.name.as_str()) else { return Vec::new() };
+        let own: Vec<&Move> =
+            changes.iter().filter(|change| self.moves_with(service, moving, change)).collect();
+        match own.is_empty() {
+            true => Vec::new(),
+            false => self.preview_saved_work(own, Some(used)),
+        }
+    }
+
+    fn preview_saved_work(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
+        let (from, target) = (&self.position(), &self.choice.target);
+        let moves = Moves { from, target, moving, staying: Vec::new(), save_as: "" };
+        let mut work = match git::stash::local_work(self.git, &moves) {
+            Ok(work) => work,
+            Err(problem) => return vec![problem.message.clone()],
+        };
+        if used.is_some() {
+            // Local commits are reported once, with the paths that no service uses.
+            work.commits.clear();
+        }
+        let top = self.git.top().display();
+        let mounted_by = mounting(used, &work.edited);
+        let Some(what) = describe(&work, &mounted_by) else { return Vec::new() };
+        vec![format!("{what} in {top}: a sync puts that aside, as refs/renew/saved/…")]
+    }
+
+    /// Logs saved local work, and records it for `renew status`.
+    pub(super) fn report_saved_work(
+        &self,
+        lock: &Lock,
+        saved: Vec<SavedWork>,
+        used: Option<&UsedPaths>,
+    ) {
+        if saved.is_empty() {
+            return;
+        }
+        let mut all = local_work::load(self.state);
+        for one in saved {
+            let mounted_by = mounting(used, &one.work.edited);
+            let what = describe(&one.work, &mounted_by).unwrap_or_default();
+            let entry = SavedWorkEntry { mounted_by, ..entry_of(one, self.clients.clock.now()) };
+            let is_repeat =
+                entry.commits.is_empty() && all.iter().any(|old| old.edited == entry.edited);
+            let (top, how) = (self.git.top().display(), entry.show_command());
+            // A program that writes to a tracked file does so repeatedly: warn only once.
+            let level = if is_repeat { log::Level::Info } else { log::Level::Warn };
+            log::log!(
+                level,
+                "{what} in {top}; renew saved that and followed git: `{how}` shows it"
+            );
+            all.push(entry);
+        }
+        self.store_unexpired(lock, all);
+    }
+
+    /// Lists the saved work that a kill or a lost state left unlisted, and deletes what `retention`
+    /// no longer keeps. Writes nothing if there is neither.
+    pub(super) fn tidy_saved_work(&self, lock: &Lock) {
+        let (mut all, now) = (local_work::load(self.state), self.clients.clock.now());
+        let listed: Vec<&str> = all.iter().map(|entry| entry.reference.as_str()).collect();
+        let unlisted = git::saved::unlisted(self.git, &listed);
+        let has_unlisted = !unlisted.is_empty();
+        for one in unlisted {
+            all.push(SavedWorkEntry { relisted: true, ..entry_of(one, now) });
+        }
+        if has_unlisted || !split_expired(all.clone(), &self.config.retention, now).1.is_empty() {
+            self.store_unexpired(lock, all);
+        }
+    }
+
+    fn store_unexpired(&self, lock: &Lock, mut all: Vec<SavedWorkEntry>) {
+        all.retain(SavedWorkEntry::exists);
+        let (kept, expired) = split_expired(all, &self.config.retention, self.clients.clock.now());
+        let deleted = expired
+            .iter()
+            .try_for_each(|old| git::saved::delete(self.git, &old.repository, &old.reference));
+        if let Err(problem) = deleted.and_then(|()| local_work::save(self.state, lock, kept)) {
+            log::warn!("{problem}");
+        }
+    }
+}
+
+fn entry_of(saved: SavedWork, at: DateTime<Utc>) -> SavedWorkEntry {
+    let SavedWork { reference, tree, repository, work: LocalWork { edited, commits } } = saved;
+    let (mounted_by, relisted) = Default::default();
+    SavedWorkEntry { reference, at, tree, repository, edited, mounted_by, commits, relisted }
+}
+
+/// The compose services that mount one of these paths.
+fn mounting(used: Option<&UsedPaths>, paths: &[String]) -> Vec<String> {
+    let mut names = Vec::new();
+    for (name, mounted) in used.iter().flat_map(|used| &used.mounted) {
+        if paths.iter().any(|path| covers(mounted, path)) {
+            names.push(name.clone());
+        }
+    }
+    names
+}
+
+/// Describes local work for a message. Returns `None` if there is none.
+fn describe(work: &LocalWork, mounted_by: &[String]) -> Option<String> {
+    let edited = match &work.edited[..] {
+        [] => None,
+        [file] => Some(format!("{file} was edited")),
+        files => Some(format!("{} were edited", name_files(files))),
+    };
+    let edited = edited.map(|edited| match mounted_by {
+        [] => edited,
+        names => format!("{edited} (mounted by {})", names.join(", ")),
+    });
+    let commits = (!work.commits.is_empty()).then(|| {
+        format!("commits that the branch does not have ({}) were made", work.commits.join("; "))
+    });
+    let parts: Vec<String> = edited.into_iter().chain(commits).collect();
+    (!parts.is_empty()).then(|| parts.join(", and "))
+}
+
+/// Names the first files, and counts the others.
+pub(super) fn name_files(files: &[String]) -> String {
+    match files.split_at(files.len().min(FILES_NAMED)) {
+        (named, []) => named.join(", "),
+        (named, rest) => format!("{} and {} more files", named.join(", "), rest.len()),
+    }
+}
+
+/// Splits entries, oldest first, into kept and expired ones.
+///
+/// The limit on their number applies to each set of edited files, so that the many writes of a
+/// program do not push out the edit of a person. It does not apply to commits or relisted entries.
+fn split_expired(
+    all: Vec<SavedWorkEntry>,
+    retention: &Retention,
+    now: DateTime<Utc>,
+) -> (Vec<SavedWorkEntry>, Vec<SavedWorkEntry>) {
+    let age = TimeDelta::from_std(retention.age).unwrap_or(TimeDelta::MAX);
+    let (mut kept, mut expired) = (Vec::new(), Vec::new());
+    let mut rest = all.into_iter();
+    while let Some(entry) = rest.next() {
+        let newer = rest.as_slice().iter();
+        let repeats = newer.filter(|newer| newer.edited == entry.edited && is_counted(newer));
+        let is_surplus = is_counted(&entry) && repeats.count() >= retention.count;
+        if is_surplus || now.signed_duration_since(entry.at) > age {
+            expired.push(entry);
+        } else {
+            kept.push(entry);
+        }
+    }
+    (kept, expired)
+}
+
+fn is_counted(entry: &SavedWorkEntry) -> bool {
+    entry.commits.is_empty() && !entry.relisted
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+    use std::time::Duration;
+
+    use chrono::{DateTime, TimeDelta};
+
+    use super::split_expired;
+    use crate::config::Retention;
+    use crate::state::SavedWorkEntry;
+
+    #[test]
+    fn generated_changes_do_not_displace_saved_manual_work() {
+        let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000);
+        let entry = |days: i64, file: &str, commits: &[&str]| SavedWorkEntry {
+            reference: format!("refs/renew/saved/{days}-{file}"),
+            at: now - TimeDelta::days(days),
+            tree: PathBuf::new(),
+            repository: PathBuf::new(),
+            edited: vec![file.to_owned()],
+            mounted_by: Vec::new(),
+            commits: commits.iter().map(|&text| text.to_owned()).collect(),
+            relisted: days == 0,
+        };
+        let all = vec![
+            entry(91, "person", &[]),
+            entry(89, "person", &[]),
+            entry(50, "app", &["abc A commit"]),
+            entry(4, "app", &[]),
+            entry(3, "app", &[]),
+            entry(2, "app", &[]),
+            entry(0, "app", &[]),
+        ];
+        let retention = Retention { age: Duration::from_secs(90 * 86_400), count: 2, bytes: 0 };
+        let (kept, expired) = split_expired(all, &retention, now);
+        let names = |all: Vec<SavedWorkEntry>| -> Vec<String> {
+            all.into_iter().map(|entry| entry.reference.replace("refs/renew/saved/", "")).collect()
+        };
+        assert_eq!(names(kept), ["89-person", "50-app", "3-app", "2-app", "0-app"]);
+        assert_eq!(names(expired), ["91-person", "4-app"]);
+    }
+}

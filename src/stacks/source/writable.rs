@@ -1,0 +1,95 @@
+//! The parts of the working tree that containers can write. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use crate::stacks::model::mounts::writable_by;
+use crate::stacks::model::{Model, inside};
+use crate::state::Record;
+use crate::state::written_files::WrittenFiles;
+
+/// The writable mounts in the working tree. One of the whole tree, or of a folder above it, is not among
+/// them: backups and file managers have those, and it would make data of every edit.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct WritableMounts {
+    /// The services that can write each path, and all below it.
+    writers: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl WritableMounts {
+    /// Adds the `sources` of a service's writable mounts, which have no links. `top` is the working tree.
+    pub fn add(&mut self, service: &str, sources: impl IntoIterator<Item = PathBuf>, top: &Path) {
+        for path in sources.into_iter().filter_map(|source| inside(source.to_str()?, top)) {
+            self.writers.entry(path).or_default().insert(service.to_owned());
+        }
+    }
+
+    /// Adds the mounts of all containers that the record of a service knows: those of its release, of a change
+    /// that has begun, and its orphans.
+    pub fn add_recorded(&mut self, service: &str, record: &Record, top: &Path) {
+        let projects = record.projects.values().chain(record.left.values());
+        let begun = record.attempts.values().flat_map(BTreeMap::values).map(|it| &it.goal);
+        for version in projects.flat_map(|project| project.services.values()).chain(begun) {
+            let definition = &version.definition;
+            self.add(service, writable_by(Model::new(definition), &definition["service"]), top);
+        }
+    }
+
+    /// Adds the files that were `written` in a mount which may have left since. They are data until their
+    /// writer mounts them read-only, which `is_mounted` tells for a service and a path.
+    pub fn add_former(&mut self, written: WrittenFiles, is_mounted: impl Fn(&str, &str) -> bool) {
+        for (path, mut services) in written {
+            services.retain(|service| !is_mounted(service, &path));
+            if !services.is_empty() {
+                self.writers.entry(path).or_default().extend(services);
+            }
+        }
+    }
+
+    /// The services that can write a file.
+    pub fn writers(&self, path: &str) -> BTreeSet<String> {
+        self.above(path).flatten().cloned().collect()
+    }
+
+    /// Returns true if any service can write a file.
+    pub fn contains(&self, path: &str) -> bool {
+        self.above(path).next().is_some()
+    }
+
+    fn above<'s>(&'s self, path: &'s str) -> impl Iterator<Item = &'s BTreeSet<String>> {
+        Path::new(path).ancestors().filter_map(|place| self.writers.get(place.to_str()?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::{Path, PathBuf};
+
+    use super::WritableMounts;
+
+    #[test]
+    fn only_a_mount_inside_the_tree_makes_files_writable() {
+        let mut mounts = WritableMounts::default();
+        let sources =
+            ["/", "/srv", "/srv/tree", "/srv/tree/data", "/srv/tree/acme.json", "/srv/trees"];
+        mounts.add("app", sources.map(PathBuf::from), Path::new("/srv/tree"));
+        for (path, is_writable) in [
+            ("data/db", true),
+            ("data/deep/db", true),
+            ("acme.json", true),
+            ("database", false),
+            ("README", false),
+        ] {
+            assert_eq!(mounts.contains(path), is_writable, "{path}");
+        }
+    }
+
+    #[test]
+    fn a_written_file_outlasts_its_mount_until_its_writer_only_reads_it() {
+        let written = ["dropped", "read"].map(|path| (path.to_owned(), ["app".to_owned()].into()));
+        let mut mounts = WritableMounts::default();
+        mounts.add_former(written.into(), |_, path| path == "read");
+        assert_eq!(mounts.writers("dropped"), ["app".to_owned()].into());
+        assert!(!mounts.contains("read"));
+    }
+}

@@ -1,0 +1,268 @@
+//! A resolved compose stack, and the desired state, policy and secrets derived from it.
+
+pub mod builds;
+pub mod containment;
+pub mod desired;
+pub mod ignored_keys;
+pub mod overlaps;
+pub mod own;
+pub mod policy;
+pub mod providers;
+pub mod recorded;
+pub mod renamed_projects;
+pub mod respell;
+pub mod sealed_env;
+pub mod secrets;
+pub mod settings;
+pub mod trial;
+pub mod upgrade;
+pub mod working_tree;
+
+mod folders;
+mod leaving;
+mod stacks;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::Container;
+use crate::problem::{Cause, Problem};
+use crate::secrets::is_reference;
+use crate::stacks::model::{Model, hooks};
+use crate::stacks::resolve::encrypted::encrypted_values;
+use crate::stacks::resolve::spec::{StackSpec, inputs};
+use crate::state::{Resolved, ServiceRecord, UnsetVariable};
+use crate::sys::container;
+use crate::sys::fs::Stamp;
+
+pub use stacks::Stacks;
+
+/// One resolved stack.
+#[derive(Clone)]
+pub struct Stack {
+    /// The files, profiles and project from the configuration.
+    pub spec: StackSpec,
+    /// The model, and the files that compose read to resolve it.
+    pub resolved: Resolved,
+    /// Compose services whose recorded definition replaces the one in git.
+    pub recorded: BTreeSet<String>,
+    /// Hash of compose's inputs at the time when this value was created.
+    inputs: String,
+}
+
+impl Stack {
+    /// Creates a stack. Reads and hashes the untracked files that compose read.
+    pub fn with_hashed_inputs(spec: StackSpec, resolved: Resolved) -> Stack {
+        let inputs = inputs(&resolved, &spec);
+        Stack { spec, resolved, recorded: BTreeSet::new(), inputs }
+    }
+
+    /// Returns the hash of compose's inputs as the next run will compute it.
+    ///
+    /// A run can change an untracked input after resolving, for example by checking out a commit
+    /// that deletes `.env`. Only then are the files read again; otherwise this costs a `stat` each.
+    pub fn inputs_to_record(&self) -> String {
+        if self.resolved.untracked.iter().all(|(path, stamp)| Stamp::of(path) == *stamp) {
+            return self.inputs.clone();
+        }
+        inputs(&self.resolved, &self.spec)
+    }
+
+    /// Returns true if another version of compose resolved `recorded` from the same inputs.
+    fn only_compose_changed(&self, recorded: &ServiceRecord) -> bool {
+        recorded.inputs == self.inputs && recorded.compose_version != self.resolved.compose_version
+    }
+
+    /// Returns true if the stack's compose is older than this major and minor version.
+    pub fn compose_is_before(&self, version: (u32, u32)) -> bool {
+        is_before(&self.resolved.compose_version, version)
+    }
+
+    /// Returns true unless the stack's version of compose is known to have created a container.
+    pub fn is_other_compose_than(&self, container: &Container) -> bool {
+        bare_version(container.compose_version()) != bare_version(&self.resolved.compose_version)
+    }
+
+    /// Returns true if a container of the declared definition may have another hash than the model, so that only
+    /// its settings tell. From 5.6 on, compose does not read a `pre_start` hook back as it has printed it.
+    pub fn may_hash_otherwise(&self, container: &Container) -> bool {
+        let service = self.model().service(&container.compose_service);
+        let has_hooks = service.is_some_and(|it| !hooks::pre_start(it).is_empty());
+        self.is_other_compose_than(container) || has_hooks && !self.compose_is_before((5, 6))
+    }
+
+    /// Returns true if compose uses a network with the declared name as it is, whoever made it. Older
+    /// ones refuse it (docker/compose `resolveOrCreateNetwork`).
+    pub fn uses_foreign_networks(&self) -> bool {
+        !self.compose_is_before((5, 4))
+    }
+
+    fn declaration(&self) -> settings::Declaration<'_> {
+        let file = self.spec.files.first().map_or(Path::new(""), PathBuf::as_path);
+        settings::Declaration {
+            model: &self.resolved.model,
+            file,
+            names: Some(&self.resolved.services),
+            places: self.resolved.settings.as_ref(),
+        }
+    }
+
+    /// The resolved model.
+    pub fn model(&self) -> Model<'_> {
+        Model::new(&self.resolved.model)
+    }
+
+    /// The project directory, which is the folder of the first compose file.
+    pub fn folder(&self, top: &Path) -> PathBuf {
+        self.spec.folder_in(top)
+    }
+
+    /// The paths of the compose files in the working tree.
+    pub fn files(&self, top: &Path) -> Vec<PathBuf> {
+        self.spec.files.iter().map(|file| top.join(file)).collect()
+    }
+
+    /// The compose files as compose lists them in a container's label.
+    pub fn files_label(&self, top: &Path) -> String {
+        let files = self.files(top);
+        let files: Vec<_> = files.iter().map(|file| file.to_string_lossy()).collect();
+        files.join(",")
+    }
+
+    /// The compose project.
+    pub fn project(&self) -> &str {
+        self.model().project()
+    }
+
+    /// Returns true if renew itself runs in a container of this stack.
+    pub(crate) fn runs_renew(&self) -> bool {
+        runs_renew(self.model())
+    }
+
+    /// The platform for which compose pulls the image of a compose service; else that of the host.
+    pub(crate) fn platform_of<'s>(&'s self, declared: &'s Value) -> Option<&'s str> {
+        let own = declared["platform"].as_str().filter(|platform| !platform.is_empty());
+        own.or(self.resolved.default_platform.as_deref())
+    }
+
+    /// The unset variables that git's definition of a compose service uses.
+    pub fn unset_in(&self, name: &str) -> &[UnsetVariable] {
+        self.resolved.unset.get(name).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// The problem of the stack, if it has values that are still encrypted.
+    pub fn encrypted(&self) -> Option<Problem> {
+        let by_service = Some(&self.resolved.encrypted).filter(|found| !found.is_empty())?;
+        let files = by_service.values().flatten().cloned().collect();
+        Some(encrypted_values(&format!("new containers of project {}", self.project()), &files))
+    }
+
+    /// Warns of each compose service whose variables have a reference in place of a secret.
+    pub fn unresolved_references(&self) -> Vec<Problem> {
+        let mut warnings = Vec::new();
+        for (name, service) in self.model().services() {
+            let all = service["environment"].as_object().into_iter().flatten();
+            let found =
+                all.filter(|(key, value)| value.as_str().is_some_and(|it| is_reference(key, it)));
+            let variables = Vec::from_iter(found.map(|(key, _)| key.as_str())).join(", ");
+            if !variables.is_empty() {
+                warnings.push(Problem::setup(
+                    Cause::UnresolvedReference,
+                    format!("{name} gets a reference to a secret, and not its value, in {variables}"),
+                    "have env_command look it up and print the value, unless the program does that itself",
+                ));
+            }
+        }
+        warnings
+    }
+
+    /// A key of a compose service because of which `config --hash` differs from the hash of `up`.
+    pub fn unhashable_key(&self, name: &str) -> Option<&'static str> {
+        let service = self.model().service(name)?;
+        // Compose 2.40 leaves this key out of the model, but not out of the hash.
+        if self.resolved.hides_label_files && service["labels"].is_object() {
+            return Some("label_file");
+        }
+        // For these, `up` adds mounts or variables before it hashes.
+        ["use_api_socket", "models"].into_iter().find(|key| !service[key].is_null())
+    }
+}
+
+/// Returns true if renew's container is one of a model. A NAS may have given the project another name
+/// than git has.
+pub(crate) fn runs_renew(model: Model<'_>) -> bool {
+    container::own().is_some_and(|own| {
+        own.project() == Some(model.project())
+            || model.services().any(|(_, it)| it["container_name"] == *own.name)
+    })
+}
+
+/// Finds the declaration of a compose service, and the stack that contains it.
+pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack, &'s Value)> {
+    let mut of_project = stacks.iter().filter(|stack| stack.project() == key.project);
+    of_project.find_map(|stack| Some((stack, stack.model().service(&key.service)?)))
+}
+
+/// A version without its leading `v` and its pre-release or build suffix.
+pub(crate) fn bare_version(version: &str) -> &str {
+    let end = version.find(['-', '+']).unwrap_or(version.len());
+    version[..end].trim_start_matches('v')
+}
+
+/// Returns true if `version` is older than `other`. An unknown version counts as new.
+fn is_before(version: &str, other: (u32, u32)) -> bool {
+    let mut numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
+    numbers.next().zip(numbers.next()).is_some_and(|own| own < other)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{Stack, StackSpec, Stamp, is_before};
+
+    #[test]
+    fn versions_of_compose_are_compared_by_number() {
+        for (version, older) in [
+            ("2.26.1", true),
+            ("2.26.1-4", true),
+            ("2.27.0", false),
+            ("2.40.3", false),
+            ("2.9.0", true),
+            ("5.1.0", false),
+            ("dev+1f0c93ab", false),
+            ("", false),
+        ] {
+            assert_eq!(is_before(version, (2, 27)), older, "{version}");
+        }
+    }
+
+    #[test]
+    fn the_recorded_inputs_are_those_that_the_next_run_finds() {
+        let dir = tempfile::tempdir().unwrap();
+        let env = dir.path().join(".env");
+        let resolve = || {
+            let spec = StackSpec {
+                files: Vec::new(),
+                profiles: Vec::new(),
+                project: None,
+                variable_files: Vec::new(),
+            };
+            let resolved = json!({
+                "key": "", "made_at": "2026-01-01T00:00:00Z", "model": {}, "services": [],
+                "compose_version": "2.26.1", "sources": {}, "warnings": [], "env_sha256": "e",
+                "tracked": {}, "untracked": [[env, Stamp::of(&env)]],
+            });
+            Stack::with_hashed_inputs(spec, serde_json::from_value(resolved).unwrap())
+        };
+        std::fs::write(&env, "A=1").unwrap();
+        let stack = resolve();
+        assert_eq!(stack.inputs_to_record(), resolve().inputs);
+        std::fs::remove_file(&env).unwrap();
+        assert_ne!(stack.inputs, resolve().inputs);
+        assert_eq!(stack.inputs_to_record(), resolve().inputs);
+    }
+}

@@ -1,0 +1,137 @@
+//! The images of a service that are built from the repository. Several compose services may run one
+//! of them, so they go by their references. Reads no disk.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{Stack, Stacks};
+use crate::config::Service;
+use crate::config::value::choice::Whole;
+use crate::config::value::privilege::Ask;
+use crate::decide::plan::{Builder, ServiceKey};
+use crate::docker::reference::is_same_name;
+use crate::key_text::KeyText;
+use crate::stacks::model::build::Section;
+use crate::state::{BuildParts, Recipe};
+use crate::sys::sha256::sha256;
+
+/// The compose service whose `build:` section makes an image.
+pub struct Source<'s> {
+    /// Its key.
+    pub key: ServiceKey,
+    /// Its stack.
+    pub stack: &'s Stack,
+    /// Its section.
+    pub section: Section<'s>,
+    /// The part that the commit has in the image.
+    pub recipe: &'s Recipe,
+    /// The one who builds the image.
+    pub builder: Builder,
+    /// A compose service that has another recipe for the same name.
+    pub rival: Option<ServiceKey>,
+}
+
+/// The source of each image, by its reference.
+pub struct Sources<'s>(BTreeMap<String, Source<'s>>);
+
+impl<'s> Sources<'s> {
+    /// Finds the sources. Of two for the same image the first counts, unless renew builds the other.
+    pub fn of(stacks: &'s Stacks, service: &Service) -> Sources<'s> {
+        let mut all: BTreeMap<String, Source<'s>> = BTreeMap::new();
+        for stack in &stacks.list {
+            for (name, recipe) in &stack.resolved.recipes {
+                let Some(declared) = stack.model().service(name) else { continue };
+                let Some(section) = Section::of(declared) else { continue };
+                let builder = match stacks.fallen_back {
+                    // The recipe is that of another commit than the target.
+                    Some(_) => Builder::Operator,
+                    None => service.for_compose_service(name).planner.builder,
+                };
+                let image = stack.model().image(name, declared);
+                let first = all.get(&image).map(|source| source.builder);
+                if first.is_none_or(|first| (first, builder) == (Builder::Operator, Builder::Renew))
+                {
+                    let key = ServiceKey::new(stack.project(), name);
+                    let rival = rival(stacks, &image, recipe);
+                    all.insert(image, Source { key, stack, section, recipe, builder, rival });
+                }
+            }
+        }
+        Sources(all)
+    }
+
+    /// All of them, with their references.
+    pub fn all(&self) -> impl Iterator<Item = (&String, &Source<'s>)> {
+        self.0.iter()
+    }
+
+    /// Those that renew builds.
+    pub fn own(&self) -> impl Iterator<Item = (&String, &Source<'s>)> {
+        self.all().filter(|(_, source)| source.builder == Builder::Renew)
+    }
+
+    /// The source of an image that renew builds.
+    pub fn get_own(&self, reference: &str) -> Option<&Source<'s>> {
+        self.0.get(reference).filter(|source| source.builder == Builder::Renew)
+    }
+
+    /// The base images of an image, each with the reference under which renew builds it, if it does.
+    /// An image that is built on its own name is left out: it would never be up to date.
+    pub fn bases_of(&self, reference: &str) -> Vec<(&'s String, Option<&String>)> {
+        let bases = self.0.get(reference).into_iter().flat_map(|source| &source.recipe.bases);
+        let others = bases.filter(|base| !is_same_name(base, reference));
+        let own = |base: &str| self.own().map(|(own, _)| own).find(|own| is_same_name(own, base));
+        others.map(|base| (base, own(base))).collect()
+    }
+
+    /// A hash of the sources of an image, and of those of the base images that renew builds for it.
+    pub fn lineage(&self, reference: &str) -> String {
+        let all = self.in_order(self.0.keys().filter(|it| is_same_name(it, reference)).take(1));
+        let parts: Vec<BuildParts> =
+            all.iter().filter_map(|it| Some(self.0.get(*it)?.recipe.content())).collect();
+        format!("{:.16}", sha256(&parts.key_text()))
+    }
+
+    /// Lists the `wanted` images, each after the base images that renew builds for it.
+    pub fn in_order<'w>(&'w self, wanted: impl Iterator<Item = &'w String>) -> Vec<&'w String> {
+        let (mut seen, mut ordered) = (Vec::new(), Vec::new());
+        wanted.for_each(|reference| self.visit(reference, &mut seen, &mut ordered));
+        ordered
+    }
+
+    fn visit<'w>(
+        &'w self,
+        image: &'w String,
+        seen: &mut Vec<&'w String>,
+        to: &mut Vec<&'w String>,
+    ) {
+        if seen.contains(&image) {
+            return;
+        }
+        seen.push(image);
+        for base in self.bases_of(image).into_iter().filter_map(|(_, own)| own) {
+            self.visit(base, seen, to);
+        }
+        to.push(image);
+    }
+}
+
+/// The privilege to build, if renew would build the image of a `declared` compose service.
+pub fn asked(service: &Service, name: &str, declared: &Value) -> Option<Ask> {
+    let builder = service.for_compose_service(name).planner.builder;
+    Section::of(declared).filter(|_| builder == Builder::Renew).map(|_| Ask::All(Whole::Build))
+}
+
+/// Finds a compose service that builds an image from another recipe.
+fn rival(stacks: &Stacks, image: &str, recipe: &Recipe) -> Option<ServiceKey> {
+    stacks.list.iter().find_map(|stack| {
+        let model = stack.model();
+        let mut others =
+            stack.resolved.recipes.iter().filter(|(_, other)| other.content() != recipe.content());
+        let (name, _) = others.find(|(name, _)| {
+            model.service(name).is_some_and(|it| is_same_name(&model.image(name, it), image))
+        })?;
+        Some(ServiceKey::new(stack.project(), name))
+    })
+}

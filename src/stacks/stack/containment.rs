@@ -1,0 +1,366 @@
+//! The limits of a contained service: its own tree, networks and volumes, plus `contained.allow`.
+//! Inspects host paths and the labels of engine resources. Changes nothing.
+
+pub mod moves;
+mod origin;
+pub mod requests;
+
+use std::collections::BTreeSet;
+use std::path::{Component, Path, PathBuf};
+
+use super::Stack;
+use super::providers::containers_of;
+use crate::clients::Clients;
+use crate::config::Service;
+use crate::config::value::choice::{Thing, Whole};
+use crate::config::value::privilege::Ask;
+use crate::decide::plan::{Desired, ServiceKey};
+use crate::docker::engine::ContainerId;
+use crate::problem::{Cause, Problem, Trouble};
+use crate::stacks::model::Model;
+use crate::stacks::model::data::{Data, reaches};
+use crate::stacks::model::privileges::asks;
+use crate::stacks::resolve::inputs::survey::Reached;
+use crate::state::{Record, StateDir};
+use crate::sys::fs::real;
+use crate::sys::path::{follow_links, normal};
+use origin::Origin;
+
+/// Docker's default socket, with symbolic links resolved.
+const SOCKET: &str = "/run/docker.sock";
+
+/// The resources that a contained service owns, and the further access that it is allowed.
+#[derive(Debug, Clone)]
+pub struct Contained {
+    allow: Vec<Ask>,
+    /// True if the service runs scripts from the commit on the host.
+    has_scripts: bool,
+    top: PathBuf,
+    /// Paths that the stacks do not own even inside the tree: git's folder and renew's state.
+    closed: Vec<PathBuf>,
+    /// The configured and the default socket of the engine.
+    sockets: [PathBuf; 2],
+    /// Resources that the stacks create, by engine name: `network NAME`, `volume NAME` and
+    /// `container NAME`.
+    own: BTreeSet<String>,
+    /// Resources that are external or belong to another project, in the same form.
+    foreign: BTreeSet<String>,
+    /// Host folders that the containers can write. A path below one may have become a symbolic link
+    /// by the time the engine follows it, which happens at every start.
+    written: BTreeSet<PathBuf>,
+    /// The projects that the name of a folder would take from another service.
+    taken: BTreeSet<String>,
+    /// The volumes that are its own only because it was the first to use them.
+    claimed: BTreeSet<String>,
+}
+
+impl Contained {
+    /// Returns the limits of a service, or `None` if it is not contained. The service owns the
+    /// working tree at `top`, except for the `closed` paths.
+    pub fn for_service(
+        service: &Service,
+        top: &Path,
+        closed: [&Path; 2],
+        clients: &Clients<'_>,
+    ) -> Option<Contained> {
+        let allow = service.contained.clone()?;
+        let engine = clients.docker_host().trim_start_matches("unix://");
+        Some(Contained {
+            allow,
+            has_scripts: service.pre_script.is_some() || service.clean_script.is_some(),
+            top: real(top),
+            closed: closed.into_iter().chain([&*top.join(".git")]).map(real).collect(),
+            sockets: [engine, SOCKET].map(|path| real(Path::new(path))),
+            own: BTreeSet::new(),
+            foreign: BTreeSet::new(),
+            written: BTreeSet::new(),
+            taken: BTreeSet::new(),
+            claimed: BTreeSet::new(),
+        })
+    }
+
+    /// Notes the resources that a stack creates and the host paths that it writes.
+    pub fn learn(&mut self, model: Model<'_>) {
+        self.foreign.extend(external(model));
+        let made = made_by(model).into_iter().chain(containers_of(model));
+        self.own.extend(made);
+        self.own.retain(|resource| !self.foreign.contains(resource));
+        let written = model.services().flat_map(|(_, declared)| reaches(model, declared));
+        self.written.extend(written.filter_map(|data| match data {
+            Data::Path(path) => Some(path),
+            Data::Volume(_) => None,
+        }));
+    }
+
+    /// Marks resources as foreign if they already exist and were created by hand or for another
+    /// project. A project that a commit names owns only the volumes that the service has used.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the engine does not answer, or a record cannot be read.
+    pub fn disown(
+        &mut self,
+        stacks: &[Stack],
+        (service, all): (&Service, &[Service]),
+        state: &StateDir,
+        clients: &Clients<'_>,
+    ) -> Result<(), Problem> {
+        let (engine, record) = (clients.engine()?, state.record(service.name.as_str())?);
+        let origin = Origin { service, record: &record, state, engine, top: &self.top };
+        self.taken = stacks
+            .iter()
+            .filter(|it| origin.is_taken(it, all))
+            .map(|it| it.project().to_owned())
+            .collect();
+        for resource in self.own.clone() {
+            let Some((kind, name)) = resource.split_once(' ') else { continue };
+            let labels = match kind {
+                "volume" => engine.volume_labels(name)?,
+                "network" => engine.network(name)?.map(|found| found.labels),
+                _ if is_joined(stacks, name) => {
+                    engine.inspect(&ContainerId(name.to_owned()))?.map(|found| found.labels)
+                }
+                _ => None,
+            };
+            let project =
+                labels.as_ref().and_then(|labels| labels.get("com.docker.compose.project"));
+            let is_own =
+                match stacks.iter().find(|stack| project.is_some_and(|it| it == stack.project())) {
+                    None => labels.is_none(),
+                    Some(stack) if self.taken.contains(stack.project()) => false,
+                    Some(stack) if origin.is_configured(stack) => true,
+                    Some(stack) if kind == "volume" => origin.has_used(stack, name)?,
+                    Some(stack) => service.has_project_of_folder || origin.has_deployed(stack),
+                };
+            if !is_own {
+                self.own.remove(&resource);
+                self.foreign.insert(resource);
+            } else if kind == "volume" && !stacks.iter().all(|stack| origin.is_configured(stack)) {
+                self.claimed.insert(name.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes in a record the volumes that its containers have, or are about to get.
+    pub fn note_volumes(&self, record: &mut Record) {
+        let used = origin::volumes_of(record);
+        record.own_volumes.extend(&used & &self.claimed);
+    }
+
+    /// Returns the limits for healing the current release. Healing runs no script, and the service
+    /// still owns the resources of that release.
+    #[must_use]
+    pub fn healing(&self, current: &[Stack]) -> Contained {
+        let mut healing = Contained { has_scripts: false, ..self.clone() };
+        current.iter().for_each(|stack| healing.learn(stack.model()));
+        healing
+    }
+
+    /// Lists the refused requests of a compose service, in the syntax of `contained.allow`.
+    pub fn refused(&self, stack: &Stack, name: &str) -> Vec<String> {
+        // A recorded definition came from other files than the target's.
+        let resolved = Some(&stack.resolved).filter(|_| !stack.recorded.contains(name));
+        let mut asked =
+            self.asked(stack.model(), resolved.and_then(|it| it.reached.as_ref()), name);
+        // The place where such an input leads now says nothing about the file that compose read.
+        for path in paths_for(resolved.map(|it| &it.host_inputs), name) {
+            let place = real(Path::new(path));
+            if self.may_become_a_link(Path::new(path)) || self.is_closed(&place) && place.is_file()
+            {
+                self.check_path(path, &mut asked);
+            }
+        }
+        asked
+            .extend(self.taken.get(stack.project()).map(|it| Ask::One(Thing::Project, it.clone())));
+        asked.iter().filter(|ask| !self.allows(ask)).map(Ask::to_string).collect()
+    }
+
+    /// Returns true if a compose service may mount a path of the host.
+    pub fn allows_path(&self, path: &str) -> bool {
+        let mut asked = BTreeSet::new();
+        self.check_path(path, &mut asked);
+        asked.iter().all(|ask| self.allows(ask))
+    }
+
+    /// Lists the requests of a compose service for resources that it does not own, allowed or not.
+    pub fn asked(&self, model: Model<'_>, reached: Option<&Reached>, name: &str) -> BTreeSet<Ask> {
+        let mut asked = BTreeSet::new();
+        for path in paths_for(reached, "") {
+            self.check_path(path, &mut asked);
+        }
+        // A file that all compose services need can set variables, and further requests would
+        // print their values.
+        if asked.iter().any(|ask| !self.allows(ask)) {
+            return asked;
+        }
+        if self.has_scripts {
+            asked.insert(Ask::All(Whole::Scripts));
+        }
+        let reached = paths_for(reached, name).map(|path| Ask::One(Thing::Path, path.clone()));
+        for ask in asks(model, name).into_iter().chain(reached) {
+            match &ask {
+                Ask::One(Thing::Path, path) => {
+                    // A program may resolve `..` after following links, or before, like the engine.
+                    self.check_path(path, &mut asked);
+                    self.check_path(&normal(Path::new(path)).to_string_lossy(), &mut asked);
+                }
+                Ask::One(thing, name) if self.own.contains(&format!("{} {name}", thing.word())) => {
+                }
+                _ => asked.extend([ask]),
+            }
+        }
+        asked
+    }
+
+    /// Returns true if its containers may be in a network.
+    pub fn may_join(&self, network: &str) -> bool {
+        self.own.contains(&format!("network {network}"))
+            || self.allows(&Ask::One(Thing::Network, network.to_owned()))
+    }
+
+    /// Returns true if the configuration allows a request. An allowed path covers all paths below
+    /// it, with links resolved. A path inside a folder that a container writes needs its own entry.
+    pub fn allows(&self, asked: &Ask) -> bool {
+        if let Ask::One(Thing::Path, path) = asked
+            && self.may_become_a_link(Path::new(path))
+        {
+            return self.allow.contains(asked);
+        }
+        self.allow.iter().any(|allowed| covers(allowed, asked))
+    }
+
+    /// Returns true if a container can replace any entry on the way along `path`, or if the way
+    /// cannot be told.
+    fn may_become_a_link(&self, path: &Path) -> bool {
+        let mut found = false;
+        let end = follow_links(path, |entry| {
+            found |= self.is_below_written(entry);
+            entry.read_link().ok()
+        });
+        found || end.is_none()
+    }
+
+    fn is_below_written(&self, entry: &Path) -> bool {
+        self.written.iter().any(|written| entry != written && entry.starts_with(written))
+    }
+
+    /// Returns true if a real path lies in a closed folder, or contains one.
+    fn is_closed(&self, place: &Path) -> bool {
+        self.closed.iter().any(|dir| dir.starts_with(place) || place.starts_with(dir))
+    }
+
+    /// Adds the requests that a host path implies. Any path that exposes the engine's socket gives
+    /// control of the whole host.
+    fn check_path(&self, path: &str, asked: &mut BTreeSet<Ask>) {
+        // The engine resolves relative paths against the root.
+        let declared = Path::new("/").join(path);
+        let place = real(&declared);
+        if self.sockets.iter().any(|socket| socket.starts_with(&place)) {
+            asked.insert(Ask::All(Whole::DockerSocket));
+        }
+        let is_own =
+            place.starts_with(&self.top) && !has_parent_dir(&place) && !self.is_closed(&place);
+        let may_change = self.may_become_a_link(&declared);
+        if is_own && !may_change || self.sockets.contains(&place) {
+            return;
+        }
+        let is_untold = follow_links(&declared, |entry| entry.read_link().ok()).is_none();
+        // A path through a folder that does not exist yet may lead anywhere, too.
+        let shown = if is_untold || has_parent_dir(&place) {
+            PathBuf::from("/")
+        } else if !may_change && (has_parent_dir(&declared) || declared.starts_with(&self.top)) {
+            place
+        } else {
+            declared.components().collect()
+        };
+        asked.insert(Ask::One(Thing::Path, shown.to_string_lossy().into_owned()));
+    }
+}
+
+/// The paths that a compose service needs, and those that all need.
+fn paths_for<'r>(all: Option<&'r Reached>, name: &str) -> impl Iterator<Item = &'r String> {
+    let lists = ["", name].map(|name| all.and_then(|all| all.get(name)));
+    lists.into_iter().flatten().flatten()
+}
+
+fn has_parent_dir(path: &Path) -> bool {
+    path.components().any(|part| part == Component::ParentDir)
+}
+
+/// Lists the networks and volumes that a model creates, by engine name.
+fn made_by(model: Model<'_>) -> BTreeSet<String> {
+    let named = model.real_names().into_iter().filter(|(_, real)| is_ordinary_name(real));
+    named.filter_map(|(key, real)| Some(format!("{} {real}", key.split_once(' ')?.0))).collect()
+}
+
+/// Returns false for names with a special meaning to the engine: `host`, `container:…`, a path.
+fn is_ordinary_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
+        && !["bridge", "default", "host", "none"].contains(&name)
+}
+
+/// Lists the external networks and volumes of a model, by engine name.
+fn external(model: Model<'_>) -> Vec<String> {
+    let mut resources = Vec::new();
+    for (section, kind) in [("networks", "network"), ("volumes", "volume")] {
+        for (key, entry) in model.section(section) {
+            if entry["external"] == true {
+                resources.push(format!("{kind} {}", model.real_name(section, key)));
+            }
+        }
+    }
+    resources
+}
+
+/// Returns true if a compose service refers to the container by name.
+fn is_joined(stacks: &[Stack], name: &str) -> bool {
+    let joined = Ask::One(Thing::Container, name.to_owned());
+    stacks.iter().any(|stack| {
+        let model = stack.model();
+        model.services().any(|(service, _)| asks(model, service).contains(&joined))
+    })
+}
+
+/// Returns true if an entry of `contained.allow` covers a request.
+pub fn covers(allowed: &Ask, asked: &Ask) -> bool {
+    match (allowed, asked) {
+        (Ask::One(Thing::Path, above), Ask::One(Thing::Path, path))
+        | (Ask::One(Thing::Device, above), Ask::One(Thing::Device, path))
+            if above.starts_with('/') && path.starts_with('/') =>
+        {
+            real(Path::new(path)).starts_with(real(Path::new(above)))
+        }
+        (Ask::One(Thing::Cap, all), Ask::One(Thing::Cap, _)) if all == "ALL" => true,
+        _ => allowed == asked,
+    }
+}
+
+/// Returns the problem to report if any of the compose services has a refused request.
+pub fn not_allowed(desired: &Desired, keys: impl Iterator<Item = ServiceKey>) -> Option<Problem> {
+    let (mut asked, mut all) = (Vec::new(), BTreeSet::new());
+    for key in keys {
+        let beyond = desired.service(&key).map_or(&[][..], |service| &service.policy.beyond);
+        if !beyond.is_empty() {
+            asked.push(format!("{} asks this host for {}", key.service, beyond.join(", ")));
+            all.extend(beyond);
+        }
+    }
+    let all: Vec<String> = all.into_iter().map(|ask| format!("{ask:?}")).collect();
+    (!all.is_empty()).then(|| {
+        Problem::new(
+            Trouble::Refused,
+            Cause::NotAllowed,
+            format!("{}, which `contained` does not allow", asked.join("; ")),
+            format!(
+                "take it out of the compose files, or add it to `contained.allow` of {} in renew.json: {}",
+                desired.service,
+                all.join(", ")
+            ),
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,165 @@
+//! Keeps a checkout from redirecting a mount that exists already. Docker follows links at every
+//! start, so a new link reaches an old container that restarts. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use super::Contained;
+use crate::config::value::privilege::Ask;
+use crate::git::{self, Commit, EntryKind, Git, Move};
+use crate::problem::{Cause, Problem, Trouble};
+use crate::stacks::source::worktree::Worktree;
+use crate::sys::fs::{PATH_BYTES_MAX, real};
+use crate::sys::path::follow_links;
+
+/// A path of the host that a container or a volume mounts.
+struct HostMount {
+    project: String,
+    /// The container or the volume, for a message.
+    user: String,
+    source: PathBuf,
+    writable: bool,
+}
+
+/// The links of the working tree as they will be after a checkout.
+struct LinksAfter {
+    /// The absolute paths that the checkout replaces, with everything below them.
+    replaced: BTreeSet<PathBuf>,
+    /// The targets of the commit's links, by absolute path.
+    of_commit: BTreeMap<PathBuf, PathBuf>,
+}
+
+/// Refuses to move paths to `commit` if that leads an existing mount of a contained service to a
+/// place that it is not allowed. Asks git and the engine only if a link or a submodule moves.
+///
+/// # Errors
+/// `not_allowed`; or git or the engine fails.
+pub fn refuse_redirected_mounts(
+    tree: &Worktree<'_>,
+    commit: &Commit,
+    moving: &[&Move],
+) -> Result<(), Problem> {
+    let (git, top) = (tree.git, tree.git.top());
+    if tree.config.here().all(|service| service.contained.is_none())
+        || !moving.iter().any(|one| one.may_change_links() || top.join(&one.path).is_symlink())
+    {
+        return Ok(());
+    }
+    let (links, mounts) = (LinksAfter::read(git, commit, moving)?, host_mounts(tree)?);
+    let mut owners = BTreeMap::new();
+    for name in tree.config.here().map(|service| service.name.as_str()) {
+        let projects = tree.state.record(name).unwrap_or_default().projects;
+        owners.extend(projects.into_keys().map(|project| (project, name)));
+    }
+    let closed = [git.git_dir(), tree.state.root()];
+    for service in tree.config.here() {
+        let Some(mut contained) = Contained::for_service(service, top, closed, tree.clients) else {
+            continue;
+        };
+        let name = service.name.as_str();
+        for mount in &mounts {
+            // A project that no record has may be one whose first change is still under way.
+            if owners.get(&mount.project).is_some_and(|owner| *owner != name) {
+                continue;
+            }
+            let of_service = mounts.iter().filter(|other| {
+                other.project == mount.project || owners.get(&other.project) == Some(&name)
+            });
+            let writable = of_service.filter(|other| other.writable);
+            contained.written = writable.map(|other| real(&other.source)).collect();
+            let Some(path) = links.redirected(&mount.source, &contained) else { continue };
+            let mut asked = BTreeSet::new();
+            contained.check_path(&path.to_string_lossy(), &mut asked);
+            asked.retain(|ask| !contained.allows(ask));
+            if !asked.is_empty() {
+                return Err(not_allowed(name, mount, &asked));
+            }
+        }
+    }
+    Ok(())
+}
+
+impl LinksAfter {
+    fn read(git: &Git<'_>, commit: &Commit, moving: &[&Move]) -> Result<LinksAfter, Problem> {
+        let listing = git::tree::list(git, &commit.tree)?;
+        let mut links: Vec<_> = listing.entries().collect();
+        links.retain(|entry| entry.kind == EntryKind::Link && entry.size <= PATH_BYTES_MAX as u64);
+        let mut of_commit = BTreeMap::new();
+        git.contents(&links, |entry, text| {
+            of_commit.insert(git.top().join(entry.path), OsStr::from_bytes(text).into());
+            Ok::<(), Problem>(())
+        })?;
+        let replaced = moving.iter().map(|one| git.top().join(&one.path)).collect();
+        Ok(LinksAfter { replaced, of_commit })
+    }
+
+    /// Follows `source`, and returns the first entry on its way that a container can replace, or
+    /// else its end, or `/` if it may lead anywhere. `None` if no link on the way changes.
+    fn redirected(&self, source: &Path, contained: &Contained) -> Option<PathBuf> {
+        let (mut old_way, mut new_way) = (Vec::new(), Vec::new());
+        follow_links(source, |entry| {
+            old_way.push(entry.to_path_buf());
+            entry.read_link().ok()
+        });
+        let end = follow_links(source, |entry| {
+            new_way.push(entry.to_path_buf());
+            self.target_of(entry)
+        });
+        let mut changed: BTreeSet<&PathBuf> = old_way.iter().chain(&new_way).collect();
+        changed.retain(|entry| entry.read_link().ok() != self.target_of(entry));
+        let replaceable = new_way.iter().find(|entry| contained.is_below_written(entry));
+        match (changed.len(), end) {
+            (0, _) => None,
+            (1, Some(end)) => Some(replaceable.cloned().unwrap_or(end)),
+            // A checkout can stop between two links, and the mixture may lead anywhere.
+            _ => Some(PathBuf::from("/")),
+        }
+    }
+
+    fn target_of(&self, entry: &Path) -> Option<PathBuf> {
+        match entry.ancestors().any(|above| self.replaced.contains(above)) {
+            true => self.of_commit.get(entry).cloned(),
+            false => entry.read_link().ok(),
+        }
+    }
+}
+
+/// Lists the binds of all compose containers, and the compose volumes that are a folder of the host.
+fn host_mounts(tree: &Worktree<'_>) -> Result<Vec<HostMount>, Problem> {
+    let engine = tree.clients.engine()?;
+    let mut mounts = Vec::new();
+    for container in engine.all_compose_containers()? {
+        for mount in container.mounts.iter().filter(|mount| mount.kind == "bind") {
+            mounts.push(HostMount {
+                project: container.project.clone(),
+                user: format!("the container {}", container.name),
+                source: PathBuf::from(&mount.source),
+                writable: mount.writable,
+            });
+        }
+    }
+    for volume in engine.bound_volumes()? {
+        let (project, user) = (volume.project, format!("the volume {}", volume.name));
+        mounts.push(HostMount { project, user, source: volume.device, writable: true });
+    }
+    Ok(mounts)
+}
+
+fn not_allowed(service: &str, mount: &HostMount, asked: &BTreeSet<Ask>) -> Problem {
+    let ask = asked.iter().map(Ask::to_string).collect::<Vec<_>>().join(", ");
+    let (user, source) = (&mount.user, mount.source.display());
+    Problem::new(
+        Trouble::Refused,
+        Cause::NotAllowed,
+        format!(
+            "{user} mounts {source}, which a changed link could turn into {ask}; \
+             `contained` of {service} does not allow that"
+        ),
+        format!(
+            "keep the links on that path as they are until {user} is removed, \
+             or change only one, to a place that is allowed"
+        ),
+    )
+}

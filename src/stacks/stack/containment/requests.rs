@@ -1,0 +1,43 @@
+//! Lists what the stacks in the working tree request of the host, for `renew validate`. Changes
+//! nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Contained;
+use crate::clients::Clients;
+use crate::config::value::privilege::Ask;
+use crate::config::{Config, Service, tree_top};
+use crate::problem::Problem;
+use crate::stacks::model::Model;
+use crate::stacks::stack::builds;
+use crate::stacks::stack::working_tree::{TreeStack, in_working_tree};
+
+/// Lists [`Contained::asked`] for each compose service in the working tree. Does not query the
+/// engine, so the owners of existing volumes are unknown. Empty if the service is not contained.
+///
+/// # Errors
+/// Fails if compose is missing or cannot resolve a stack.
+pub fn asked_for(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<BTreeMap<String, BTreeSet<Ask>>, Problem> {
+    let top = tree_top(&config.repo.dir);
+    let git = top.join(".git");
+    let closed = [config.state_dir.as_path(), &git];
+    let Some(mut contained) = Contained::for_service(service, &top, closed, clients) else {
+        return Ok(BTreeMap::new());
+    };
+    let stacks = in_working_tree(clients, config, service)?;
+    stacks.iter().for_each(|stack| contained.learn(Model::new(&stack.model)));
+    let mut asked: BTreeMap<String, BTreeSet<Ask>> = BTreeMap::new();
+    for TreeStack { model, reached, .. } in &stacks {
+        let model = Model::new(model);
+        for (name, declared) in model.services() {
+            let mut all = contained.asked(model, Some(reached), name);
+            all.extend(builds::asked(service, name, declared));
+            asked.entry(name.clone()).or_default().extend(all);
+        }
+    }
+    Ok(asked)
+}

@@ -1,0 +1,134 @@
+//! The planner's desired state, built from resolved stacks and the paths of this host. Changes
+//! nothing.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::builds::{Sources, asked};
+use super::providers::{made_by, taken_by};
+use super::sealed_env::sealed_env_in;
+use super::{Stack, Stacks, policy};
+use crate::config::Service;
+use crate::decide::plan::{
+    Blanks, Changes, Desired, DesiredService, DesiredStack, FilesAction, MountSource, Orphans,
+    Policy,
+};
+use crate::decide::waves::reachable;
+use crate::stacks::model::inside;
+use crate::sys::fs::real;
+
+/// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
+/// the result can change when the working tree at `top` moves.
+pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Changes) -> Desired {
+    let removes = service.remove_orphans || stacks.leaving.is_some();
+    let mut desired = Desired {
+        service: service.name.as_str().to_owned(),
+        orphans: if removes { Orphans::Remove } else { Orphans::Keep },
+        changes: policy::in_mode(service.policy.mode, changes),
+        renamed: stacks.renamed.clone(),
+        leaving: stacks.leaving.clone(),
+        own_projects: stacks
+            .list
+            .iter()
+            .filter(|it| it.runs_renew())
+            .map(|it| it.project().to_owned())
+            .collect(),
+        ..Desired::default()
+    };
+    let sources = Sources::of(stacks, service);
+    for stack in &stacks.list {
+        let changes = if stack.runs_renew() { &Changes::Observed } else { changes };
+        let mut declared = declared_stack(stack, service, top, changes);
+        declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
+        if stacks.fallen_back.is_some() {
+            // Nothing starts anew from an earlier model, and the target may set these.
+            declared.blanks.clear();
+        }
+        for (name, compose_service) in &mut declared.services {
+            if let Some(contained) = &stacks.contained {
+                let to_build = stack.model().service(name).and_then(|it| asked(service, name, it));
+                let to_build = to_build.filter(|ask| !contained.allows(ask));
+                compose_service.policy.beyond = contained.refused(stack, name);
+                compose_service.policy.beyond.extend(to_build.map(|ask| ask.to_string()));
+            }
+            // The `build:` section may be that of another compose service with the same image.
+            let source = sources.get_own(&compose_service.image);
+            compose_service.build |= source.is_some();
+            compose_service.policy.builder = source.map(|it| it.builder).unwrap_or_default();
+            inspect_mounts(compose_service, top);
+        }
+        desired.stacks.push(declared);
+        let known = desired.known_services.entry(stack.project().to_owned()).or_default();
+        known.extend(stack.resolved.services.iter().cloned());
+    }
+    desired
+}
+
+/// Builds the part that follows from the model and the configuration.
+fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Changes) -> DesiredStack {
+    let (model, sources) = (stack.model(), &stack.resolved.sources);
+    let mut desired = DesiredStack {
+        project: model.project().to_owned(),
+        topology: model.topology(),
+        real_names: model.real_names(),
+        takes: taken_by(stack),
+        makes: made_by(stack),
+        blanks: blanks(stack, service, top),
+        ..DesiredStack::default()
+    };
+    for (name, value) in model.services() {
+        let fetch = policy::fetch(service, name, value);
+        let platform = stack.platform_of(value).map(str::to_owned);
+        let configured = policy::for_compose_service(service, name, changes);
+        let policy = Policy { fetch, platform, ..configured };
+        let mut declared = model.desired(name, value, policy, sources, top);
+        declared.env.clone_from(&stack.resolved.env_sha256);
+        for source in model.host_sources(value) {
+            let key = inside(&source, top).unwrap_or(source);
+            let behind = stack.resolved.behind.as_ref().and_then(|behind| behind.get(&key));
+            for path in behind.into_iter().flatten() {
+                declared.files.extend(sources.get(path).map(|oid| (path.clone(), oid.clone())));
+            }
+        }
+        // Encrypting a file again changes nothing for a container that gets its plain text.
+        declared.files.retain(|path, _| !stack.resolved.opened.contains_key(path));
+        desired.services.insert(name.clone(), declared);
+    }
+    desired
+}
+
+/// Finds the compose services whose first start has to wait for unset variables.
+fn blanks(stack: &Stack, service: &Service, top: &Path) -> BTreeMap<String, Blanks> {
+    let mut found: BTreeMap<String, Blanks> = BTreeMap::new();
+    for (name, variables) in &stack.resolved.unset {
+        for variable in variables.iter().filter(|variable| variable.is_vital) {
+            found.entry(name.clone()).or_default().variables.push(variable.label.clone());
+        }
+    }
+    if found.is_empty() {
+        return found;
+    }
+    let sealed_env = sealed_env_in(&stack.folder(top), top, service);
+    found.values_mut().for_each(|blanks| blanks.sealed_env.clone_from(&sealed_env));
+    let depends_on = stack.model().depends_on();
+    for dependent in depends_on.keys() {
+        let needed = reachable(dependent, &depends_on);
+        for (_, blanks) in found.iter_mut().filter(|(name, _)| needed.contains(name.as_str())) {
+            blanks.dependents.insert(dependent.clone());
+        }
+    }
+    found
+}
+
+/// Resolves the symbolic links in bind sources, and finds the mounts that are single files.
+fn inspect_mounts(service: &mut DesiredService, top: &Path) {
+    for source in service.mounts.declared.values_mut() {
+        if let MountSource::Bind(path) = source {
+            *path = real(Path::new(path)).to_string_lossy().into_owned();
+        }
+    }
+    if let FilesAction::Signal(_) = service.policy.files {
+        let files = service.files.keys().filter(|path| top.join(path).is_file());
+        service.policy.single_files = files.cloned().collect();
+    }
+}

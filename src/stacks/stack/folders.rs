@@ -1,0 +1,92 @@
+//! The compose files of a service at the target commit, which differ from the configuration where
+//! `compose_files` names a folder, or the target is newer than the list of discovered folders.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::config::Service;
+use crate::config::discover::{Member, file_in};
+use crate::problem::Problem;
+use crate::stacks::resolve::Resolver;
+use crate::state::folder_files::FolderFiles;
+use crate::state::{ServiceLock, StateDir};
+
+/// The files of each stack, relative to `repo.dir`.
+#[derive(Default)]
+pub(super) struct TargetFiles {
+    /// At the target.
+    pub stacks: Vec<Vec<PathBuf>>,
+    /// When the stacks last resolved. Empty for a service without folders.
+    earlier: Vec<Vec<PathBuf>>,
+    /// The reason why the target cannot be read. If set, `stacks` are the earlier ones.
+    pub problem: Option<Problem>,
+    /// The answers of the target, if they are not stored yet.
+    unstored: Option<FolderFiles>,
+}
+
+impl TargetFiles {
+    /// Finds the files. Starts no git if the stored answers are those of the target.
+    pub fn find(service: &Service, resolver: &Resolver<'_>, state: &StateDir) -> TargetFiles {
+        if let Some(Member { folder, files, flaw, .. }) = &service.discovered {
+            let newer = resolver.memory.newer_folders.get(folder);
+            let files = newer.map_or(files, |it| &it.files);
+            let flaw = newer.map_or(flaw, |it| &it.flaw);
+            return TargetFiles {
+                stacks: vec![files.iter().map(|name| file_in(folder, name)).collect()],
+                problem: flaw.as_ref().map(|flaw| flaw.problem(folder)),
+                ..TargetFiles::default()
+            };
+        }
+        if !service.may_have_folders() {
+            return TargetFiles { stacks: service.stacks.clone(), ..TargetFiles::default() };
+        }
+        let stored = FolderFiles::of(state, service.name.as_str());
+        let key = |path: &Path| resolver.git().base().join(path).to_string_lossy().into_owned();
+        let earlier = service.stacks_in(&|path| stored.has_file.get(&key(path)) == Some(&true));
+        let (answers, failure) = (RefCell::new(BTreeMap::new()), OnceCell::new());
+        let stacks = service.stacks_in(&|path| {
+            let path = key(path);
+            let has_file = match stored.has_file.get(&path) {
+                Some(known) if stored.tree == resolver.tree() => *known,
+                _ if failure.get().is_some() => false,
+                _ => resolver.has_file(&path).unwrap_or_else(|problem| {
+                    failure.get_or_init(|| problem);
+                    false
+                }),
+            };
+            answers.borrow_mut().insert(path, has_file);
+            has_file
+        });
+        if let problem @ Some(_) = failure.into_inner() {
+            return TargetFiles { stacks: earlier, problem, ..TargetFiles::default() };
+        }
+        let found = FolderFiles::new(resolver.tree().to_owned(), answers.into_inner());
+        TargetFiles { stacks, earlier, problem: None, unstored: (found != stored).then_some(found) }
+    }
+
+    /// The files that a stack had before the target, which may have brought an override file.
+    pub fn earlier(
+        &self,
+        index: usize,
+        service: &Service,
+        base: &Path,
+        state: &StateDir,
+    ) -> Option<Vec<PathBuf>> {
+        let Some(member) = &service.discovered else { return self.earlier.get(index).cloned() };
+        let mut files = Vec::new();
+        for file in state.cached(service.name.as_str(), index)?.files() {
+            files.push(file.strip_prefix(base).ok()?.to_owned());
+        }
+        files.iter().any(|file| file.starts_with(&member.folder)).then_some(files)
+    }
+
+    /// Stores the answers, once the stacks have resolved. A failure must not prevent healing.
+    pub fn store(&self, state: &StateDir, lock: Option<&ServiceLock>) {
+        if let (Some(found), Some(lock)) = (&self.unstored, lock)
+            && let Err(problem) = found.store(state, lock)
+        {
+            log::warn!("{problem}");
+        }
+    }
+}

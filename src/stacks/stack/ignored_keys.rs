@@ -1,0 +1,104 @@
+//! The keys that the installed compose reads without a word and then does not act on. Pure.
+//!
+//! Compose itself rejects a key that is newer than it. But a distribution may build it with a newer
+//! parser, as Debian does with 2.26.
+
+use serde_json::Value;
+
+use super::Stack;
+use crate::problem::{Cause, Problem};
+use crate::stacks::model::devices::named_devices;
+
+/// A key, and the first version of compose that acts on it.
+pub struct NewerKey {
+    pub name: &'static str,
+    since: (u32, u32),
+    is_in: fn(&Stack, &Value) -> bool,
+}
+
+pub const GPUS: NewerKey =
+    NewerKey { name: "gpus", since: (2, 30), is_in: |_, it| !it["gpus"].is_null() };
+
+pub const CDI_DEVICES: NewerKey = NewerKey {
+    name: "a CDI name in devices",
+    since: (2, 30),
+    is_in: |_, it| named_devices(it).next().is_some(),
+};
+
+const ALL: [NewerKey; 9] = [
+    GPUS,
+    CDI_DEVICES,
+    NewerKey { name: "post_start", since: (2, 30), is_in: |_, it| !it["post_start"].is_null() },
+    NewerKey { name: "pre_stop", since: (2, 30), is_in: |_, it| !it["pre_stop"].is_null() },
+    NewerKey {
+        name: "build.entitlements",
+        since: (2, 27),
+        is_in: |_, it| !it["build"]["entitlements"].is_null(),
+    },
+    NewerKey {
+        name: "bind.recursive",
+        since: (2, 30),
+        is_in: |_, it| {
+            let mut mounts = it["volumes"].as_array().into_iter().flatten();
+            mounts.any(|mount| !mount["bind"]["recursive"].is_null())
+        },
+    },
+    NewerKey {
+        name: "driver_opts of its networks",
+        since: (2, 27),
+        is_in: |_, it| networks(it).any(|(_, joined)| !joined["driver_opts"].is_null()),
+    },
+    NewerKey {
+        name: "gw_priority",
+        since: (2, 33),
+        // Such a compose does not even print it.
+        is_in: |stack, it| {
+            stack.resolved.names_gw_priority && networks(it).any(|(_, joined)| joined.is_object())
+        },
+    },
+    NewerKey {
+        name: "enable_ipv4",
+        since: (2, 33),
+        is_in: |stack, it| {
+            networks(it)
+                .any(|(name, _)| stack.model().top("networks", name)["enable_ipv4"] == false)
+        },
+    },
+];
+
+fn networks(service: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    service["networks"].as_object().into_iter().flatten()
+}
+
+impl NewerKey {
+    /// Returns true if a compose service has this key, and the compose of its stack does not act on it.
+    pub fn is_ignored(&self, stack: &Stack, service: &Value) -> bool {
+        stack.compose_is_before(self.since) && (self.is_in)(stack, service)
+    }
+
+    pub fn remedy(&self) -> String {
+        format!("install compose {}.{} or newer", self.since.0, self.since.1)
+    }
+}
+
+/// Warns of what containers will not get as the files mean it.
+pub fn misreadings(stack: &Stack) -> Vec<Problem> {
+    [stack.unresolved_references(), warnings(stack)].concat()
+}
+
+/// Warns of each compose service with such keys.
+fn warnings(stack: &Stack) -> Vec<Problem> {
+    let mut warnings = Vec::new();
+    for (name, service) in stack.model().services() {
+        let ignored = ALL.iter().filter(|key| key.is_ignored(stack, service));
+        let Some(newest) = ignored.clone().max_by_key(|key| key.since) else { continue };
+        let keys = Vec::from_iter(ignored.map(|key| key.name)).join(", ");
+        let version = &stack.resolved.compose_version;
+        warnings.push(Problem::setup(
+            Cause::KeyIgnored,
+            format!("compose {version} ignores this in {name}: {keys}"),
+            newest.remedy(),
+        ));
+    }
+    warnings
+}

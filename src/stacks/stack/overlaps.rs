@@ -1,0 +1,55 @@
+//! Finds the compose services in the working tree that are meant to start first and cannot, for
+//! `renew validate`. Changes nothing.
+
+use super::working_tree::in_working_tree;
+use crate::clients::Clients;
+use crate::config::value::choice::UpdateOrder;
+use crate::config::{Config, Service};
+use crate::decide::plan::Lifetime;
+use crate::problem::{Cause, Problem};
+use crate::stacks::model::Model;
+use crate::stacks::model::overlap::{StopsFirst, obstacle, restarted_with};
+
+/// Warns of the obstacles that the compose files show.
+///
+/// # Errors
+/// Fails if compose is missing or cannot resolve a stack.
+pub(crate) fn obstacles_to_overlap(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<Vec<Problem>, Problem> {
+    let mut found = Vec::new();
+    for stack in in_working_tree(clients, config, service)? {
+        let model = Model::new(&stack.model);
+        for (name, declared) in model.services() {
+            let policy = service.for_compose_service(name);
+            if policy.update_order == UpdateOrder::StartFirst
+                && model.lifetime(name, declared) == Lifetime::Lasting
+            {
+                match obstacle(model, name, None, policy.data) {
+                    Some(why) => found.push(explain(name, &why)),
+                    None => found.extend(restarted_with(model, name)),
+                }
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn explain(name: &str, why: &StopsFirst) -> Problem {
+    let message = match why {
+        StopsFirst::NoHealthCheck => format!("{name} stops first: {why} in its compose file"),
+        _ => format!("{name} stops first: {why}"),
+    };
+    let hint = match why {
+        StopsFirst::NoHealthCheck => "add a healthcheck, unless its image has one",
+        StopsFirst::CheckByName(_) => "let the health check call 127.0.0.1",
+        StopsFirst::Port(_) => "let a proxy publish the port",
+        StopsFirst::WritableMount(_) => {
+            "mount it read-only, or set share_data under per_service if two versions can share it"
+        }
+        _ => "remove that, or give it \"update_order\": \"together\" under per_service",
+    };
+    Problem::setup(Cause::StopsFirst, message, hint)
+}

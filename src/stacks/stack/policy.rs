@@ -1,0 +1,140 @@
+//! Translation of the configuration into the planner's policy. Decides nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::config::value::choice;
+use crate::config::{ImageCheck, Service};
+use crate::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
+use crate::stacks::source::worktree::Moving;
+
+/// Returns the policy of a compose service. `changes` applies unless its mode is `observe`.
+pub fn for_compose_service(service: &Service, compose_service: &str, changes: &Changes) -> Policy {
+    let effective = service.for_compose_service(compose_service);
+    Policy { changes: in_mode(effective.mode, changes), ..effective.planner }
+}
+
+/// Returns the permission to change containers under `mode`.
+pub fn in_mode(mode: choice::Mode, changes: &Changes) -> Changes {
+    match mode {
+        choice::Mode::Apply => changes.clone(),
+        choice::Mode::Observe => Changes::Observed,
+    }
+}
+
+/// Returns the rule for pulling the image of a compose service. It follows `pull_policy`, except
+/// that `image_check: local` never pulls a moved tag.
+pub fn fetch(service: &Service, compose_service: &str, declared: &Value) -> Fetch {
+    let fetch = parse_pull_policy(
+        declared["pull_policy"].as_str(),
+        declared["pull_refresh_after"].as_str(),
+    );
+    match service.for_compose_service(compose_service).image_check {
+        ImageCheck::Local if fetch.follows() => Fetch::Missing,
+        ImageCheck::Local | ImageCheck::Registry => fetch,
+    }
+}
+
+/// Parses `pull_policy` as compose does (compose-go `types/types.go`, `GetPullPolicy`;
+/// docker/compose `pkg/compose/pull.go`, `mustPull`). Only the default differs: compose pulls
+/// missing images, while renew follows the tag.
+fn parse_pull_policy(policy: Option<&str>, refresh_after: Option<&str>) -> Fetch {
+    let every = |period: &str| parse_period(period).map_or(Fetch::Follow, Fetch::Every);
+    match policy {
+        None | Some("" | "always") => Fetch::Follow,
+        Some("never" | "build") => Fetch::Never,
+        Some("daily") => every("1d"),
+        Some("weekly") => every("1w"),
+        Some("refresh") => refresh_after.map_or(Fetch::Follow, every),
+        Some(other) => other.strip_prefix("every_").map_or(Fetch::Missing, every),
+    }
+}
+
+/// Parses a period of weeks, days, hours, minutes and seconds, such as `2w` or `1d12h`.
+fn parse_period(text: &str) -> Option<Duration> {
+    let (mut seconds, mut number) = (0_u64, None);
+    for c in text.chars() {
+        let unit = match c {
+            '0'..='9' => {
+                let digit = u64::from(c.to_digit(10)?);
+                number = Some(number.unwrap_or(0_u64).checked_mul(10)?.checked_add(digit)?);
+                continue;
+            }
+            'w' => 7 * 24 * 3600,
+            'd' => 24 * 3600,
+            'h' => 3600,
+            'm' => 60,
+            's' => 1,
+            _ => return None,
+        };
+        seconds = seconds.checked_add(number.take()?.checked_mul(unit)?)?;
+    }
+    (number.is_none() && seconds > 0).then(|| Duration::from_secs(seconds))
+}
+
+/// Returns the files that may move to the target. Files that only waiting services mount stay.
+pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
+    if waits.all.is_some() || desired.leaving.is_some() && !waits.is_empty() {
+        return Moving::Nothing;
+    }
+
+    let (mut staying, mut moving) = (Vec::new(), Vec::new());
+    for stack in &desired.stacks {
+        for (name, service) in &stack.services {
+            let stays = waits.by_service.contains_key(&ServiceKey::new(&stack.project, name))
+                // A person updates renew's own stack from the working tree.
+|| service.policy.changes != Changes::Allowed && !desired.own_projects.contains(&stack.project);
+            let list = if stays { &mut staying } else { &mut moving };
+            list.push(service);
+        }
+    }
+    let nothing_changes = desired.changes == Changes::Observed || !staying.is_empty();
+    if moving.is_empty() && nothing_changes {
+        return Moving::Nothing;
+    }
+    let mut paths: BTreeSet<String> =
+        staying.iter().flat_map(|service| service.files.keys()).cloned().collect();
+    for path in moving.iter().flat_map(|service| service.files.keys()) {
+        paths.remove(path);
+    }
+    Moving::AllBut(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::parse_pull_policy;
+    use crate::decide::plan::Fetch;
+
+    #[test]
+    fn images_are_fetched_as_compose_means_it() {
+        let hours = |hours: u64| Fetch::Every(Duration::from_secs(hours * 3600));
+        for (policy, expected) in [
+            ("", Fetch::Follow),
+            ("always", Fetch::Follow),
+            ("never", Fetch::Never),
+            ("build", Fetch::Never),
+            ("missing", Fetch::Missing),
+            ("if_not_present", Fetch::Missing),
+            ("daily", hours(24)),
+            ("weekly", hours(7 * 24)),
+            ("every_12h", hours(12)),
+            ("every_1w2d", hours(9 * 24)),
+            ("every_1h30m1800s", hours(2)),
+            // Compose refuses these, or pulls each time.
+            ("every_", Fetch::Follow),
+            ("every_0s", Fetch::Follow),
+            ("every_12", Fetch::Follow),
+            ("every_99999999999999999999w", Fetch::Follow),
+            ("refresh", Fetch::Follow),
+            ("something newer", Fetch::Missing),
+        ] {
+            assert_eq!(parse_pull_policy(Some(policy), None), expected, "{policy}");
+        }
+        assert_eq!(parse_pull_policy(None, None), Fetch::Follow, "a moving tag is followed");
+        assert_eq!(parse_pull_policy(Some("refresh"), Some("12h")), hours(12));
+    }
+}

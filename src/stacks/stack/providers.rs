@@ -1,0 +1,50 @@
+//! The networks, volumes and containers that a stack creates, and those it takes from others.
+
+use std::collections::BTreeSet;
+
+use super::Stack;
+use crate::stacks::model::variables::plain;
+use crate::stacks::model::{Model, referred};
+
+/// Limit on the container names listed per compose service, since `replicas` is unbounded.
+const NUMBERED_MAX: u32 = 100;
+
+/// Lists the resources that compose creates for a stack, as `network NAME` and `volume NAME`.
+pub fn made_by(stack: &Stack) -> BTreeSet<String> {
+    used_by(stack, false)
+}
+
+/// The containers of a stack, as `container NAME`.
+pub fn containers_of(model: Model<'_>) -> Vec<String> {
+    let mut containers = Vec::new();
+    for (name, service) in model.services() {
+        for number in 1..=model.replicas(service).min(NUMBERED_MAX) {
+            containers.push(match service["container_name"].as_str() {
+                Some(fixed) => format!("container {}", plain(fixed)),
+                None => format!("container {}-{name}-{number}", model.project()),
+            });
+        }
+    }
+    containers
+}
+
+/// Lists the external resources that a stack uses, as `network NAME` and `volume NAME`.
+pub fn taken_by(stack: &Stack) -> BTreeSet<String> {
+    used_by(stack, true)
+}
+
+fn used_by(stack: &Stack, external: bool) -> BTreeSet<String> {
+    let model = stack.model();
+    let mut used = BTreeSet::new();
+    for (_, service) in model.services().filter(|(_, service)| model.replicas(service) > 0) {
+        for (section, kind) in [("networks", "network"), ("volumes", "volume")] {
+            for key in referred(&service[section]) {
+                let is_external = model.top(section, &key)["external"] == true;
+                if is_external == external {
+                    used.insert(format!("{kind} {}", model.real_name(section, &key)));
+                }
+            }
+        }
+    }
+    used
+}

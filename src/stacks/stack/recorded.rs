@@ -1,0 +1,263 @@
+//! Recorded definitions laid over the declared ones. While a change waits, healing recreates a
+//! container from the current release and not from the target.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::{Stack, Stacks};
+use crate::decide::plan::{ServiceKey, Waits};
+use crate::decide::waves::Condition;
+use crate::stacks::model::binds::{binds_of, target_of};
+use crate::stacks::model::mounts::{clean, set_source};
+use crate::stacks::model::values::below;
+use crate::stacks::model::variables::plain;
+use crate::stacks::model::{NOT_DEFINITION, SECTIONS};
+use crate::state::{ProjectRecord, Record, ServiceRecord};
+use crate::sys::fs::real;
+use crate::sys::host_path::is_gone;
+
+impl Stacks {
+    /// Returns a copy in which waiting compose services have their recorded definitions. The `pinned` ones
+    /// have an image that their reference may not name.
+    pub fn with_recorded(
+        &self,
+        record: &Record,
+        waits: &Waits,
+        pinned: &BTreeMap<ServiceKey, String>,
+    ) -> Stacks {
+        let mut list = self.list.clone();
+        let memory = self.memory(record);
+        let mut placed: BTreeSet<ServiceKey> = BTreeSet::new();
+        for stack in &mut list {
+            let project = stack.project().to_owned();
+            let (Some(recorded), Some(remembered)) =
+                (record.projects.get(&project), memory.projects.get(&project))
+            else {
+                continue;
+            };
+            for (name, past) in &recorded.services {
+                let key = ServiceKey::new(&project, name);
+                let (Some(remembered), Some(wait)) =
+                    (remembered.services.get(name), waits.get(&key))
+                else {
+                    continue;
+                };
+                let declared = stack.model().service(name).is_some();
+                // A service that git no longer declares joins the first stack of its project.
+                let removed = !self.declares_in(&key);
+                if !past.definition["service"].is_object() || !(declared || removed) {
+                    continue;
+                }
+                let differs = !declared
+                    || wait.restores()
+                    || pinned.contains_key(&key)
+                    || !past.mounted_otherwise.is_empty()
+                    || past.elsewhere.is_some()
+                    // Containers that were taken over may have had the plain values.
+                    || stack.resolved.encrypted.contains_key(name)
+                    || differs(stack, name, past, &remembered.definition, &past.image);
+                if differs && placed.insert(key) {
+                    let wanted = stack.model().service(name).map(|it| it["volumes"].clone());
+                    let is_built = stack.resolved.model["services"][name]["build"].is_object();
+                    overlay(&mut stack.resolved.model, name, past, &past.image);
+                    if is_built && record.images.pullable(past).is_none() {
+                        // A registry may have a stranger's image under the name of one that was built here.
+                        stack.resolved.model["services"][name]["pull_policy"] = json!("never");
+                    }
+                    if past.elsewhere.is_some() {
+                        let service = &mut stack.resolved.model["services"][name];
+                        mount_as_before(service, past, &wanted.unwrap_or_default());
+                        give_files_as_before(service, past);
+                    }
+                    mount_otherwise(&mut stack.resolved.model, name, past);
+                    if let Some(needed) =
+                        self.leaving.as_ref().and_then(|it| it.depends_on.get(name))
+                    {
+                        depend_as_before(
+                            &mut stack.resolved.model["services"][name],
+                            needed,
+                            recorded,
+                        );
+                    }
+                    stack.recorded.insert(name.clone());
+                    if !declared {
+                        stack.resolved.services.insert(name.clone());
+                    }
+                }
+            }
+        }
+        let Stacks { env, fallen_back, renamed, .. } = self;
+        let (env, fallen_back, renamed) = (env.clone(), fallen_back.clone(), renamed.clone());
+        let contained = self.contained.as_ref().map(|contained| contained.healing(&list));
+        Stacks {
+            list,
+            env,
+            fallen_back,
+            renamed,
+            contained,
+            leaving: self.leaving.clone(),
+            settings: None,
+        }
+    }
+}
+
+/// Returns true if a compose service is declared differently from its record. `hash` is that of
+/// the recorded definition, adjusted to the installed compose.
+fn differs(stack: &Stack, name: &str, past: &ServiceRecord, hash: &str, image: &str) -> bool {
+    let model = stack.model();
+    let Some(value) = model.service(name) else { return false };
+    model.image(name, value) != image
+        || model.replicas(value) != past.replicas
+        || model.definition_hash(value) != hash
+}
+
+/// Writes a recorded compose service into a model, with the top-level entries that it refers to.
+pub fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str) {
+    let mut whole = model["services"][name].as_object().cloned().unwrap_or_default();
+    let recorded = past.definition["service"].as_object().cloned().unwrap_or_default();
+    // The image exists, so compose must not build or pull another.
+    whole.retain(|key, _| {
+        NOT_DEFINITION.contains(&key.as_str()) && !["build", "pull_policy"].contains(&key.as_str())
+    });
+    whole.extend(recorded);
+    // A policy that forbids pulling also applies to the recorded image.
+    if let Some(policy @ ("never" | "build")) = model["services"][name]["pull_policy"].as_str() {
+        whole.insert("pull_policy".to_owned(), json!(policy));
+    }
+    whole.insert("image".to_owned(), json!(image));
+    whole.insert("scale".to_owned(), json!(past.replicas));
+    model["services"][name] = Value::Object(whole);
+    for section in SECTIONS {
+        for (other, definition) in past.definition[section].as_object().into_iter().flatten() {
+            model[section][other] = definition.clone();
+        }
+    }
+}
+
+/// Gives a `service` the host paths that its containers of another directory had. Where one is gone,
+/// the source in the `declared` volumes takes its place.
+fn mount_as_before(service: &mut Value, past: &ServiceRecord, declared: &Value) {
+    for volume in service.get_mut("volumes").and_then(Value::as_array_mut).into_iter().flatten() {
+        let target = clean(&plain(volume["target"].as_str().unwrap_or_default()));
+        let had = past.binds_elsewhere.get(&target).filter(|_| volume["type"] == "bind");
+        let Some(had) = had else { continue };
+        let mut now = declared.as_array().into_iter().flatten();
+        if !is_gone(Path::new(had)) {
+            volume["source"] = had.replace('$', "$$").into();
+        } else if let Some(now) = now.find(|now| now["target"] == volume["target"]) {
+            volume.clone_from(now);
+        }
+    }
+}
+
+/// Gives a `service` the untracked files of secrets and configs that its containers of another directory had.
+/// They become the binds that compose makes of them, because other services may share the top-level entries.
+fn give_files_as_before(service: &mut Value, past: &ServiceRecord) {
+    let declared = binds_of(&past.definition);
+    let mut binds = Vec::new();
+    for section in ["secrets", "configs"] {
+        let Some(usages) = service.get_mut(section).and_then(Value::as_array_mut) else { continue };
+        usages.retain(|usage| {
+            let target = target_of(section, usage);
+            let Some((new, old)) = declared.get(&target).zip(past.binds_elsewhere.get(&target))
+            else {
+                return true;
+            };
+            let (new, had) = (Path::new(new), Path::new(old));
+            if past.files.keys().any(|file| new.ends_with(file)) || real(new) == had || is_gone(had)
+            {
+                return true;
+            }
+            let [source, target] = [old, &target].map(|path| path.replace('$', "$$"));
+            binds.push(
+                json!({ "type": "bind", "source": source, "target": target, "read_only": true }),
+            );
+            false
+        });
+    }
+    if !binds.is_empty() {
+        binds.extend(service["volumes"].as_array().cloned().unwrap_or_default());
+        service["volumes"] = binds.into();
+    }
+}
+
+/// Gives a compose service of a model the binds and volumes that its containers had in place of the declared.
+fn mount_otherwise(model: &mut Value, name: &str, past: &ServiceRecord) {
+    for (target, source) in &past.mounted_otherwise {
+        set_source(model, &below("/services", name), target, source);
+    }
+}
+
+/// Gives a `service` of a stack that has left git its dependencies, which no record has.
+fn depend_as_before(
+    service: &mut Value,
+    needed: &BTreeMap<String, Condition>,
+    project: &ProjectRecord,
+) {
+    for (other, condition) in needed
+        .iter()
+        .filter(|(name, _)| project.services.get(*name).is_some_and(|it| !it.completed))
+    {
+        let condition =
+            if *condition == Condition::Healthy { "service_healthy" } else { "service_started" };
+        service["depends_on"][other] = json!({ "condition": condition });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::overlay;
+    use crate::stacks::model::Model;
+    use crate::state::ServiceRecord;
+
+    #[test]
+    fn a_recorded_service_takes_the_place_of_the_declared_one() {
+        let was = json!({
+            "name": "p",
+            "services": { "web": {
+                "image": "web:1",
+                "command": ["old"],
+                "deploy": { "resources": { "limits": { "cpus": 1 } } },
+                "networks": { "default": null },
+                "secrets": [{ "source": "key" }],
+            } },
+            "networks": { "default": { "name": "p_default" } },
+            "secrets": { "key": { "file": "/srv/old.key" } },
+        });
+        let mut now = json!({
+            "name": "p",
+            "services": {
+                "web": {
+                    "image": "web:2",
+                    "command": ["new"],
+                    "depends_on": { "db": { "condition": "service_started" } },
+                    "deploy": { "replicas": 3 },
+                    "environment": { "LEVEL": "2" },
+                },
+                "db": { "image": "db:1" },
+            },
+            "networks": { "default": { "name": "p_default" }, "front": { "name": "p_front" } },
+        });
+        let before = Model::new(&was);
+        let definition = before.definition(&was["services"]["web"]);
+        let image = "web:1".to_owned();
+        let record = ServiceRecord {
+            image,
+            definition: definition.clone(),
+            replicas: 2,
+            ..ServiceRecord::default()
+        };
+        overlay(&mut now, "web", &record, "web:1");
+        let model = Model::new(&now);
+        let web = &now["services"]["web"];
+        assert_eq!(model.definition(web), definition, "it means what it meant");
+        assert_eq!((model.image("web", web).as_str(), model.replicas(web)), ("web:1", 2));
+        assert!(web["depends_on"]["db"].is_object(), "the order is that of the target");
+        assert_eq!(now["services"]["db"], json!({ "image": "db:1" }), "others are as declared");
+        assert!(now["networks"]["front"].is_object());
+    }
+}

@@ -1,0 +1,144 @@
+//! Detection of renamed compose projects, by comparing the record with the target. A name may come
+//! from the compose file, its folder, the configuration or a variable. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde_json::json;
+
+use super::{Stack, Stacks};
+use crate::clients::Clients;
+use crate::config::Service;
+use crate::decide::plan::{Renamed, ServiceKey};
+use crate::docker::temporary_name::is_temporary;
+use crate::problem::Problem;
+use crate::state::{Record, Resolved};
+
+/// Finds the recorded compose services that their project no longer declares and another one does.
+pub fn renamed(service: &Service, stacks: &[Stack], record: &Record) -> Vec<Renamed> {
+    let has_moved = service.discovered.as_ref().is_some_and(|member| member.continues().is_some());
+    let heir = stacks.first().filter(|_| has_moved && !service.is_leaving()).map(Stack::project);
+    let mut all: Vec<Renamed> = Vec::new();
+    for (from, past) in &record.projects {
+        let mut gone: BTreeSet<String> = past.services.keys().cloned().collect();
+        for stack in stacks.iter().filter(|stack| stack.project() == from) {
+            gone.retain(|name| !stack.resolved.services.contains(name));
+        }
+        let mut to: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for name in &gone {
+            if let Some(stack) = stacks.iter().find(|stack| inherits(stack, from, name, record)) {
+                to.entry(stack.project()).or_default().insert(name.clone());
+            }
+        }
+        if !stacks.iter().any(|stack| stack.project() == from) {
+            // If the compose services were renamed too, the folder or the files identify the successor.
+            let first = to.keys().next().copied().or(heir);
+            if let Some(successor) = first.or_else(|| successor_by_files(stacks, record)) {
+                to.entry(successor).or_default().extend(gone);
+            }
+        }
+        all.extend(to.into_iter().map(|(to, services)| Renamed {
+            from: from.clone(),
+            to: to.to_owned(),
+            services,
+        }));
+    }
+    all
+}
+
+/// Returns true if the compose service `name` moves from the project `from` into `stack`. If it is
+/// already recorded there, it counts only while an accepted rename is under way.
+fn inherits(stack: &Stack, from: &str, name: &str, record: &Record) -> bool {
+    let to = stack.project();
+    let rename = Renamed { from: from.to_owned(), to: to.to_owned(), services: BTreeSet::new() };
+    let is_new = record.service(&ServiceKey::new(to, name)).is_none()
+        || record.accepted.contains(&rename.fingerprint());
+    to != from && stack.resolved.services.contains(name) && is_new
+}
+
+/// Finds an unrecorded project whose compose files are all recorded.
+fn successor_by_files<'s>(stacks: &'s [Stack], record: &Record) -> Option<&'s str> {
+    for stack in stacks {
+        let mut files = stack.spec.files.iter();
+        if !record.projects.contains_key(stack.project())
+            && files.all(|file| record.paths.contains(file.to_string_lossy().as_ref()))
+        {
+            return Some(stack.project());
+        }
+    }
+    None
+}
+
+impl Stacks {
+    /// Returns true if `project` is the old or the new name of a renamed project.
+    pub fn had_another_name(&self, project: &str) -> bool {
+        self.renamed.iter().any(|rename| rename.from == project || rename.to == project)
+    }
+
+    /// Adds an empty stack for the old name of each renamed project, so that its recorded services
+    /// stay current until the new project is deployed. Skips an old project without containers,
+    /// unless there is a hold or the new project has an attempt or a quarantine entry.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn with_renamed(
+        mut self,
+        service: &Service,
+        record: &Record,
+        clients: &Clients<'_>,
+        top: &Path,
+    ) -> Result<Stacks, Problem> {
+        for renamed in renamed(service, &self.list, record) {
+            let containers = clients.engine()?.containers(&renamed.from)?;
+            let remaining = containers.iter().find(|container| {
+                renamed.services.contains(&container.compose_service)
+                    && !is_temporary(&container.name)
+            });
+            let begun = record.attempts.contains_key(&renamed.to)
+                || record.quarantine.contains_key(&renamed.to);
+            if remaining.is_none() && !begun && record.hold.is_none() {
+                continue;
+            }
+            let known = self.list.iter().any(|stack| stack.project() == renamed.from);
+            let successor = self.list.iter().find(|stack| stack.project() == renamed.to);
+            if !known && let Some(successor) = successor {
+                let folder = remaining.and_then(|container| container.working_dir.as_deref());
+                let folder = folder.and_then(|folder| Path::new(folder).strip_prefix(top).ok());
+                let former = former(successor, &renamed, folder, record);
+                self.list.push(former);
+            }
+            self.renamed.push(renamed);
+        }
+        Ok(self)
+    }
+}
+
+/// Builds the empty stack for a project's old name, in the `folder` that its containers came from.
+fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &Record) -> Stack {
+    let mut spec = successor.spec.clone();
+    spec.project = Some(renamed.from.clone());
+    if let Some(folder) = folder {
+        spec.files =
+            spec.files.iter().filter_map(|file| Some(folder.join(file.file_name()?))).collect();
+    }
+    let mut sources = BTreeMap::new();
+    if let Some(past) = record.projects.get(&renamed.from) {
+        sources.extend(past.services.values().flat_map(|service| service.files.clone()));
+    }
+    let resolved = Resolved {
+        model: json!({ "name": renamed.from, "services": {} }),
+        services: BTreeSet::new(),
+        tracked: BTreeMap::new(),
+        untracked: Vec::new(),
+        sources,
+        behind: None,
+        named: None,
+        reached: None,
+        warnings: Vec::new(),
+        unset: BTreeMap::new(),
+        encrypted: BTreeMap::new(),
+        sealed: BTreeMap::new(),
+        ..successor.resolved.clone()
+    };
+    Stack::with_hashed_inputs(spec, resolved)
+}

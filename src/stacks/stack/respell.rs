@@ -1,0 +1,153 @@
+//! Writes recorded definitions as the installed compose and this renew would, so that an upgrade of
+//! either is no drift, even together with a commit. Runs compose once for each entry of another one.
+
+use serde_json::{Value, json};
+
+use super::upgrade::entries;
+use super::{Stack, Stacks};
+use crate::clients::Clients;
+use crate::decide::plan::Desired;
+use crate::problem::{Cause, Problem};
+use crate::stacks::model::spelling::{CREATE_HOST_PATH, binds, of_compose_2};
+use crate::stacks::model::{Model, hooks, referred, variables};
+use crate::state::{Record, ServiceRecord};
+use crate::sys::sha256::sha256;
+
+/// Respells the entries of a record that differ from the target.
+///
+/// # Errors
+/// Fails if compose cannot be run.
+pub fn respell(
+    clients: &Clients<'_>,
+    record: &mut Record,
+    stacks: &Stacks,
+    desired: &Desired,
+) -> Result<(), Problem> {
+    if stacks.fallen_back.is_some() {
+        return Ok(());
+    }
+    for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
+        for (name, service) in stack.model().services() {
+            let Some(wanted) = declared.services.get(name).map(|it| &it.definition) else {
+                continue;
+            };
+            for entry in entries(record, stack.project(), name) {
+                if entry.compared_sha256() != wanted {
+                    respell_entry(clients, entry, stack, &stack.model().definition(service))?;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn respell_entry(
+    clients: &Clients<'_>,
+    entry: &mut ServiceRecord,
+    stack: &Stack,
+    declared: &Value,
+) -> Result<(), Problem> {
+    let is_other_compose = entry.compose_version != stack.resolved.compose_version;
+    let former = as_earlier_renew(declared, &entry.image);
+    let mut spellings = vec![hash(&former)];
+    if is_other_compose {
+        spellings.extend(of_compose_2(&former).iter().map(hash));
+    }
+    let is_declared = stack.only_compose_changed(entry)
+        || spellings.iter().any(|it| it == entry.compared_sha256());
+    let is_known = entry.is_known();
+    if !entry.definition["service"].is_object() {
+        // A quarantined target keeps only the hash of its definition.
+        if is_declared {
+            entry.definition_sha256 = hash(declared);
+        }
+        return Ok(());
+    }
+    if is_declared && (entry.unlike.is_none() || !is_known) {
+        entry.definition.clone_from(declared);
+    } else {
+        if is_other_compose {
+            read_anew(clients, &mut entry.definition, declared)?;
+        }
+        hooks::inherit(&mut entry.definition["service"], &entry.image);
+        assume_present(&mut entry.definition, declared);
+    }
+    entry.definition_sha256 = hash(&entry.definition);
+    entry.compose_version.clone_from(&stack.resolved.compose_version);
+    match &mut entry.unlike {
+        Some(unlike) if is_declared => unlike.declared_sha256 = hash(declared),
+        Some(unlike) if !is_known => unlike.declared_sha256.clone_from(&entry.definition_sha256),
+        Some(_) | None => {}
+    }
+    Ok(())
+}
+
+/// Has the installed compose read and print a `definition`. One that it rejects stays as it is.
+fn read_anew(
+    clients: &Clients<'_>,
+    definition: &mut Value,
+    declared: &Value,
+) -> Result<(), Problem> {
+    let (file, _) =
+        variables::as_compose_file(&json!({ "services": { "one": definition["service"] } }));
+    let model = match clients.compose()?.read(file.as_bytes(), &["--no-consistency"]) {
+        Err(problem) if problem.cause == Cause::ComposeConfig => return Ok(()),
+        model => model?,
+    };
+    let Some(service) = Model::new(&model).service("one") else { return Ok(()) };
+    let mut service = Model::new(&model).definition(service)["service"].take();
+    copy(ServiceRecord::MOUNTED_IMAGES, &definition["service"], &mut service);
+    // Versions differ in what they leave out of these two, and an existing container has neither.
+    copy("label_file", &declared["service"], &mut service);
+    for mount in binds(&mut service) {
+        let mut all = declared["service"]["volumes"].as_array().into_iter().flatten();
+        if let Some(same) = all.find(|it| it["target"] == mount["target"]) {
+            copy(CREATE_HOST_PATH, &same["bind"], &mut mount["bind"]);
+        }
+    }
+    definition["service"] = service;
+    Ok(())
+}
+
+/// Takes what an earlier renew did not record from the `declared` definition: the models that the
+/// service uses, and the ids of the images that it mounts.
+fn assume_present(definition: &mut Value, declared: &Value) {
+    let (service, present) = (definition["service"].clone(), &declared["service"]);
+    for name in referred(&service["models"]) {
+        if let (None, Some(model)) = (
+            definition["models"].as_object().and_then(|all| all.get(&name)),
+            declared["models"].get(&name),
+        ) {
+            definition["models"][&name] = model.clone();
+        }
+    }
+    let key = ServiceRecord::MOUNTED_IMAGES;
+    for source in Model::new(&Value::Null).mounted_images(&service).into_keys() {
+        if let (None, Some(id)) = (service[key].get(source), present[key].get(source)) {
+            definition["service"][key][source] = id.clone();
+        }
+    }
+}
+
+/// A definition without what [`assume_present`] adds, and with the `image` that its hooks inherit.
+fn as_earlier_renew(declared: &Value, image: &str) -> Value {
+    let mut former = declared.clone();
+    copy("models", &Value::Null, &mut former);
+    copy(ServiceRecord::MOUNTED_IMAGES, &Value::Null, &mut former["service"]);
+    for hook in hooks::pre_start_mut(&mut former["service"]) {
+        hook.entry("image").or_insert(json!(image));
+    }
+    former
+}
+
+/// Gives the object `to` the value that `from` has for a key, or takes the key away.
+fn copy(key: &str, from: &Value, to: &mut Value) {
+    if let Some(to) = to.as_object_mut() {
+        to.remove(key);
+        to.extend(from.get(key).map(|value| (key.to_owned(), value.clone())));
+    }
+}
+
+fn hash(definition: &Value) -> String {
+    sha256(&definition.to_string())
+}

@@ -1,0 +1,160 @@
+//! Collection of the values to redact: env files, environments, secrets, configs and credentials in
+//! URLs. Reads files and logs nothing.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::Stack;
+use crate::config::{Config, Service};
+use crate::secrets::Secrets;
+use crate::stacks::model::{opened, variables};
+use crate::stacks::resolve::secrets::of_env_file;
+use crate::stacks::resolve::spec::StackSpec;
+use crate::state::StateDir;
+use crate::sys::fs::text_or_empty;
+
+/// Size limit for an env file or a secret, far above any realistic size.
+const BYTES_MAX: u64 = 1 << 20;
+/// Sections whose keys are literal names, since compose interpolates only values.
+const NAMING: &[&str] = &["services", "networks", "volumes", "secrets", "configs"];
+
+/// Collects the secrets in the configured URLs of a service.
+pub fn of_service(service: &Service) -> Secrets {
+    let mut secrets = Secrets::default();
+    service.lease.iter().for_each(|lease| secrets.add_address(lease.url.as_str()));
+    let urls = service.health.local_url.iter().chain(&service.health.peer_urls);
+    urls.for_each(|url| secrets.add_address(url.as_str()));
+    secrets
+}
+
+/// Collects those of a service as its last run has resolved it, for whoever is no run.
+pub fn of_cache(config: &Config, service: &Service) -> Secrets {
+    let (state, top) = (StateDir::at(&config.state_dir), &config.repo.dir);
+    let mut secrets = of_service(service);
+    for (index, files) in service.stacks.iter().enumerate() {
+        if let Some(resolved) = state.cached(service.name.as_str(), index) {
+            let stack =
+                Stack::with_hashed_inputs(StackSpec::new(service, files, Path::new("")), resolved);
+            secrets.join(of_stack(&stack, top, top));
+        }
+    }
+    secrets
+}
+
+/// Collects the possible secrets of a stack: environments, secrets, configs outside of git, and
+/// `.env`, whose values may appear in a command or a label. Files of the working tree at `top` are
+/// read below `place`.
+pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
+    let (model, mut secrets) = (&stack.resolved.model, Secrets::default());
+    for (_, service) in stack.model().services() {
+        let variables = [&service["environment"], &service["build"]["args"]];
+        for (name, value) in variables.into_iter().filter_map(Value::as_object).flatten() {
+            secrets.add_variable(name, value.as_str().unwrap_or_default());
+        }
+    }
+    variables::hidden(model).for_each(|value| secrets.add(&value));
+    secrets.join(of_env_file(&read(&stack.folder(place).join(".env"))));
+    for (section, is_secret) in [("secrets", true), ("configs", false)] {
+        for (_, entry) in stack.model().section(section) {
+            let file = opened::path_of(entry).map(PathBuf::from);
+            let text = match file.as_ref().map(|file| (file, file.strip_prefix(top))) {
+                Some((opened, _)) if stack.resolved.opened.values().any(|it| it == opened) => {
+                    read(opened)
+                }
+                Some((_, Ok(inside))) if is_secret => read(&place.join(inside)),
+                Some((outside, Err(_))) => read(outside),
+                Some((_, Ok(_))) | None => String::new(),
+            };
+            for text in [text.as_str(), entry["content"].as_str().unwrap_or_default()] {
+                match is_secret {
+                    true => text.lines().chain([text]).for_each(|line| secrets.add(line)),
+                    false => add_config(text, &mut secrets),
+                }
+            }
+        }
+    }
+    for place in stack.resolved.opened.values() {
+        add_opened(place, &mut secrets);
+    }
+    stack.resolved.secrets.iter().for_each(|value| secrets.add(value));
+    stack.resolved.places.iter().for_each(|place| secrets.spare_place(place));
+    spare_names(stack, top, &mut secrets);
+    secrets
+}
+
+/// Adds the values of a config in any format. Its keys, such as `file:`, are no secrets, and would hide
+/// parts of renew's own words.
+fn add_config(text: &str, secrets: &mut Secrets) {
+    let is_key = |line: &&str| line.trim_end().ends_with([':', '{', '[']);
+    let is_word = |it: char| it.is_alphabetic() || "_-. \"':{[".contains(it);
+    let rest = text.lines().filter(|line| !is_key(line) || !line.trim().chars().all(is_word));
+    secrets.join(of_env_file(&rest.collect::<Vec<_>>().join("\n")));
+}
+
+/// Adds the values of a decrypted file in any format of sops, and its name, which is a hash of them.
+fn add_opened(place: &Path, secrets: &mut Secrets) {
+    secrets.add(&place.file_name().unwrap_or_default().to_string_lossy());
+    for line in read(place).lines() {
+        let (name, value) = line.split_once([':', '=']).unwrap_or(("", line));
+        secrets.add_variable(name.trim(), value.trim().trim_matches(['"', '\'', ',', '-', ' ']));
+    }
+}
+
+/// Exempts public names from redaction, because a password often equals the name of its service.
+/// These are the names of top-level entries, the project, its folder and the images.
+fn spare_names(stack: &Stack, top: &Path, secrets: &mut Secrets) {
+    for section in NAMING {
+        stack.model().section(section).for_each(|(name, _)| secrets.spare(name));
+    }
+    // The project name may come from a variable, but docker shows it to everybody.
+    secrets.spare(stack.project());
+    if let Some(folder) = stack.folder(top).file_name() {
+        secrets.spare(&folder.to_string_lossy());
+    }
+    let model = stack.model();
+    let mut images = model.services().filter_map(|(_, service)| service["image"].as_str());
+    if !images.any(|image| tokens(image).any(|token| secrets.has(token))) {
+        return;
+    }
+    // A variable may have put a secret into an image name, so only literal text is exempt.
+    for text in stack.files(top).iter().map(|file| read(file)) {
+        for image in text.lines().filter_map(|line| line.split_once("image:")) {
+            tokens(&without_variables(image.1)).for_each(|token| secrets.spare(token));
+        }
+    }
+}
+
+fn tokens(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|token| !token.is_empty())
+}
+
+/// Replaces each variable, such as `${B:-c}` or `$D`, with a space.
+fn without_variables(text: &str) -> String {
+    let mut parts = text.split('$');
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |left, part| {
+        let rest = match part.strip_prefix('{') {
+            Some(variable) => variable.split_once('}').map_or("", |(_, rest)| rest),
+            None => part.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_'),
+        };
+        left + " " + rest
+    })
+}
+
+fn read(path: &Path) -> String {
+    text_or_empty(path, BYTES_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{tokens, without_variables};
+
+    #[test]
+    fn only_literal_text_counts_as_a_name() {
+        let left =
+            |text: &str| tokens(&without_variables(text)).map(str::to_owned).collect::<Vec<_>>();
+        assert_eq!(left(" \"a/${B:-c}:$D-e\" # $f"), ["a", "e"]);
+        assert_eq!(left("${open"), Vec::<String>::new());
+    }
+}

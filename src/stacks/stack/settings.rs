@@ -1,0 +1,271 @@
+//! Checks the `x-renew` of a service's stacks, and names file and line of what is wrong. Pure.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::config::stack_settings::{Block, KEY, Origin, Setting};
+use crate::config::value::ValueError;
+use crate::config::{Diagnostic, Extent, Service};
+use crate::decide::plan::ServiceKey;
+use crate::problem::{Cause, Problem};
+use crate::stacks::model::Model;
+use crate::stacks::model::variables::plain;
+use crate::state::Record;
+use crate::state::settings::SettingsPlaces;
+use crate::text::suggest::nearest;
+
+/// A stack whose settings are read.
+pub(crate) struct Declaration<'a> {
+    pub model: &'a Value,
+    /// Its first compose file.
+    pub file: &'a Path,
+    pub places: Option<&'a SettingsPlaces>,
+    /// Its compose services, those of inactive profiles included; `None` if they are unknown.
+    pub names: Option<&'a BTreeSet<String>>,
+}
+
+/// The settings of all stacks of a service.
+#[derive(Clone, Default)]
+pub(crate) struct DeclaredSettings {
+    pub blocks: Vec<Block>,
+    /// Each value, with its file and line.
+    pub values: Vec<(Setting, (PathBuf, usize))>,
+    pub errors: Vec<Diagnostic>,
+    pub warnings: Vec<Diagnostic>,
+}
+
+impl DeclaredSettings {
+    /// Reads the settings that a service of the configuration gets from its stacks. The `record` is
+    /// asked for only if there is a slip in a name.
+    pub fn read(
+        service: &Service,
+        stacks: &[Declaration<'_>],
+        record: impl Fn() -> Record,
+    ) -> DeclaredSettings {
+        let mut read = DeclaredSettings::default();
+        for stack in stacks {
+            let has_block = !stack.model[KEY].is_null();
+            if service.host_settings.reads_stacks {
+                read.check_places(stack);
+                if has_block {
+                    let names = || {
+                        Model::new(stack.model).services().map(|(name, _)| name.clone()).collect()
+                    };
+                    let settings = serde_json::from_str(&plain(&stack.model[KEY].to_string()))
+                        .unwrap_or_default();
+                    read.add(
+                        service,
+                        stack,
+                        Block { settings, only_for: (stacks.len() > 1).then(names) },
+                    );
+                    read.check_names(stack, &record);
+                } else if stack.places.is_some_and(|places| !places.dropped.is_empty()) {
+                    read.keep_released(stack, &record());
+                }
+            } else if has_block && service.contained.is_some() {
+                read.warnings.push(stack.finding(
+                    KEY,
+                    ValueError::new(
+                        "is not read under `contained`",
+                        "allow it with \"stack_settings\": true",
+                    ),
+                ));
+            }
+        }
+        read
+    }
+
+    /// The problem that keeps the stacks from changing, if there is one.
+    pub fn problem(&self) -> Option<Problem> {
+        let first = problem_of(self.errors.first()?, Cause::StackSettings);
+        let messages: Vec<String> = self.errors.iter().take(3).map(in_words).collect();
+        Some(first.with_message(messages.join("; ")))
+    }
+
+    fn check_places(&mut self, stack: &Declaration<'_>) {
+        let Some(SettingsPlaces { blocks, dropped, .. }) = stack.places else { return };
+        for (file, line) in dropped {
+            let hint = "write it as `x-renew` at the top of the stack's own compose file, with `per_service` for one compose service";
+            self.warnings.push(finding(
+                (file.as_ref(), *line),
+                KEY,
+                ValueError::new("has no effect in this place or spelling", hint),
+            ));
+        }
+        if let [(first, line), (file, second), ..] = &blocks[..] {
+            let problem = ValueError::new(
+                format!("stands in {first}:{line} too"),
+                "keep one block, since versions of compose merge them differently",
+            );
+            self.errors.push(finding((file.as_ref(), *second), KEY, problem));
+        }
+    }
+
+    /// Finds the entries of `per_service` that guard nothing. One that was wrong in the release already
+    /// only gets a warning, since it must not block a stack that has been running with it.
+    fn check_names(&mut self, stack: &Declaration<'_>, record: impl Fn() -> Record) {
+        let Some((names, entries)) = stack.names.zip(stack.model[KEY]["per_service"].as_object())
+        else {
+            return;
+        };
+        for name in entries.keys().filter(|name| !names.contains(*name) && !name.starts_with("x-"))
+        {
+            let hint = hint_for_name(name, names);
+            let problem = ValueError::new("is not a compose service of this stack", hint);
+            let finding = stack.finding(&format!("{KEY}.per_service.{name}"), problem);
+            let record = record();
+            let is_released = record
+                .settings
+                .released
+                .iter()
+                .any(|block| block.settings["per_service"].get(name).is_some());
+            let has_left =
+                record.service(&ServiceKey::new(Model::new(stack.model).project(), name)).is_some();
+            if is_released && !has_left {
+                self.warnings.push(finding);
+            } else {
+                self.errors.push(finding);
+            }
+        }
+    }
+
+    /// A block that is misspelt or in the wrong place was not meant to go, so that of the release holds.
+    fn keep_released(&mut self, stack: &Declaration<'_>, record: &Record) {
+        let released = record.settings.released.iter().find(|block| {
+            block
+                .only_for
+                .as_ref()
+                .zip(stack.names)
+                .is_none_or(|(theirs, own)| !theirs.is_disjoint(own))
+        });
+        if let Some((block, warning)) = released.zip(self.warnings.last_mut()) {
+            warning.message += ", so the settings of the release still hold";
+            self.blocks.push(block.clone());
+        }
+    }
+
+    fn add(&mut self, host: &Service, stack: &Declaration<'_>, block: Block) {
+        let (errors, warnings) = block.apply_to(&mut host.with_settings(&self.blocks));
+        let placed = |it: Diagnostic| {
+            stack.finding(&it.path, ValueError { message: it.message, hint: it.hint, within: None })
+        };
+        self.errors.extend(errors.into_iter().map(placed));
+        self.warnings.extend(warnings.into_iter().map(placed));
+        for setting in block.values() {
+            let path = format!("{KEY}.{}", setting.key);
+            let written = host
+                .host_settings
+                .values
+                .iter()
+                .find(|it| it.origin == Origin::WrittenEntry && it.overrules(&setting));
+            match written {
+                Some(written) if written.value == setting.value => {}
+                Some(_) => self.warnings.push(stack.finding(
+                    &path,
+                    ValueError::new(
+                        "has no effect, because the entry in renew.json sets it",
+                        "remove one of the two",
+                    ),
+                )),
+                None => self
+                    .errors
+                    .extend(self.fault_of(stack, &setting).map(|it| stack.finding(&path, it))),
+            }
+            let (file, line) = stack.place_of(&path);
+            self.values.push((setting, (file.to_owned(), line)));
+        }
+        self.blocks.push(block);
+    }
+
+    /// Checks what the parser cannot know of a value.
+    fn fault_of(
+        &self,
+        stack: &Declaration<'_>,
+        Setting { key, value, .. }: &Setting,
+    ) -> Option<ValueError> {
+        if key == "health.local_url"
+            && stack.model["services"].is_object()
+            && !is_published(Model::new(stack.model), value)
+        {
+            return Some(ValueError::new(
+                "must be on 127.0.0.1, at a port that this stack publishes",
+                "set any other address in renew.json",
+            ));
+        }
+        let is_for_all = key.starts_with("verify.") || key.starts_with("health.");
+        let (_, (file, line)) = self
+            .values
+            .iter()
+            .find(|(it, _)| is_for_all && it.key == *key && it.value != *value)?;
+        Some(ValueError::new(
+            format!("has another value in {}:{line}", file.display()),
+            "the stacks of one service share it",
+        ))
+    }
+}
+
+impl Declaration<'_> {
+    /// The place of a key, or of the nearest one above it.
+    fn place_of(&self, path: &str) -> (&Path, usize) {
+        let Some((places, (file, line))) = self.places.and_then(|it| Some((it, it.blocks.last()?)))
+        else {
+            return (self.file, 1);
+        };
+        let path = path.replace('"', "") + ".";
+        let mut above = path.rmatch_indices(['.', '[']).map(|(end, _)| &path[..end]);
+        (file.as_ref(), *above.find_map(|path| places.lines.get(path)).unwrap_or(line))
+    }
+
+    fn finding(&self, path: &str, problem: ValueError) -> Diagnostic {
+        finding(self.place_of(path), path, problem)
+    }
+}
+
+fn finding((file, line): (&Path, usize), path: &str, problem: ValueError) -> Diagnostic {
+    Diagnostic {
+        line,
+        path: path.to_owned(),
+        extent: Extent::Place,
+        ..Diagnostic::of_file(file, problem)
+    }
+}
+
+/// Helps with a `name` that is none of the compose services.
+pub(crate) fn hint_for_name(name: &str, names: &BTreeSet<String>) -> String {
+    match nearest(&name.to_lowercase(), names.iter().map(String::as_str)) {
+        Some(near) => format!("did you mean {near:?}?"),
+        None => format!("this stack has {}", Vec::from_iter(names.clone()).join(", ")),
+    }
+}
+
+/// A finding as a run reports it.
+pub(crate) fn problem_of(finding: &Diagnostic, cause: Cause) -> Problem {
+    Problem::setup(cause, in_words(finding), finding.hint.as_deref().unwrap_or("correct it in git"))
+}
+
+fn in_words(Diagnostic { file, line, path, message, .. }: &Diagnostic) -> String {
+    format!("{}:{line}: {path}: {message}", file.display())
+}
+
+/// Returns true if an address leads to the stack itself. A commit must not make renew ask anybody else.
+fn is_published(model: Model<'_>, url: &str) -> bool {
+    let url = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
+    let Ok(uri) = url.parse::<ureq::http::Uri>() else { return false };
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let host = if host.eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { host };
+    let wanted = uri
+        .port_u16()
+        .unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 })
+        .to_string();
+    let mut ports = model.services().flat_map(|(_, service)| service["ports"].as_array()).flatten();
+    host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
+        && ports.any(|port| {
+            port["published"] == wanted
+                && port["protocol"] != "udp"
+                && ["", "0.0.0.0", "::", host]
+                    .contains(&port["host_ip"].as_str().unwrap_or_default())
+        })
+}

@@ -1,0 +1,383 @@
+//! All stacks of one service, from the cache or resolved again. If the target does not resolve, the
+//! last resolved model replaces it. That model may never have run, so it is not deployed.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::containment::Contained;
+use super::folders::TargetFiles;
+use super::secrets::of_stack;
+use super::settings::DeclaredSettings;
+use super::{Stack, leaving};
+use crate::clients::Clients;
+use crate::config::Service;
+use crate::decide::in_force::Unusable;
+use crate::decide::needs::Graph;
+use crate::decide::plan::{Leaving, Memory, MountSource, Renamed, ServiceKey};
+use crate::decide::waves::Dependencies;
+use crate::key_text::KeyText;
+use crate::maps::IntoMap;
+use crate::problem::{Cause, Problem, Trouble};
+use crate::stacks::model::data::{Data, written_at};
+use crate::stacks::model::mounts::writable;
+use crate::stacks::model::{difference, opened};
+use crate::stacks::resolve::Resolver;
+use crate::stacks::resolve::decrypt::settings_hash;
+use crate::stacks::resolve::env_command::env_of;
+use crate::stacks::resolve::env_file::Env;
+use crate::stacks::resolve::plain_files::PlainFiles;
+use crate::stacks::resolve::reuse::is_current;
+use crate::stacks::resolve::spec::StackSpec;
+use crate::stacks::source::tree_diff::written::inputs_of_compose;
+use crate::stacks::source::worktree::UsedPaths;
+use crate::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
+use crate::sys::sha256::sha256;
+
+/// All stacks of a service.
+pub struct Stacks {
+    /// The stacks, in the order of the configuration.
+    pub list: Vec<Stack>,
+    /// The secret env file beside the repository.
+    pub env: Env,
+    /// The reason why the target does not resolve. If set, `list` has the last resolved models.
+    pub fallen_back: Option<Problem>,
+    /// Recorded projects that the target renames. Each old name has a stack without services at the
+    /// end of `list`.
+    pub renamed: Vec<Renamed>,
+    /// The limits on access to the host, if the service is contained.
+    pub contained: Option<Contained>,
+    /// Set if the service is to be taken down.
+    pub leaving: Option<Leaving>,
+    /// The settings in the compose files, if the target has usable stacks.
+    pub(crate) settings: Option<DeclaredSettings>,
+}
+
+impl Stacks {
+    /// Stacks that have resolved, and have no limits.
+    pub fn new(list: Vec<Stack>, env: Env) -> Stacks {
+        Stacks {
+            list,
+            env,
+            fallen_back: None,
+            renamed: Vec::new(),
+            contained: None,
+            leaving: None,
+            settings: None,
+        }
+    }
+
+    /// Resolves every stack of a service.
+    ///
+    /// # Errors
+    /// Fails if a stack does not resolve and has no earlier model, or if the run is interrupted.
+    pub fn resolve(
+        service: &Service,
+        resolver: &Resolver<'_>,
+        state: &StateDir,
+        lock: Option<&ServiceLock>,
+        clients: &Clients<'_>,
+    ) -> Result<Stacks, Problem> {
+        let base = resolver.git().base();
+        if let Some((list, leaving)) = leaving::stacks(service, base, state)? {
+            return Ok(Stacks { leaving: Some(leaving), ..Stacks::new(list, Env::None) });
+        }
+        let mut list = Vec::new();
+        let (env, mut fallen_back) = match env_of(service, resolver, clients) {
+            Ok(env) => (env, None),
+            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+            Err(problem) => (Env::Lost, Some(problem)),
+        };
+        let target = TargetFiles::find(service, resolver, state);
+        let obstacle = fallen_back.clone().or(target.problem.clone());
+        let now = clients.clock.now();
+        for (index, files) in target.stacks.iter().enumerate() {
+            let spec = StackSpec::new(service, files, base);
+            let cached = state.cached(service.name.as_str(), index);
+            if let Some(cached) = &cached {
+                resolver.reuse_version(cached);
+            }
+            let holds = |cached: &Resolved| {
+                obstacle.is_none()
+                    && cached.spec == spec.key_text()
+                    && cached.decryption == settings_hash(service)
+                    && (service.contained.is_none() || cached.reached.is_some())
+                    && is_current(resolver, cached, &spec, &env, now)
+            };
+            let result = match (&obstacle, cached.filter(holds)) {
+                (Some(problem), _) => Err(problem.clone()),
+                (None, Some(cached)) => Ok(cached),
+                (None, None) => {
+                    let place = CachePlace { service, index, state, lock };
+                    let compose = || run_compose(service, &spec, &env, resolver, clients);
+                    place.fill(clients, resolver, &holds, &compose)
+                }
+            };
+            let (spec, resolved) = match result {
+                Ok(resolved) => (spec, resolved),
+                Err(problem) => {
+                    let earlier = target.earlier(index, service, base, state);
+                    let earlier = earlier.map(|files| StackSpec::new(service, &files, base));
+                    let last = [spec].into_iter().chain(earlier).find_map(|spec| {
+                        let last = state.last_resolved(service.name.as_str(), &spec.key_text())?;
+                        Some((spec, last))
+                    });
+                    let Some(last) = last else { return Err(problem) };
+                    fallen_back = Some(problem);
+                    last
+                }
+            };
+            list.push(Stack::with_hashed_inputs(spec, resolved));
+        }
+        if fallen_back.is_none() {
+            target.store(state, lock);
+        }
+        Stacks { fallen_back, ..Stacks::new(list, env) }
+            .with_rules(service, resolver, state, clients)
+    }
+
+    /// Adds the limits of the host and the settings of the stacks.
+    fn with_rules(
+        mut self,
+        service: &Service,
+        resolver: &Resolver<'_>,
+        state: &StateDir,
+        clients: &Clients<'_>,
+    ) -> Result<Stacks, Problem> {
+        let git = resolver.git();
+        self.contained =
+            Contained::for_service(service, git.top(), [git.git_dir(), state.root()], clients);
+        if let Some(contained) = &mut self.contained {
+            self.list.iter().for_each(|stack| contained.learn(stack.model()));
+            contained.disown(&self.list, (service, resolver.all_services()), state, clients)?;
+        }
+        if self.fallen_back.is_none() {
+            let settings = DeclaredSettings::read(
+                service,
+                &Vec::from_iter(self.list.iter().map(Stack::declaration)),
+                || state.record(service.name.as_str()).unwrap_or_default(),
+            );
+            self.fallen_back = settings.problem();
+            self.settings = self.fallen_back.is_none().then_some(settings);
+        }
+        self.keep_secret(git.top(), git.top());
+        Ok(self)
+    }
+
+    /// Registers the secrets of the stacks for redaction. Reads repository files below `place`,
+    /// which is the working tree at `top` or an export.
+    pub fn keep_secret(&self, top: &Path, place: &Path) {
+        self.list.iter().for_each(|stack| crate::secrets::know(of_stack(stack, top, place)));
+    }
+
+    /// Converts a record into the planner's memory, with a description of each difference.
+    ///
+    /// A definition counts as unchanged if only compose's version changed. So does an unfinished
+    /// rotation while the env file is unreadable, so that nothing restarts. Reads no disk.
+    pub fn memory(&self, record: &Record) -> Memory {
+        let mut memory = record.memory();
+        for stack in &self.list {
+            let model = stack.model();
+            let Some(past) = memory.projects.get_mut(model.project()) else { continue };
+            let Some(recorded) = record.projects.get(model.project()) else { continue };
+            for (name, value) in model.services() {
+                let Some(old) = recorded.services.get(name) else { continue };
+                let Some(remembered) = past.services.get_mut(name) else { continue };
+                let definition = model.definition(value);
+                // A settled compose service needs none.
+                let hash = LazyCell::new(|| sha256(&definition.to_string()));
+                if old.unlike.is_some() && old.runs_as_declared(&hash) {
+                    // Git now declares the definition that the container already had.
+                    remembered.definition.clone_from(&old.definition_sha256);
+                    remembered.unlike.clear();
+                }
+                let env = &stack.resolved.env_sha256;
+                let waits = self.env.is_lost() && remembered.env != *env;
+                if stack.only_compose_changed(old) || waits {
+                    remembered.definition.clone_from(&hash);
+                    if waits {
+                        remembered.env.clone_from(env);
+                    }
+                } else if old.definition != definition {
+                    if remembered.definition != *hash {
+                        remembered.data_mounts = data_mounts(old);
+                    }
+                    remembered.difference = difference(&old.definition, &definition);
+                    remembered.rotated_files = opened::rotated(&old.definition, &definition);
+                }
+            }
+        }
+        memory
+    }
+
+    /// Returns the hash of a recorded definition, or of the declared one if only compose's version
+    /// changed. Reads no disk.
+    pub fn comparable_hash(&self, key: &ServiceKey, recorded: &ServiceRecord) -> String {
+        for stack in &self.list {
+            if stack.project() == key.project
+                && recorded.unlike.is_none()
+                && stack.only_compose_changed(recorded)
+                && let Some(declared) = stack.model().service(&key.service)
+            {
+                return stack.model().definition_hash(declared);
+            }
+        }
+        recorded.definition_sha256.clone()
+    }
+
+    /// Returns true if any stack declares the compose service, even in an inactive profile.
+    pub fn declares(&self, name: &str) -> bool {
+        self.list.iter().any(|stack| stack.resolved.services.contains(name))
+    }
+
+    /// Like [`Stacks::declares`], but within one project.
+    pub fn declares_in(&self, key: &ServiceKey) -> bool {
+        let mut of_project = self.list.iter().filter(|stack| stack.project() == key.project);
+        of_project.any(|stack| stack.resolved.services.contains(&key.service))
+    }
+
+    /// The projects these stacks belong to.
+    pub fn projects(&self) -> BTreeSet<String> {
+        self.list.iter().map(|stack| stack.project().to_owned()).collect()
+    }
+
+    /// The dependencies between compose services, by project.
+    pub fn depends_on(&self) -> BTreeMap<String, Dependencies> {
+        let mut all: BTreeMap<String, Dependencies> = BTreeMap::new();
+        for stack in &self.list {
+            all.entry(stack.project().to_owned()).or_default().extend(stack.model().depends_on());
+        }
+        all
+    }
+
+    /// The same as a graph.
+    pub(crate) fn dependencies(&self) -> Graph {
+        Graph::new(&self.depends_on())
+    }
+
+    /// Paths of the repository that the stacks use.
+    pub fn paths(&self) -> BTreeSet<String> {
+        let mut paths = BTreeSet::new();
+        for Stack { spec, resolved, .. } in &self.list {
+            paths.extend(spec.files.iter().map(|file| file.to_string_lossy().into_owned()));
+            paths.extend(resolved.tracked.keys().chain(resolved.sources.keys()).cloned());
+            paths.extend(resolved.submodules.iter().cloned());
+        }
+        paths
+    }
+
+    /// The paths of the host that their containers can write.
+    pub fn writable(&self) -> Vec<PathBuf> {
+        self.list.iter().flat_map(|stack| writable(stack.model())).collect()
+    }
+
+    /// The files of the repository that compose reads for them.
+    pub fn inputs(&self) -> BTreeSet<String> {
+        self.list.iter().flat_map(|stack| inputs_of_compose(&stack.resolved)).collect()
+    }
+
+    /// Returns the paths that the stacks use of the working tree at `top`.
+    pub fn used_paths(&self, top: &Path) -> UsedPaths {
+        let mut used =
+            UsedPaths { all: self.paths(), large: BTreeSet::new(), mounted: BTreeMap::new() };
+        for stack in &self.list {
+            used.large.extend(stack.resolved.large.iter().cloned());
+            let model = stack.model();
+            for (name, service) in model.services() {
+                used.mounted.entry(name.clone()).or_default().extend(model.mounted(service, top));
+            }
+        }
+        used
+    }
+
+    /// The part of the target that cannot be used, if there is one.
+    pub(crate) fn unusable(&self) -> Option<Unusable> {
+        if self.fallen_back.as_ref()?.cause == Cause::StackSettings {
+            return Some(Unusable::Settings);
+        }
+        Some(if self.env.is_lost() { Unusable::EnvFile } else { Unusable::Stack })
+    }
+
+    /// The variables that nothing defines, by project.
+    pub fn unset_variables(&self) -> BTreeMap<&str, &[String]> {
+        self.list
+            .iter()
+            .filter(|stack| !stack.resolved.warnings.is_empty())
+            .map(|stack| (stack.project(), stack.resolved.warnings.as_slice()))
+            .into_map()
+    }
+}
+
+/// Resolves one stack with compose, with its encrypted files in plain text.
+fn run_compose(
+    service: &Service,
+    spec: &StackSpec,
+    env: &Env,
+    resolver: &Resolver<'_>,
+    clients: &Clients<'_>,
+) -> Result<Resolved, Problem> {
+    resolver.begin_stack(spec)?;
+    let plain = PlainFiles::lay_out(service, spec, env, resolver, clients)?;
+    let resolved = plain.conclude(resolver.resolve(spec, env, clients.clock.now()))?;
+    match &service.contained {
+        Some(_) => resolver.with_reached(resolved, spec, env),
+        None => Ok(resolved),
+    }
+}
+
+/// The place of a stack in the cache, which only the run with the `lock` may write.
+struct CachePlace<'a> {
+    service: &'a Service,
+    index: usize,
+    state: &'a StateDir,
+    lock: Option<&'a ServiceLock>,
+}
+
+impl CachePlace<'_> {
+    /// Takes the model that another run has just resolved if it `holds`, and else one from `compose`. A failure
+    /// to store it is only logged, because a full disk must not prevent healing.
+    fn fill(
+        self,
+        clients: &Clients<'_>,
+        resolver: &Resolver<'_>,
+        holds: &dyn Fn(&Resolved) -> bool,
+        compose: &dyn Fn() -> Result<Resolved, Problem>,
+    ) -> Result<Resolved, Problem> {
+        let CachePlace { service, index, state, lock } = self;
+        let slot =
+            clients.process_cache().map(|it| it.models.of(service, index, resolver.all_services()));
+        let slot = slot.unwrap_or_default();
+        let (_turn, left) = slot.take();
+        if let Some(stored) = state.cached(service.name.as_str(), index).filter(holds) {
+            return Ok(stored);
+        }
+        let model =
+            left.filter(holds).map_or_else(|| clients.while_prefetching_info(compose), Ok)?;
+        match lock.map(|lock| state.cache(lock, index, &model)) {
+            None => slot.leave(&model),
+            Some(Err(problem)) => log::warn!("{problem}"),
+            Some(Ok(())) => {}
+        }
+        Ok(model)
+    }
+}
+
+/// The mounts of a release that hold data, by their path in the container. A path that is gone has none
+/// to lose, and containers of another directory have their own guard.
+fn data_mounts(past: &ServiceRecord) -> BTreeMap<String, MountSource> {
+    let mut mounts = BTreeMap::new();
+    for (target, data) in written_at(&past.definition).filter(|_| past.elsewhere.is_none()) {
+        let source = match data {
+            Data::Volume(name) => MountSource::Volume(name),
+            Data::Path(path) => {
+                let is_tracked = past.files.keys().any(|file| path.ends_with(file));
+                if !path.is_dir() && (is_tracked || !path.is_file()) {
+                    continue;
+                }
+                MountSource::Bind(path.to_string_lossy().into_owned())
+            }
+        };
+        mounts.insert(target, source);
+    }
+    mounts
+}

@@ -1,0 +1,233 @@
+//! Tries the stacks of a clone on compose, for `renew validate --compose`. Needs nothing of their host, and
+//! starts no program but git and compose.
+
+mod claims;
+pub mod copy;
+mod reading;
+mod sources;
+mod stand_ins;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use super::settings::{Declaration, DeclaredSettings};
+use crate::config::stack_settings::KEY;
+use crate::config::value::ValueError;
+use crate::config::{Diagnostic, Service};
+use crate::docker::compose::{Compose, Scope};
+use crate::problem::Cause;
+use crate::problem::foreign::compose::Fault;
+use crate::stacks::model::Model;
+use crate::stacks::model::providers::refuse_providers;
+use crate::stacks::resolve::settings_places;
+use crate::stacks::resolve::spec::scope_in_tree;
+use crate::state::Record;
+use crate::state::settings::SettingsPlaces;
+use claims::Claims;
+use copy::CloneCopy;
+use reading::{Reading, Rejection};
+
+/// The beginning of the warning that names the stand-ins of a stack.
+const STAND_INS: &str = "checked with stand-ins for ";
+
+/// The check of one clone.
+pub(crate) struct Trial<'a> {
+    pub compose: &'a Compose<'a>,
+    pub copy: &'a CloneCopy<'a>,
+    /// The folder of the copy that stands for `repo.dir`.
+    pub here: &'a Path,
+    /// The services that were found by the names of files. A host may merge them, or give them profiles.
+    pub guessed: &'a [Service],
+    pub found: Findings,
+}
+
+/// What a trial has found so far.
+#[derive(Default)]
+pub(crate) struct Findings {
+    pub errors: Vec<Diagnostic>,
+    pub warnings: Vec<Diagnostic>,
+    /// The files of the copy that belong to a stack.
+    pub read: BTreeSet<PathBuf>,
+    claims: Claims,
+}
+
+/// A stack as far as compose has resolved it.
+struct Tried<'a> {
+    reading: Reading<'a>,
+    model: Value,
+    places: Option<SettingsPlaces>,
+    names: Option<BTreeSet<String>>,
+}
+
+impl<'a> Trial<'a> {
+    /// Takes the `warnings` that only name stand-ins away, and sums them up. A clone can never clear them.
+    pub fn take_stand_ins(warnings: &mut Vec<Diagnostic>) -> Option<String> {
+        let taken = Vec::from_iter(warnings.extract_if(.., |it| it.message.starts_with(STAND_INS)));
+        let names = taken.iter().flat_map(|it| it.message[STAND_INS.len()..].split(", "));
+        let names = Vec::from_iter(BTreeSet::from_iter(names)).join(", ");
+        (!taken.is_empty()).then(|| format!("{STAND_INS}what a host has to supply: {names}"))
+    }
+
+    /// Checks the stacks of a service and their `x-renew`. Returns their compose projects.
+    pub fn check(&mut self, service: &Service) -> Vec<String> {
+        let (errors, warnings) = (self.found.errors.len(), self.found.warnings.len());
+        let stacks = Vec::from_iter(service.stacks.iter().map(|it| self.check_stack(service, it)));
+        let declarations = Vec::from_iter(stacks.iter().map(|it| Declaration {
+            model: &it.model,
+            file: it.reading.main(),
+            places: it.places.as_ref(),
+            names: it.names.as_ref(),
+        }));
+        let settings = DeclaredSettings::read(service, &declarations, Record::default);
+        let found = &mut self.found;
+        found.warnings.extend(settings.warnings.into_iter().map(|it| it.because(&Cause::NoEffect)));
+        for error in settings.errors {
+            let is_doubtful = stacks.iter().any(|it| it.may_have_made_up(&error));
+            let doubt = is_doubtful.then(|| "a stand-in may have caused this".to_owned());
+            found.add(error.because(&Cause::StackSettings), doubt);
+        }
+        for finding in found.errors[errors..].iter_mut().chain(&mut found.warnings[warnings..]) {
+            finding.service = Some(service.name.to_string());
+            stacks.iter().for_each(|it| make_public(finding, &it.reading, self.copy));
+        }
+        stacks.iter().map(|it| it.reading.sources.hide(Model::new(&it.model).project())).collect()
+    }
+
+    /// Checks a file that belongs to no stack, perhaps because it is too broken to be recognised. It may be a
+    /// fragment, so only its form counts.
+    pub fn check_stray(&mut self, file: &Path) {
+        let (directory, files) = (file.with_file_name(""), vec![file.to_owned()]);
+        let scope = Scope { directory, files, ..Scope::default() };
+        let mut reading = Reading::new(self.compose, self.copy, scope);
+        let Err(Rejection { fault, mut finding, .. }) = reading.resolve() else { return };
+        let has_image = reading.sources.scalars().any(|(_, it)| {
+            it.keys.len() == 3 && (it.keys[0] == "services" || it.keys[2] == "image")
+        });
+        let is_other_yaml =
+            reading.survey.document(file).is_ok_and(|it| !it.is_string()) && !has_image;
+        if [Fault::Syntax, Fault::Shape, Fault::Unread].contains(&fault) && !is_other_yaml {
+            make_public(&mut finding, &reading, self.copy);
+            self.found.errors.push(*finding);
+        }
+    }
+
+    fn check_stack(&mut self, service: &Service, files: &[PathBuf]) -> Tried<'a> {
+        let mut reading = self.reading(service, files);
+        let mut result = reading.resolve();
+        let mut names = result.as_ref().ok().map(names_in);
+        if reading.sources.scalars().any(|(_, it)| it.keys.iter().any(|key| key == "profiles")) {
+            reading.survey.scope.profiles = vec!["*".to_owned()];
+            let whole = reading.resolve();
+            names = whole.as_ref().ok().map(names_in);
+            match (&mut result, whole) {
+                (Err(own), Ok(_)) if !self.guessed.is_empty() => {
+                    own.doubt = Some("it passes with all profiles".to_owned());
+                }
+                // Profiles may be alternatives.
+                (Ok(_), Err(it)) if it.fault != Fault::SameName => {
+                    self.found.add(*it.finding, it.doubt)
+                }
+                _ => {}
+            }
+        }
+        let texts = reading
+            .sources
+            .texts
+            .iter()
+            .filter(|(file, _)| reading.sources.documents.iter().any(|(it, _)| it == file));
+        let texts = texts.map(|(file, text)| (file.display().to_string(), text.clone()));
+        let own = &reading.survey.scope.files;
+        let places =
+            settings_places::find(texts, |file| own.iter().any(|it| it == Path::new(file)));
+        let model = result.unwrap_or_else(|Rejection { fault, finding, mut doubt }| {
+            let block = places.as_ref().and_then(|it| it.blocks.last());
+            let document = block.and_then(|(file, _)| reading.survey.document(file.as_ref()).ok());
+            if fault == Fault::Incomplete {
+                doubt = doubt.or_else(|| self.passes_merged(files));
+            }
+            self.found.add(*finding, doubt);
+            json!({ KEY: document.unwrap_or_default()[KEY] })
+        });
+        if let Err(problem) = refuse_providers(Model::new(&model)) {
+            self.found.errors.push(Diagnostic::of_problem(reading.main(), &problem));
+        }
+        self.found.warnings.extend(self.found.claims.add(service, &reading, Model::new(&model)));
+        self.found.warnings.extend(self.made_up(&reading));
+        self.found
+            .read
+            .extend(reading.sources.texts.iter().map(|(file, _)| file).chain(own).cloned());
+        Tried { reading, model, places, names }
+    }
+
+    fn reading(&self, service: &Service, files: &[PathBuf]) -> Reading<'a> {
+        Reading::new(self.compose, self.copy, scope_in_tree(service, files, self.here, None))
+    }
+
+    /// Tries `files` as a part of the stack in a folder above, alone and then with all its other parts.
+    fn passes_merged(&self, files: &[PathBuf]) -> Option<String> {
+        let own = files.first()?;
+        for whole in self.guessed {
+            let first = whole.stacks.concat();
+            let folder = first.first()?.parent()?;
+            let is_part = |it: &PathBuf| it.starts_with(folder) && it.parent() != Some(folder);
+            if !is_part(own) {
+                continue;
+            }
+            let alike = self.copy.files.iter().filter(|it| it.file_name() == own.file_name());
+            for parts in [files.to_vec(), alike.filter(|it| is_part(it)).cloned().collect()] {
+                if self.reading(whole, &[first.clone(), parts].concat()).resolve().is_ok() {
+                    return Some(format!("it passes as a part of {}", first[0].display()));
+                }
+            }
+        }
+        None
+    }
+
+    /// Names what a host has to supply, since it may as well be a slip.
+    fn made_up(&self, reading: &Reading<'_>) -> Option<Diagnostic> {
+        let names = reading.stand_ins.public_names(&reading.sources).into_iter();
+        let files = reading.absent.iter().map(|it| self.copy.shown(it));
+        let mut all = Vec::from_iter(names.map(str::to_owned));
+        all.extend(BTreeSet::from_iter(files.filter(|it| !reading.stand_ins.occur_in(it))));
+        let message = format!("{STAND_INS}{}", all.join(", "));
+        let problem = ValueError::new(message, "the host has to supply or decrypt these");
+        (!all.is_empty())
+            .then(|| Diagnostic::of_file(reading.main(), problem).because(&Cause::UnsetVariable))
+    }
+}
+
+impl Findings {
+    /// Adds an error. A `doubt` makes a warning of it.
+    fn add(&mut self, finding: Diagnostic, doubt: Option<String>) {
+        let Some(doubt) = doubt else { return self.errors.push(finding) };
+        let message = format!("{}; {doubt}", finding.message);
+        let hint = Some("this may hide other errors; `renew plan` on the host is sure".to_owned());
+        self.warnings.push(Diagnostic { message, hint, ..finding });
+    }
+}
+
+impl Tried<'_> {
+    /// Returns true if an `error` in `x-renew` may come from a stand-in.
+    fn may_have_made_up(&self, error: &Diagnostic) -> bool {
+        let mut evidence = error.message.clone();
+        if error.path == format!("{KEY}.health.local_url") {
+            evidence += &self.model[KEY]["health"].to_string();
+            evidence
+                .extend(Model::new(&self.model).services().map(|(_, it)| it["ports"].to_string()));
+        }
+        self.reading.stand_ins.occur_in(&evidence)
+    }
+}
+
+fn names_in(model: &Value) -> BTreeSet<String> {
+    Model::new(model).services().map(|(name, _)| name.clone()).collect()
+}
+
+/// Takes the paths of the copy and the values of env files out of a finding.
+fn make_public(finding: &mut Diagnostic, reading: &Reading<'_>, copy: &CloneCopy<'_>) {
+    finding.file = copy.shown(&finding.file.to_string_lossy()).into();
+    finding.message = reading.sources.hide(&copy.shown(&finding.message));
+    finding.hint = finding.hint.as_deref().map(crate::secrets::hide);
+}

@@ -1,0 +1,124 @@
+//! A private copy of the files that a clone would commit, in which missing ones can be made up.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::config::value::name::normalised_project;
+use crate::git::{Git, tracked};
+use crate::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, sops_format};
+use crate::problem::{Cause, Problem};
+use crate::stacks::resolve::env_file::BYTES_MAX;
+use crate::sys::files::Files;
+use crate::sys::fs::{read_bounded, real};
+use crate::sys::path::is_yaml;
+use crate::sys::temp::TempDir;
+use crate::sys::trust::temp_dir;
+
+/// The copy. It is removed on drop.
+pub(crate) struct CloneCopy<'a> {
+    git: &'a Git<'a>,
+    /// Stands for the root of the file system, so that a relative path may leave the clone.
+    space: TempDir,
+    /// Stands for the top of the clone.
+    pub root: PathBuf,
+    /// The paths in it, relative to `root`. A submodule that is not checked out is one path.
+    pub files: BTreeSet<PathBuf>,
+}
+
+impl<'a> CloneCopy<'a> {
+    /// Copies the working tree, without what git ignores and without ciphertext.
+    pub fn of(git: &'a Git<'a>) -> Result<Self, Problem> {
+        let space = TempDir::create_in(&real(&temp_dir())).map_err(unwritable)?;
+        let mut root = below(space.path(), git.top());
+        // Compose names a project after this folder, which has another name on the host.
+        if normalised_project(&root.file_name().unwrap_or_default().to_string_lossy()).is_empty() {
+            root.set_file_name("clone");
+        }
+        Files::OWN.create_dirs(&root.join(".git")).map_err(unwritable)?;
+        let copy = CloneCopy { git, space, root, files: tracked::committable(git)? };
+        for file in &copy.files {
+            copy.add(file).map_err(unwritable)?;
+        }
+        Ok(copy)
+    }
+
+    fn add(&self, file: &Path) -> io::Result<()> {
+        let (original, place) = (self.git.top().join(file), self.root.join(file));
+        if original.is_dir() && !original.is_symlink() {
+            return Ok(());
+        }
+        self.make_room(&place)?;
+        if let Ok(target) = original.read_link() {
+            let target = if target.has_root() { below(self.space(), &target) } else { target };
+            return Files::OWN.link(&target, &place);
+        }
+        match read_bounded(&original, BYTES_MAX) {
+            Ok(content) => Files::OWN.write(&place, &without_ciphertext(file, content)),
+            // If compose needs a large or unreadable file, it meets the original.
+            Err(_) => Files::OWN.link(&original, &place),
+        }
+    }
+
+    /// Writes a file, unless its path leads out of the copy.
+    pub(super) fn write(&self, path: &Path, text: &str) -> io::Result<()> {
+        self.remove(path);
+        self.make_room(path)?;
+        Files::OWN.write(path, text.as_bytes())
+    }
+
+    /// Removes a file, unless its path leads out of the copy.
+    pub(super) fn remove(&self, path: &Path) {
+        let _ = self.make_room(path).and_then(|()| Files::OWN.remove(path));
+    }
+
+    fn make_room(&self, path: &Path) -> io::Result<()> {
+        let folder = real(&path.with_file_name(""));
+        if !folder.starts_with(self.space()) || folder.iter().any(|name| name == "..") {
+            return Err(io::Error::other(format!("{} leaves the copy", path.display())));
+        }
+        Files::OWN.create_dirs(&folder)
+    }
+
+    /// The private folder around it.
+    pub(super) fn space(&self) -> &Path {
+        self.space.path()
+    }
+
+    /// Returns true for a missing file that a host may have: outside the clone, ignored, or in a submodule.
+    pub(super) fn may_be_on_host(&self, path: &Path) -> bool {
+        let Ok(file) = path.strip_prefix(&self.root) else { return true };
+        let is_absent = |it: &Path| self.files.contains(it) && !self.root.join(it).exists();
+        file.ancestors().skip(1).any(is_absent) || tracked::is_ignored(self.git, file)
+    }
+
+    /// Makes the paths in a text relative to the top of the clone.
+    pub fn shown(&self, text: &str) -> String {
+        let inside = text.replace(&format!("{}/", self.root.display()), "");
+        inside.replace(&*self.space().to_string_lossy(), "")
+    }
+}
+
+/// An encrypted variable then counts as unset. A compose file stays, so that it cannot pass unread.
+fn without_ciphertext(file: &Path, content: Vec<u8>) -> Vec<u8> {
+    let text = String::from_utf8_lossy(&content);
+    let format = sops_format(&text);
+    if format == Some(SopsFormat::Document) || is_opaque(&text) && !is_yaml(file) {
+        return Vec::new();
+    }
+    if is_yaml(file) || ciphertexts(&text).next().is_none() {
+        return content;
+    }
+    let lines = text.lines().map(|it| if ciphertexts(it).next().is_some() { "" } else { it });
+    Vec::from_iter(lines).join("\n").into_bytes()
+}
+
+fn below(folder: &Path, absolute: &Path) -> PathBuf {
+    folder.join(absolute.strip_prefix("/").unwrap_or(absolute))
+}
+
+/// The problem of a copy that cannot be written.
+pub(super) fn unwritable(cause: io::Error) -> Problem {
+    let message = format!("cannot copy the clone to {}: {cause}", temp_dir().display());
+    Problem::setup(Cause::TempDir, message, "free space there, or set TMPDIR")
+}

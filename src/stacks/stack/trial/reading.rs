@@ -1,0 +1,211 @@
+//! Has compose read one stack in the copy of a clone, again and again until nothing is left to make up.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::copy::{CloneCopy, unwritable};
+use super::sources::{Sources, finding};
+use super::stand_ins::StandIns;
+use crate::config::Diagnostic;
+use crate::config::value::ValueError;
+use crate::docker::compose::{Compose, Scope, rejection};
+use crate::problem::foreign::compose::{self as foreign, Fault};
+use crate::problem::{Cause, Problem};
+use crate::stacks::model::parse;
+use crate::stacks::resolve::export::selection::check_size;
+use crate::stacks::resolve::inputs::survey::{Authors, Survey};
+use crate::stacks::resolve::spec::DEADLINE;
+use crate::sys::path::normal;
+use crate::text::yaml::lines;
+
+/// Compose reads one stack no more often. Each missing env file takes a try.
+const TRIES_MAX: usize = 300;
+
+/// One stack, and what has been made up for it.
+pub(super) struct Reading<'a> {
+    copy: &'a CloneCopy<'a>,
+    pub survey: Survey<'a>,
+    pub sources: Sources,
+    pub stand_ins: StandIns,
+    /// The files that are missing, and count as empty.
+    pub absent: Vec<String>,
+}
+
+/// The error with which compose has rejected a stack.
+pub(super) struct Rejection {
+    pub fault: Fault,
+    pub finding: Box<Diagnostic>,
+    /// The reason why a host may not meet it.
+    pub doubt: Option<String>,
+}
+
+impl<'a> Reading<'a> {
+    pub fn new(compose: &'a Compose<'a>, copy: &'a CloneCopy<'a>, mut scope: Scope) -> Self {
+        // They come first for other env files to use, and last to replace a blank value.
+        let stand_ins = vec![stand_in_file(copy)];
+        scope.env_files = [stand_ins.clone(), scope.effective_env_files(), stand_ins].concat();
+        let (root, temp) = (copy.root.clone(), copy.space());
+        let survey = Survey { compose, scope, root, temp, on_lead: &|_| () };
+        let (sources, stand_ins, absent) = Default::default();
+        Reading { copy, survey, sources, stand_ins, absent }
+    }
+
+    /// The stack's first compose file.
+    pub fn main(&self) -> &Path {
+        self.survey.scope.files.first().unwrap_or(&self.survey.scope.directory)
+    }
+
+    /// The model of the stack.
+    pub fn resolve(&mut self) -> Result<Value, Rejection> {
+        self.absent.clear();
+        let result = self.search();
+        // Another stack that needs them has to miss them too.
+        self.absent.iter().for_each(|path| self.copy.remove(path.as_ref()));
+        result.unwrap_or_else(|problem| {
+            let finding = Box::new(Diagnostic::of_problem(self.main(), &problem));
+            Err(Rejection { fault: Fault::Unread, finding, doubt: None })
+        })
+    }
+
+    fn search(&mut self) -> Result<Result<Value, Rejection>, Problem> {
+        let (mut error, mut doubt) = (String::new(), None);
+        for _ in 0..TRIES_MAX {
+            self.prepare()?;
+            let (model, output) = self.survey.compose.attempt(&self.survey.scope, DEADLINE)?;
+            if self.stand_ins.add_missing(&output, &self.sources) {
+                doubt = doubt.or(model.map(|_| "it passes with blank variables".to_owned()));
+                continue;
+            }
+            if let Some(model) = model {
+                return Ok(Ok(parse::read(&model, str::to_owned)?));
+            }
+            error = foreign::without_warnings(&output);
+            if self.make_up_file(&error)? {
+                continue;
+            }
+            if !Fault::of(&error).may_lie_in_value() {
+                doubt = None;
+                break;
+            }
+            if let Some(path) = foreign::missing_file(&error)
+                && self.copy.may_be_on_host(path.as_ref())
+            {
+                doubt = Some(format!("only a host can have {path}"));
+                if self.copy.write(path.as_ref(), "services: {}").is_ok() {
+                    self.absent.push(path.to_owned());
+                    continue;
+                }
+            }
+            let suspects = self.stand_ins.suspects(&self.copy.shown(&error), &self.sources);
+            if suspects.is_empty() {
+                break;
+            }
+            if !self.stand_ins.replace(&suspects, &error) {
+                doubt = Some("a stand-in may have caused this".to_owned());
+                break;
+            }
+        }
+        Ok(Err(Rejection { fault: Fault::of(&error), finding: self.explain(&error).into(), doubt }))
+    }
+
+    /// Writes the stand-ins, and reads the files to which they lead compose.
+    fn prepare(&mut self) -> Result<(), Problem> {
+        let (own, scope) = (stand_in_file(self.copy), &self.survey.scope);
+        self.copy.write(&own, &self.stand_ins.env_text()).map_err(unwritable)?;
+        let mut files = self.survey.checked_files(Authors::Trusted)?;
+        files.extend(scope.env_files.iter().filter(|it| **it != own).cloned());
+        self.sources = Sources::read(&scope.files, files.into_iter());
+        for (file, _) in &self.sources.texts {
+            if let (Ok(inside), Ok(meta)) =
+                (normal(file).strip_prefix(&self.copy.root), file.metadata())
+            {
+                check_size(&inside.to_string_lossy(), meta.len())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Supplies the env file that an error misses. Returns false if there is none, or that has not helped.
+    fn make_up_file(&mut self, error: &str) -> Result<bool, Problem> {
+        let missing = foreign::missing_file(error).filter(|it| self.is_env_file(it.as_ref()));
+        let Some(path) = foreign::missing_env_file(error).or(missing) else { return Ok(false) };
+        if self.absent.iter().any(|it| it == path) {
+            return Ok(false);
+        }
+        self.absent.push(path.to_owned());
+        if self.copy.write(&self.survey.scope.directory.join(path), "").is_ok() {
+            return Ok(true);
+        }
+        // Nothing is written outside the copy, so its compose files get paths within it.
+        for (file, text) in &self.sources.texts {
+            let mut rows = Vec::from_iter(lines(text).map(str::to_owned));
+            for (_, named) in self.sources.scalars().filter(|(it, _)| it == file) {
+                if named.keys.iter().any(|key| key == "env_file")
+                    && named.value.starts_with(['/', '$', '~'])
+                    && !Path::new(&named.value).starts_with(self.copy.space())
+                    && let Some(row) = rows.get_mut(named.line - 1)
+                {
+                    let inside = self.copy.space().join(named.value.trim_start_matches('/'));
+                    *row = row.replacen(&named.value, &inside.to_string_lossy(), 1);
+                    self.copy.write(file, &rows.join("\n")).map_err(unwritable)?;
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Compose does not say so of the env file of an `include`.
+    fn is_env_file(&self, path: &Path) -> bool {
+        self.sources.scalars().any(|(_, it)| {
+            it.keys == ["include", "env_file"]
+                && Path::new(&it.value).file_name() == path.file_name()
+        })
+    }
+
+    fn explain(&self, error: &str) -> Diagnostic {
+        if foreign::is_remote_refused(error) {
+            return Diagnostic::of_problem(self.main(), &rejection(&self.survey.scope, error));
+        }
+        let mut message =
+            foreign::in_plain_words(&Vec::from_iter(error.split_whitespace()).join(" "));
+        let mut file = self.sources.blamed(error);
+        let mut line = foreign::line_number(error);
+        if Fault::of(error) == Fault::Syntax {
+            let mut files = self.sources.documents.iter().map(|(it, _)| it.as_path());
+            let is_broken = |it: &&Path| !self.survey.document(it).is_ok_and(|it| it.is_object());
+            let broken = file.or_else(|| files.find(is_broken)).unwrap_or(self.main());
+            let (number, what) = self.slip(broken, line.unwrap_or(1));
+            message.insert_str(0, what);
+            file = Some(broken);
+            line = Some(number);
+        } else if let Some((meant, scalar)) = self.sources.meant(error) {
+            file = Some(meant);
+            line = Some(scalar.line);
+        }
+        let hint = match foreign::is_beyond_schema(error) {
+            true => "fix the file, or check with the version of compose that your hosts have",
+            false => "fix the file; no host would deploy it",
+        };
+        let problem = ValueError::new(message, hint);
+        finding(file.unwrap_or(self.main()), line, problem).because(&Cause::ComposeConfig)
+    }
+
+    /// Finds the usual causes of broken YAML, for which a parser names some line `near` them.
+    fn slip(&self, file: &Path, near: usize) -> (usize, &'static str) {
+        let texts = self.sources.texts.iter().filter(|(it, _)| it == file);
+        for (number, line) in (1_usize..).zip(texts.flat_map(|(_, text)| lines(text))) {
+            if ["<<<<<<<", "=======", ">>>>>>>"].iter().any(|marker| line.starts_with(marker)) {
+                return (number, "a conflict marker of git: ");
+            }
+            if number.abs_diff(near) <= 1 && line.trim_start_matches(' ').starts_with('\t') {
+                return (number, "a tab in the indentation: ");
+            }
+        }
+        (near, "")
+    }
+}
+
+fn stand_in_file(copy: &CloneCopy<'_>) -> PathBuf {
+    copy.space().join("stand-ins.env")
+}

@@ -1,0 +1,150 @@
+//! Values for the variables that only a host has. One that compose rejects gives way to another. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::sources::{Sources, own_keys};
+use crate::problem::foreign::compose::{
+    mentions, required_variables, unset_variable, wants_switch,
+};
+use crate::stacks::resolve::unset_uses::forms::guesses;
+use crate::stacks::resolve::unset_variables::references;
+use crate::text::dotenv::value_of;
+use crate::text::yaml::Scalar;
+
+/// The keys that take only certain words (compose-spec.json), each with one of those.
+#[rustfmt::skip] // A table.
+const WORDS: &[(&str, &str)] = &[
+    ("pull_policy", "always"), ("condition", "service_started"), ("protocol", "tcp"),
+    ("networks", "default"), ("cgroup", "host"), ("type", "bind"), ("order", "stop-first"),
+    ("selinux", "z"), ("test", "CMD"), ("scale", "1"), ("replicas", "1"),
+    ("oom_score_adj", "1"), ("extra_hosts", "host:127.0.0.1"),
+];
+
+/// The lists whose items compose takes as they are, or quotes if it rejects them.
+const LISTS: &[&str] = &["ports", "volumes", "environment", "labels", "command"];
+
+/// The stand-ins of one stack, by the name of their variable.
+#[derive(Default)]
+pub(super) struct StandIns(BTreeMap<String, StandIn>);
+
+struct StandIn {
+    value: String,
+    /// The values to try next, the last one first. `None` if the key has decided the value.
+    others: Option<Vec<String>>,
+}
+
+impl StandIns {
+    /// Adds one for each variable that compose's `output` misses. Returns false if none is new.
+    pub fn add_missing(&mut self, output: &str, sources: &Sources) -> bool {
+        let required = required_variables(output);
+        let mut names = BTreeSet::from_iter(output.lines().filter_map(unset_variable));
+        names.extend(required.iter().map(String::as_str));
+        // Compose names these one at a time, and not safely if an env file requires them.
+        for (_, text) in &sources.texts {
+            names.extend(references(text).filter(|name| {
+                [":?", "?"].iter().any(|mark| text.contains(&format!("${{{name}{mark}")))
+                    && sources.texts.iter().all(|(_, env)| value_of(env, name).is_none())
+            }));
+        }
+        names.retain(|it| !["", "COMPOSE_PROJECT_NAME"].contains(it) && !self.0.contains_key(*it));
+        let known = Vec::from_iter(self.0.keys().cloned());
+        let all = Vec::from_iter(known.iter().map(String::as_str).chain(names.iter().copied()));
+        let likely = guesses(&all, &sources.texts).into_iter().next().unwrap_or_default();
+        for (index, name) in all.iter().enumerate().skip(known.len()) {
+            let guess = likely.iter().find(|(it, _)| it == name).map(|(_, it)| it.clone());
+            let stand_in = match uses(name, sources).find_map(|it| word_for(name, it, sources)) {
+                Some(word) => StandIn { value: word.to_owned(), others: None },
+                None => StandIn::of_any_form(index, guess),
+            };
+            self.0.insert((*name).to_owned(), stand_in);
+        }
+        !names.is_empty()
+    }
+
+    /// The variables whose stand-in an error quotes, or else whose key it names.
+    pub fn suspects(&self, error: &str, sources: &Sources) -> Vec<String> {
+        let mut names = Vec::from_iter(self.quoted_in(error).cloned());
+        if names.is_empty() {
+            let is_item = |it: &Scalar| own_keys(it).last().is_none_or(|key| LISTS.contains(&key));
+            let is_named =
+                |it: &Scalar| !is_item(it) && own_keys(it).all(|key| mentions(error, key));
+            names.extend(self.0.keys().filter(|it| uses(it, sources).any(is_named)).cloned());
+        }
+        names
+    }
+
+    /// Gives the `suspects` of an error their next values. Returns false if none has another.
+    pub fn replace(&mut self, suspects: &[String], error: &str) -> bool {
+        let mut has_changed = false;
+        for (_, stand_in) in self.0.iter_mut().filter(|(name, _)| suspects.contains(name)) {
+            if stand_in.others.is_some() && wants_switch(error, &stand_in.value) {
+                *stand_in = StandIn { value: "true".to_owned(), others: None };
+                has_changed = true;
+            } else if let Some(next) = stand_in.others.as_mut().and_then(Vec::pop) {
+                stand_in.value = next;
+                has_changed = true;
+            }
+        }
+        has_changed
+    }
+
+    /// Returns true if a text has a value that is made up.
+    pub fn occur_in(&self, text: &str) -> bool {
+        self.quoted_in(text).next().is_some()
+    }
+
+    fn quoted_in(&self, text: &str) -> impl Iterator<Item = &String> {
+        let made_up = self.0.iter().filter(|(_, it)| it.others.is_some());
+        made_up
+            .filter(move |(_, it)| text.contains(it.value.trim_start_matches('/')))
+            .map(|(name, _)| name)
+    }
+
+    /// The names that compose files use. Any other may be a part of a password.
+    pub fn public_names(&self, sources: &Sources) -> Vec<&str> {
+        self.0.keys().map(String::as_str).filter(|it| uses(it, sources).next().is_some()).collect()
+    }
+
+    /// The text of an env file that sets them.
+    pub fn env_text(&self) -> String {
+        self.0.iter().map(|(name, it)| format!("{name}={}\n", it.value)).collect()
+    }
+}
+
+impl StandIn {
+    /// After the `guess` come a port, a path, a duration, an address and a small number.
+    fn of_any_form(index: usize, guess: Option<String>) -> StandIn {
+        let (number, host) = (61_001 + index, 100 + index % 100);
+        let forms = format!("{number} /{number} {number}s 127.62.0.{host} 73");
+        let others = Some(forms.rsplit(' ').map(str::to_owned).collect());
+        StandIn { value: guess.unwrap_or_else(|| number.to_string()), others }
+    }
+}
+
+fn uses<'s>(name: &str, sources: &'s Sources) -> impl Iterator<Item = &'s Scalar> {
+    let scalars = sources.scalars().map(|(_, it)| it);
+    scalars.filter(move |it| references(&it.value).any(|used| used == name))
+}
+
+/// The value that a variable needs in this place, if it cannot be made up.
+fn word_for<'s>(name: &str, place: &Scalar, sources: &'s Sources) -> Option<&'s str> {
+    let key = place.keys.last()?;
+    let before = &place.value[..place.value.find(name)?];
+    let is_alone = references(&place.value).count() == 1;
+    match (key.as_str(), before.trim_end_matches(['$', '{'])) {
+        ("ports", port) if port.ends_with('/') => Some("tcp"),
+        ("depends_on", "") | ("network_mode", "service:") => {
+            sources.documents.iter().find_map(|(_, yaml)| {
+                // One that needs no other closes no circle.
+                yaml.keys(&["services"]).into_iter().find(|service| {
+                    let ties = ["depends_on", "network_mode", "links", "profiles", "extends", "<<"];
+                    !yaml.keys(&["services", service]).iter().any(|it| ties.contains(it))
+                })
+            })
+        }
+        (key, "") if is_alone && (place.value.ends_with('}') || place.value.ends_with(name)) => {
+            WORDS.iter().find(|(it, _)| *it == key).map(|(_, word)| *word)
+        }
+        _ => None,
+    }
+}

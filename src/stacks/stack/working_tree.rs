@@ -1,0 +1,206 @@
+//! Resolves stacks as the working tree has them, for `renew validate`. Changes nothing.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use super::settings::{Declaration, DeclaredSettings};
+use crate::clients::Clients;
+use crate::config::stack_settings::KEY;
+use crate::config::{Config, Service, tree_top};
+use crate::git::{Tracked, tracked};
+use crate::problem::Problem;
+use crate::stacks::model::Model;
+use crate::stacks::model::privileges::all_asked_paths;
+use crate::stacks::resolve::env_file::BYTES_MAX;
+use crate::stacks::resolve::inputs::included::with_included;
+use crate::stacks::resolve::inputs::survey::{Authors, NamedFiles, Reached, Survey};
+use crate::stacks::resolve::settings_places;
+use crate::stacks::resolve::spec::{DEADLINE, scope_in_tree};
+use crate::stacks::source::open::open;
+use crate::state::StateDir;
+use crate::sys;
+use crate::sys::fs::{real, text_or_empty};
+
+/// The resolution for a stack that may need its encrypted files to resolve.
+const NOT_DECRYPTED: &str = "`renew validate` decrypts nothing; `renew plan` shows what is refused";
+
+/// A stack of the working tree.
+pub struct TreeStack {
+    /// The model that compose resolves it to.
+    pub model: Value,
+    /// Its project directory.
+    pub folder: PathBuf,
+    /// The files that compose may open for it.
+    pub files: BTreeSet<PathBuf>,
+    /// The files that it reaches outside git.
+    pub reached: Reached,
+}
+
+/// Resolves the stacks of a service in the working tree.
+///
+/// # Errors
+/// Fails if compose is missing or cannot resolve a stack.
+pub fn in_working_tree(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<Vec<TreeStack>, Problem> {
+    let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
+    let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
+    let repository = open(clients, config, service.timeouts.git);
+    let tracked = repository.and_then(|repository| tracked::list(&repository)).ok();
+    let authors = if service.contained.is_some() { Authors::Contained } else { Authors::Trusted };
+    let mut stacks = Vec::new();
+    for files in &service.stacks {
+        let given = service.env_file.clone().filter(|file| file.is_file());
+        let scope = scope_in_tree(service, files, &here, given);
+        let mut survey =
+            Survey { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
+        let files = survey.checked_files(authors)?;
+        let (text, _) = compose.config(&survey.scope, DEADLINE).map_err(|problem| match service
+            .decrypt_command
+            .is_empty()
+        {
+            true => problem,
+            false => problem.with_resolution(NOT_DECRYPTED.to_owned()),
+        })?;
+        let model: Value = serde_json::from_slice(&text).unwrap_or_default();
+        survey.scope.project = Some(Model::new(&model).project().to_owned());
+        let reached = with_untracked(survey.reached()?, &top, tracked.as_ref());
+        stacks.push(TreeStack { model, folder: survey.scope.directory, files, reached });
+    }
+    Ok(stacks)
+}
+
+/// The paths of the host that a service uses.
+#[derive(Default)]
+pub(crate) struct HostPaths {
+    /// The files that compose reads.
+    pub inputs: BTreeSet<PathBuf>,
+    /// The paths that it mounts or builds from.
+    pub sources: BTreeSet<PathBuf>,
+}
+
+/// Finds them as far as it can, also for a stack whose inputs are out of sight.
+///
+/// # Errors
+/// Fails if compose is missing.
+pub(crate) fn host_paths(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<HostPaths, Problem> {
+    let (compose, temp, mut paths) =
+        (clients.compose()?, sys::trust::temp_dir(), HostPaths::default());
+    for files in &service.stacks {
+        let scope =
+            scope_in_tree(service, files, &real(&config.repo.dir), service.env_file.clone());
+        let survey = Survey {
+            compose: &compose,
+            scope,
+            root: tree_top(&config.repo.dir),
+            temp: &temp,
+            on_lead: &|_| (),
+        };
+        let Ok(inputs) = survey.checked_files(Authors::Trusted) else { continue };
+        paths.inputs.extend(inputs);
+        if let Ok((text, _)) = compose.config(&survey.scope, DEADLINE) {
+            let model: Value = serde_json::from_slice(&text).unwrap_or_default();
+            let model = Model::new(&model);
+            paths.sources.extend(all_asked_paths(model).map(PathBuf::from));
+            continue;
+        }
+        for document in survey.scope.files.iter().filter_map(|file| survey.document(file).ok()) {
+            let volumes = Model::new(&document)
+                .services()
+                .filter_map(|(_, it)| it["volumes"].as_array())
+                .flatten();
+            let sources = volumes.filter_map(|it| {
+                it["source"]
+                    .as_str()
+                    .or_else(|| it.as_str()?.split_once(':').map(|(source, _)| source))
+            });
+            paths.sources.extend(sources.map(|it| survey.scope.directory.join(it)));
+        }
+    }
+    Ok(paths)
+}
+
+/// Adds the untracked inputs in the working tree `top` to the paths outside it, as a survey of an
+/// export does. A missing one counts only in an untracked folder.
+fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> Reached {
+    let NamedFiles { outside: mut reached, files } = named;
+    let Some(tracked) = tracked else { return reached };
+    for (file, users) in files {
+        let Ok(inside) = file.strip_prefix(top) else { continue };
+        let decisive = if file.exists() { Some(inside) } else { inside.parent() };
+        if decisive.is_some_and(|path| path != Path::new("") && !tracked.has(path)) {
+            for user in users {
+                reached.entry(user).or_default().insert(file.to_string_lossy().into_owned());
+            }
+        }
+    }
+    reached
+}
+
+/// Reads the settings of a service's stacks. Runs compose only if a file may have some.
+///
+/// # Errors
+/// Fails if compose is missing or cannot read a block.
+pub(crate) fn settings_in_working_tree(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<DeclaredSettings, Problem> {
+    let (here, mut stacks) = (real(&config.repo.dir), Vec::new());
+    for (files, first) in service.stacks.iter().filter_map(|files| Some((files, files.first()?))) {
+        let text = |file: &Path| text_or_empty(&here.join(file), BYTES_MAX);
+        let texts = with_included(files, &text)
+            .into_iter()
+            .map(|(file, text)| (file.display().to_string(), text));
+        let places =
+            settings_places::find(texts, |file| files.iter().any(|own| own == Path::new(file)));
+        let mut model = Value::Null;
+        if let Some((file, _)) = places.as_ref().and_then(|it| it.blocks.last()) {
+            let alone = Service { stacks: vec![files.clone()], ..service.clone() };
+            model =
+                match in_working_tree(clients, config, &alone).ok().and_then(|mut all| all.pop()) {
+                    Some(stack) => stack.model,
+                    // The stack may need files or secrets that only its host has.
+                    None => {
+                        let (compose, temp, scope) = (
+                            clients.compose()?,
+                            sys::trust::temp_dir(),
+                            scope_in_tree(service, files, &here, None),
+                        );
+                        let survey = Survey {
+                            compose: &compose,
+                            scope,
+                            root: here.clone(),
+                            temp: &temp,
+                            on_lead: &|_| (),
+                        };
+                        json!({ KEY: survey.document(&here.join(file))?[KEY] })
+                    }
+                };
+        }
+        let mut names = None;
+        if model[KEY]["per_service"].is_object() && model["services"].is_object() {
+            let env_file = service.env_file.clone().filter(|file| file.is_file());
+            let scope = scope_in_tree(service, files, &here, env_file);
+            names = clients.compose()?.all_services(&scope, DEADLINE).ok();
+        }
+        stacks.push((model, first, places, names));
+    }
+    let stacks = stacks.iter().map(|(model, file, places, names)| Declaration {
+        model,
+        file,
+        places: places.as_ref(),
+        names: names.as_ref(),
+    });
+    let record =
+        || StateDir::at(&config.state_dir).record(service.name.as_str()).unwrap_or_default();
+    Ok(DeclaredSettings::read(service, &Vec::from_iter(stacks), record))
+}
